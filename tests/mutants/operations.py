@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -58,7 +58,9 @@ def a_stop_within_milliseconds(lab: Lab) -> Iterator[None]:
 @mutant("04/recovers 05/recovers")
 def unmanaged_at_night(lab: Lab) -> Iterator[None]:
     """A rule leaves all resources unmanaged for some hours of each day."""
-    hours = "<date_spec id='night-hours' hours='0-5'/>"
+    # The rule must not apply now: other checks would notice it then.
+    span = "0-5" if 9 <= datetime.now(UTC).hour < 21 else "12-17"
+    hours = f"<date_spec id='night-hours' hours='{span}'/>"
     date = f"<date_expression id='night-date' operation='date_spec'>{hours}</date_expression>"
     value = "<nvpair id='night-value' name='is-managed' value='false'/>"
     rule = f"<rule id='night-rule'>{date}</rule>"
