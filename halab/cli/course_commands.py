@@ -126,7 +126,7 @@ def run(
 
     Example: halab run --from 03 --to 05
     """
-    from halab.course import chain, chapters
+    from halab.course import chapters
 
     screen.stderr = as_json
     asked = chapters.pick(first, last)
@@ -135,7 +135,7 @@ def run(
         _refuse_output(markdown_file.absolute(), {})
     names = chapters.possible(asked, lab.settings)
     chapters.require_nodes(names, lab.settings.nodes)
-    chain.refuse_strangers_folder()
+    chapters.refuse_strangers_folder()
     if notebooks:
         _require_notebooks(notebooks, names)
     if lab.host.inside:
@@ -423,16 +423,17 @@ def reset(chapter: str) -> int:
 
     Example: halab reset 03-pacemaker
     """
-    from halab.course import chain, chapters
-    from halab.course import reset as chapter_reset
+    from halab.course import chapters
 
     (name,) = chapters.pick(chapter, chapter)
     lab = current()
-    chain.refuse_strangers_folder()
+    chapters.refuse_strangers_folder()
     if not lab.host.inside:
         return start_and_rerun_inside()
+    from halab.course.reset import reset_to
+
     with only_run(lab):
-        chapter_reset.reset_to(lab, chapter, printer())
+        reset_to(lab, chapter, printer())
     screen.print(f"the lab is at the start of {name}")
     if jupyterlab_open(lab):
         screen.print("restart the kernels of your open notebooks: they still know the old nodes")

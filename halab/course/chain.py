@@ -25,8 +25,7 @@ from papermill.exceptions import PapermillExecutionError
 
 from halab.core import errors
 from halab.core.errors import LabError, StudentError
-from halab.core.files import refuse_untrusted
-from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, ROOT, RUNS
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.course import chapters, checkpoints, papermill_engine, student_edition
@@ -45,16 +44,6 @@ VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
 #: Errors of a cell that are the lab's although no class of `halab.core.errors` has that name: a
 #: cell that takes longer than CELL_DEADLINE is interrupted, and libvirt belongs to the lab.
 LAB_ERRORS = ("KeyboardInterrupt", "libvirtError")
-
-
-def refuse_strangers_folder() -> None:
-    """Raise UsageError when other users may change what lies in the working directory.
-
-    An installed package starts its kernels there, and they import from there. A checkout's code
-    belongs to whoever owns the checkout anyway.
-    """
-    if not IN_CHECKOUT:
-        refuse_untrusted(ROOT, "working directory")
 
 
 class Run:

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.core.errors import UsageError, unknown
-from halab.core.paths import NOTEBOOKS
+from halab.core.files import refuse_untrusted
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, ROOT
 
 if TYPE_CHECKING:
     from nbformat import NotebookNode
@@ -146,3 +147,13 @@ def require_nodes(chosen: list[str], nodes: int) -> None:
                 f"{name} needs at least three nodes, and this lab has {nodes}",
                 fix="`halab down; HALAB_NODES=3 halab run`, or `halab run --to 03`",
             )
+
+
+def refuse_strangers_folder() -> None:
+    """Raise UsageError when other users may change what lies in the working directory.
+
+    An installed package starts its kernels there, and they import from there. A checkout's code
+    belongs to whoever owns the checkout anyway.
+    """
+    if not IN_CHECKOUT:
+        refuse_untrusted(ROOT, "working directory")

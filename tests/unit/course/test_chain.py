@@ -6,7 +6,6 @@ from typing import Any
 import nbformat
 import pytest
 
-from halab.core.errors import UsageError
 from halab.core.settings import Settings
 from halab.course import chain, chapters
 from halab.grading.report import Check
@@ -24,18 +23,6 @@ def notebooks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         (folder / f"{name}.ipynb").write_text("{}")
     monkeypatch.setattr(chapters, "NOTEBOOKS", folder)
     monkeypatch.setattr(chain, "RUNS", tmp_path / "runs")
-
-
-def test_an_installed_package_runs_no_chapters_where_others_may_put_modules(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(chain, "ROOT", tmp_path)
-    chain.refuse_strangers_folder()
-    monkeypatch.setattr(chain, "IN_CHECKOUT", False)
-    chain.refuse_strangers_folder()
-    tmp_path.chmod(0o1777)
-    with pytest.raises(UsageError, match="working directory: other users may write to"):
-        chain.refuse_strangers_folder()
 
 
 def test_papermill_does_not_format_the_braces_in_a_path() -> None:

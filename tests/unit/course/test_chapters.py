@@ -100,3 +100,15 @@ def test_text_and_exercises_say_how_long_a_chapter_takes() -> None:
     cells = [new_markdown_cell("word " * 1000)]
     cells += [new_code_cell(metadata={"halab": {"exercise": str(k)}}) for k in range(3)]
     assert chapters.facts("x", new_notebook(cells=cells)).minutes == 25
+
+
+def test_an_installed_package_runs_no_chapters_where_others_may_put_modules(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(chapters, "ROOT", tmp_path)
+    chapters.refuse_strangers_folder()
+    monkeypatch.setattr(chapters, "IN_CHECKOUT", False)
+    chapters.refuse_strangers_folder()
+    tmp_path.chmod(0o1777)
+    with pytest.raises(UsageError, match="working directory: other users may write to"):
+        chapters.refuse_strangers_folder()
