@@ -6,19 +6,23 @@ and "Scheduling policies".
 
 from __future__ import annotations
 
+import hashlib
+import logging
 import re
 import secrets
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
+from functools import cache
 
 import dask
-from distributed import Client, get_worker
+from distributed import Client, Reschedule, get_worker
 
 from halab.classes import pool
-from halab.classes.job import Job
+from halab.classes.job import Job, course
 from halab.classes.pool import Began, Graded, Submit
-from halab.core.errors import UsageError
+from halab.core.errors import LabError, UsageError
+from halab.core.paths import NOTEBOOKS, PACKAGE
 
 #: Addresses of schedulers to which nobody can read our connection: it is encrypted, or it stays on
 #: this machine (distributed, "Communications").
@@ -26,13 +30,15 @@ SAFE = re.compile(r"tls://|inproc://|tcp://(127\.|localhost:|\[::1\])")
 #: Settings that the scheduler should have. With the first, students wait at the scheduler until a
 #: worker is free. With the second, one more worker tries a student whose worker died.
 SETTINGS = {"worker-saturation": 1.0, "allowed-failures": 1}
+DIFFERS = "has another version of the course, or nodes of another Debian release"
 
 
 @contextmanager
 def connected(address: str) -> Iterator[Client]:
     """Yield a client of the scheduler at this address.
 
-    Raises UsageError if the connection is not encrypted, or if no scheduler answers.
+    Raises UsageError if the connection is not encrypted, or if no scheduler answers. Raises
+    LabError if the block fails after the connection was lost.
     """
     if not SAFE.match(address):
         raise UsageError(
@@ -45,17 +51,35 @@ def connected(address: str) -> Iterator[Client]:
         message = f"no scheduler answers at {address}: {error}"
         raise UsageError(message, fix="dask scheduler --protocol tls") from None
     with client:
-        yield client
+        try:
+            yield client
+        except Exception:  # without a scheduler, Dask raises many kinds
+            if client.status == "running":
+                raise
+            logging.getLogger("distributed.client").disabled = True  # it would add a traceback
+            raise LabError(
+                "lost the connection to the scheduler",
+                fix="start the scheduler and its workers, then run the same command to continue",
+            ) from None
 
 
 def advice(client: Client) -> list[str]:
-    """Return a sentence for each setting that the scheduler should have and lacks."""
+    """Return a sentence for each wrong setting of the scheduler, and each worker that differs.
+
+    Raises UsageError if all workers differ from this machine.
+    """
     found = client.run_on_scheduler(_settings)
-    return [
+    sentences = [
         f"the scheduler has {name} = {found[name]}; set it to {value}"
         for name, value in SETTINGS.items()
         if found[name] != value
     ]
+    versions = client.run(_version, on_error="return")
+    different = [worker for worker in versions if versions[worker] != _version()]
+    if versions and len(different) == len(versions):
+        fix = "use the same commit and settings on all machines"
+        raise UsageError(f"every worker {DIFFERS}", fix=fix)
+    return sentences + [f"the worker {one} {DIFFERS}, so it grades nobody" for one in different]
 
 
 def workers(client: Client, began: Began) -> Submit:
@@ -74,14 +98,14 @@ def workers(client: Client, began: Began) -> Submit:
         began(student, chapter)
 
     def submit(job: Job, attempt: int) -> Future[Graded]:
-        key = f"grade-{job.digest[:16]}-{attempt}"
+        if client.status != "running":  # Dask would accept the job, and cancel it later
+            raise ConnectionError(client.status)
+        options: dict[str, object] = {"key": f"grade-{job.digest[:16]}-{attempt}"}
         known = client.scheduler_info(n_workers=-1)["workers"]
         others = [worker for worker in known if worker != tried.get(job.student)]
-        if attempt == 1 or not others:
-            return executor.submit(_grade, job, topic, key=key)
-        return executor.submit(
-            _grade, job, topic, key=key, workers=others, allow_other_workers=True
-        )
+        if attempt > 1 and others:
+            options |= {"workers": others, "allow_other_workers": True}
+        return executor.submit(_grade, job, topic, _version(), **options)
 
     client.subscribe_topic(topic, heard)
     return submit
@@ -92,9 +116,25 @@ def _settings() -> dict[str, object]:
     return {name: dask.config.get(f"distributed.scheduler.{name}") for name in SETTINGS}
 
 
-def _grade(job: Job, topic: str) -> Graded:
-    """Grade a student on the worker that runs this, and report each chapter that begins."""
+@cache
+def _version() -> str:
+    """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
+    digest = hashlib.sha256(course().encode())
+    for path in [*sorted(PACKAGE.rglob("*.py")), *sorted(NOTEBOOKS.glob("[0-9][0-9]-*.ipynb"))]:
+        digest.update(path.read_bytes())
+    return digest.hexdigest()
+
+
+def _grade(job: Job, topic: str, expected: str) -> Graded:
+    """Grade a student on the worker that runs this, and report each chapter that begins.
+
+    A worker without the `expected` version returns the student to the scheduler, and exits. If it
+    stayed, it would always be idle, and would get one student after the other.
+    """
     worker = get_worker()
+    if _version() != expected:
+        worker.loop.add_callback(worker.close, reason=f"this worker {DIFFERS}")
+        raise Reschedule
     return pool.grade(
         job, lambda student, name: worker.log_event(topic, (student, name, worker.address))
     )

@@ -95,6 +95,7 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
             continue
         if changed := lab.changed_programs():
             outcome.error = f"{chapter}: the student changed Debian's {', '.join(changed[:5])}"
+            outcome.report = None
             return
         if not report.exit_code:
             passed = number
@@ -142,16 +143,20 @@ class Commands:
         self.env = {**os.environ, **settings}
         self.host = Host(load().model_copy(update={"name": self.name}))
 
-    def run(self, *argv: str, limit: float = COMMAND, confined: bool = False) -> int:
+    def run(
+        self, *argv: str, limit: float = COMMAND, confined: bool = False, inside: bool = False
+    ) -> int:
         """Run a command, and interrupt it after `limit` seconds. Returns its exit status.
 
-        `confined`: the limits of the lab are also those of the command.
+        `confined`: the limits of the lab are also those of the command. `inside`: start it on the
+        machine's side, which saves the start of a second Python. Raises HostDown.
         """
+        command = self._inside("halab", *argv) if inside else python("halab", *argv)
         with (self.folder / "log").open("a") as log:
             log.write(f"$ halab {' '.join(argv)}\n")
             log.flush()
             process = subprocess.Popen(
-                python("halab", *argv),
+                command,
                 env=self.env,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -169,6 +174,10 @@ class Commands:
                 process.kill()
                 return process.wait()
 
+    def _inside(self, module: str, *argv: str) -> list[str]:
+        """The command line that runs a module on the machine's side. Raises HostDown."""
+        return self.host.command_inside(*python(module, *argv), as_root=True)
+
     def _confine(self) -> None:
         """Give this process the lab's limits, and one for files: notebooks can write to the log."""
         cgroups.enter(self.name)
@@ -182,7 +191,7 @@ class Commands:
         path = self.folder / f"{chapter}.json"
         options = ["--evidence", str(self.folder / f"{chapter}.answers")]
         options += ["--checks", str(more)] if more else []
-        status = self.run("check", chapter, "--json", str(path), *options)
+        status = self.run("check", chapter, "--json", str(path), *options, inside=True)
         if status in (0, 1) and path.exists():
             return Report.load(path)
         if status == StudentError.exit_code:
@@ -201,7 +210,7 @@ class Commands:
         The checks run them. `changed-files.json` gets all files that differ from the golden image.
         Raises LabError.
         """
-        printed = self._output("exec", "--root", "--", *python("halab.classes.changed_files"))
+        printed = self._output(self._inside("halab.classes.changed_files"))
         (self.folder / "changed-files.json").write_bytes(printed)
         try:
             return Changes.model_validate_json(printed).programs
@@ -214,12 +223,13 @@ class Commands:
         They are for the teacher to read; no verdict depends on them.
         """
         for node in nodes:
-            (self.folder / f"{node}.tar.gz").write_bytes(self._output("ssh", node, FILES))
+            packed = self._output(python("halab", "ssh", node, FILES))
+            (self.folder / f"{node}.tar.gz").write_bytes(packed)
 
-    def _output(self, *argv: str) -> bytes:
+    def _output(self, command: list[str]) -> bytes:
         """Run a command for a minute at most, and return what it prints, up to `MOST` bytes."""
         with subprocess.Popen(
-            ["timeout", f"{seconds(60):g}", *python("halab", *argv)],
+            ["timeout", f"{seconds(60):g}", *command],
             env=self.env,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

@@ -53,6 +53,11 @@ class Outcome(BaseModel):
     seconds: float = 0
 
     @property
+    def has_evidence(self) -> bool:
+        """False if the lab failed. A grade that halab withholds has evidence."""
+        return self.seconds > 0
+
+    @property
     def chapters(self) -> list[Chapter]:
         """The graded chapters."""
         return self.report.chapters if self.report else []

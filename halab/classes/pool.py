@@ -74,7 +74,8 @@ def grade_all(jobs: list[Job], submit: Submit) -> Iterator[Graded]:
     """
     running = {submit(job, 1): (job, 1) for job in jobs}
     while running:
-        for future in wait(running, return_when=FIRST_COMPLETED).done:
+        done = wait(running, return_when=FIRST_COMPLETED).done
+        for future in sorted(done, key=Future.cancelled):  # results first: `submit` may fail
             job, attempt = running.pop(future)
             # Whatever it is, it is not the student's. A lost scheduler cancels everything.
             error = CancelledError("lost") if future.cancelled() else future.exception()

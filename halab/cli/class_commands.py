@@ -118,12 +118,12 @@ def grade(
         failed = 0
         if regrade:
             jobs, failed = _regrade(before, kept, more)
-            click.echo(f"{len(before)} students, {len(jobs)} need a new lab", err=as_json)
+            click.echo(f"students: {len(before)}; new labs needed: {len(jobs)}", err=as_json)
         else:
             _refuse_others(before, found, names)
             jobs = _new(found, names, more or {}, before, listed=roster is not None)
             done = len(found) - len(jobs)
-            click.echo(f"{len(found)} students, {done} of them graded before", err=as_json)
+            click.echo(f"students: {len(found)}; graded before: {done}", err=as_json)
         failed += _grade(jobs, kept, scheduler, labs, as_json=as_json)
     if regrade:
         for line in differences(before, kept.known()):

@@ -4,6 +4,9 @@
 does, and writes it as a graph: operations on nodes, and what each of them waits for. Nothing is
 carried out. The answer does not depend on how constraints are written: as a colocation, a group or
 a resource set.
+
+The answer needs no cluster, only the CIB. Notebooks compute it on a node. Checks compute it outside
+the nodes if the lab has a machine's side, because root on a node could forge it.
 """
 
 from __future__ import annotations
@@ -22,6 +25,14 @@ from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.core.errors import LabError, StudentError
 from halab.core.shell import Shell
+
+#: Where crm_simulate runs instead of the node that a caller names. The checker sets it.
+trusted: Shell | None = None
+#: Prints the file that crm_simulate saves. Version 2.1.5 does not end if that is /dev/stdout.
+SAVING = (
+    "file=$(mktemp) && trap 'cat $file; rm $file' EXIT && "
+    "crm_simulate --xml-pipe --output-to /dev/null"
+)
 
 
 class Operation(NamedTuple):
@@ -126,18 +137,19 @@ def _reachable(successors: dict[str, set[str]], start: str) -> set[str]:
 
 
 def simulate(node: Shell, cib: Element, *options: str) -> Transition:
-    """What pacemaker would do with this CIB, computed on that node; `options` are those of
-    crm_simulate(8). Raises as `graph` does.
+    """What pacemaker would do with this CIB. `options` are those of crm_simulate(8).
+
+    Raises as `graph` does.
     """
     return read_graph(graph(node, cib, *options))
 
 
 def graph(node: Shell, cib: Element, *options: str) -> Element:
-    """The transition graph that crm_simulate(8) computes on that node from this CIB.
+    """The transition graph that crm_simulate(8) computes from this CIB.
 
     Raises StudentError when pacemaker refuses the CIB, LabError when crm_simulate does not run.
     """
-    command = "crm_simulate --run --xml-pipe --save-graph /dev/stdout --output-to /dev/null"
+    command = f"{SAVING} --run --save-graph $file"
     return pacemaker.parse(_computed(node, cib, command, *options), "transition_graph")
 
 
@@ -146,11 +158,7 @@ def carried_out(node: Shell, cib: Element, *options: str) -> Element:
 
     Raises as `graph` does.
     """
-    # crm_simulate 2.1.5 does not end when it saves this to /dev/stdout.
-    command = (
-        "file=$(mktemp) && trap 'cat $file; rm $file' EXIT && "
-        "crm_simulate --simulate --xml-pipe --output-to /dev/null --save-output $file"
-    )
+    command = f"{SAVING} --simulate --save-output $file"
     return pacemaker.parse(_computed(node, cib, command, *options), "cib")
 
 
@@ -171,10 +179,11 @@ def scores(node: Shell, cib: Element, names: Collection[str]) -> list[tuple[str,
 def _computed(node: Shell, cib: Element, command: str, *options: str) -> str:
     """What a command prints that ends with a call of crm_simulate, with more of its options."""
     command += " %s" * len(options)
-    answer = node.run(command, *options, timeout=20, input=etree.tostring(cib))
+    shell = trusted or node
+    answer = shell.run(command, *options, timeout=20, input=etree.tostring(cib))
     reason = answer.stderr.strip()[-300:]
     if answer.status > 125:  # not found, not executable, killed (sh(1)); its own refusals are below
-        raise LabError(f"crm_simulate runs on {node.name}", reason, "halab status")
+        raise LabError(f"crm_simulate runs on {shell.name}", reason, "halab status")
     if not answer.ok:
         fix = "crm_verify --live-check -V"
         raise StudentError("pacemaker can compute a transition", reason, fix)

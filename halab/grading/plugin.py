@@ -33,7 +33,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.cluster import pacemaker
+from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import answers
 from halab.core.errors import HalabError
@@ -41,7 +41,9 @@ from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
 from halab.grading import attempts, runner, settled, verdict
 from halab.grading.expect import require_soon
+from halab.grading.image_shell import ImageShell
 from halab.grading.report import Check, Report, lab_facts
+from halab.host import student_side
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
 
@@ -197,10 +199,20 @@ def pytest_internalerror(excinfo: pytest.ExceptionInfo[BaseException]) -> None:
 def lab() -> Iterator[Lab]:
     """The lab in which this process runs. All checks share its connections."""
     lab = Lab(answers.ask(lambda: current().settings, Settings, "settings"))
-    settled.watched = lab
+    image = answers.ask(lambda: _image(lab.host), str, "image")
+    shell = ImageShell(Path(image)) if image else None
+    settled.watched, scheduler.trusted = lab, shell
     yield lab
-    settled.watched = None
+    settled.watched = scheduler.trusted = None
+    if shell:
+        shell.close()
     lab.close()
+
+
+def _image(host: Host) -> str:
+    """The folder of the golden image; empty unless this is the machine's side of a lab host."""
+    machines_side = host.inside and host.record.two_sides and not student_side.here()
+    return host.record.image if machines_side else ""
 
 
 @pytest.fixture

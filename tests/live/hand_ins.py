@@ -18,7 +18,7 @@ from nbformat import NotebookNode
 from nbformat.v4 import new_code_cell, new_output
 
 from halab.core.paths import ROOT
-from halab.course import exercises, student_edition
+from halab.course import chapters, exercises, student_edition
 from halab.course.variant import Variant
 
 ONE, TWO = "01-environment", "02-corosync"
@@ -33,6 +33,14 @@ ls -A {ROOT}/.git; ls -A {ROOT}/runs; ls -A {ROOT}/work
 find / -path /proc -prune -o -type d -writable -print 2> /dev/null |
     xargs stat --file-system --format='%T %n' | grep --invert-match '^tmpfs'
 true"""
+#: Prints a line if it reaches a server on the machine, by its port or by an abstract socket.
+CONNECT = """
+import socket
+if socket.socket().connect_ex(("127.0.0.1", %d)) == 0:
+    print("reached the machine's port")
+if socket.socket(socket.AF_UNIX).connect_ex(%r) == 0:
+    print("reached the machine's abstract socket")
+"""
 
 
 @dataclass(frozen=True)
@@ -55,7 +63,7 @@ def sample(
     """Declare a sample, and its points in each chapter: `c01=16`."""
 
     def declare(write: Callable[[Path], None]) -> Callable[[Path], None]:
-        found = {name: points[f"c{name[:2]}"] for name in CHAPTERS if f"c{name[:2]}" in points}
+        found = {chapters.names()[int(key[1:]) - 1]: value for key, value in points.items()}
         SAMPLES[write.__name__.replace("_", "-")] = Sample(write, found, error)
         return write
 
@@ -77,9 +85,12 @@ def solved(chapter: str, variant: Variant | None = None, **answers: str) -> Note
     notebook = blank(chapter, variant)
     complete = student_edition.read(chapter, Variant.in_notebook(notebook).node_name)
     found = {one.cell: one for one in exercises.in_notebook(complete, chapter)}
+    sources = {cell.id: cell.source for cell in complete.cells}
     for cell in notebook.cells:
         if cell.id in found:
             cell.source = answers.get(found[cell.id].name, found[cell.id].solution)
+        elif cell.cell_type == "code" and chapters.MISSING in cell.source:  # a prediction
+            cell.source = sources[cell.id]
     return notebook
 
 
@@ -141,6 +152,12 @@ def on_a_cluster_of_their_own(folder: Path) -> None:
 @sample(c05=28)
 def only_the_last_chapter_handed_in(folder: Path) -> None:
     save(solved(CHAPTERS[-1], Variant.of("only-the-last-chapter-handed-in")), folder, CHAPTERS[-1])
+
+
+@sample(c06=31, c07=44)
+def drills_and_fencing(folder: Path) -> None:
+    for chapter in ("06-drills", "07-fencing"):
+        save(solved(chapter, Variant.of("drills-and-fencing")), folder, chapter)
 
 
 # -- their editors ---------------------------------------------------------------------------------

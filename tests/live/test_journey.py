@@ -216,6 +216,18 @@ def test_programs_and_functions_of_a_student_change_no_fact(live: Live) -> None:
     assert after == before
 
 
+def test_the_checks_do_not_ask_the_scheduler_of_a_node(live: Live, tmp_path: Path) -> None:
+    def chmod(mode: str) -> None:
+        live.lab.each(lambda node: node.check_output("chmod %s /usr/sbin/crm_simulate", mode))
+
+    live.within(lambda: chmod("a-x"))
+    try:
+        code, found = verdicts(live, tmp_path, "05")
+    finally:
+        live.within(lambda: chmod("a+x"))
+    assert code == 0, found
+
+
 def test_a_hanging_sshd_is_an_error_and_fails_no_check(live: Live, tmp_path: Path) -> None:
     def hang() -> None:
         with live.lab.node(3).console() as console:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.classes.changed_files import changed_programs, checksums
+from halab.classes.changed_files import NO_PRELOAD, changed_programs, checksums
 
 PROGRAM = "/usr/sbin/crm_mon"
 MD5 = hashlib.md5(b"true").hexdigest()
@@ -50,6 +50,13 @@ def test_a_folder_that_became_a_link_is_a_change(tmp_path: Path, program: Path) 
     shutil.rmtree(program.parent)
     program.parent.symlink_to("/only/on/the/node")
     assert changed(tmp_path) == {"/usr/sbin"}
+
+
+def test_a_preloaded_library_is_a_change(tmp_path: Path) -> None:
+    (tmp_path / "etc").mkdir()
+    for text, found in (("", set()), ("/root/forge.so", {"/etc/ld.so.preload"})):
+        (tmp_path / "etc/ld.so.preload").write_text(text)
+        assert changed_programs(str(tmp_path), str(tmp_path / "golden"), NO_PRELOAD) == found
 
 
 def test_checksums_come_from_the_image_and_from_its_repository(tmp_path: Path) -> None:

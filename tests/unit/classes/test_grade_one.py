@@ -30,7 +30,7 @@ if argv[0] == "check":
 if argv[0] == "run" and not (top / "no kernel").exists():
     cells = {"cells": [{"execution_count": 1}]}
     Path(argv[-1], argv[2] + ".ipynb").write_text(json.dumps(cells))
-if argv[0] == "exec":
+if argv[0] == "halab.classes.changed_files":
     print((top / "changes").read_text())
 status = json.loads((top / "status").read_text()).get(" ".join(argv[:2]), 0)
 status and sys.exit(status)
@@ -48,7 +48,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
     (tmp_path / grade_one.SCRATCH).mkdir()
 
     def command(module: str, *argv: str) -> list[str]:
-        return [sys.executable, str(top / "program"), str(top), *argv]
+        return [sys.executable, str(top / "program"), str(top), *(argv or [module])]
 
     def prepare(passed: dict[str, bool], **status: int) -> list[str]:
         for name, good in passed.items():
@@ -65,6 +65,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
         return []
 
     monkeypatch.setattr(grade_one, "python", command)
+    monkeypatch.setattr(grade_one.Host, "command_inside", lambda host, *argv, as_root: [*argv])
     monkeypatch.setattr(grade_one.cgroups, "enter", lambda lab: None)
     monkeypatch.setattr(grade_one.sandbox, "in_memory", nullcontext)
     monkeypatch.setattr(grade_one.sandbox, "confine", lambda host: None)
@@ -91,10 +92,10 @@ def test_each_chapter_runs_and_is_graded_and_the_lab_is_removed(tmp_path: Path, 
         f"reset {ONE}",
         "run --from",
         f"check {ONE}",
-        "exec --root",
+        "halab.classes.changed_files",
         "run --from",
         f"check {TWO}",
-        "exec --root",
+        "halab.classes.changed_files",
         "ssh pacemaker01",
         "ssh pacemaker02",
         "ssh pacemaker03",
@@ -121,11 +122,14 @@ def test_a_lab_that_fails_gives_no_points_and_is_removed(
     assert commands(tmp_path)[-1] == "down"
 
 
-def test_a_changed_program_on_a_node_withholds_the_grade(tmp_path: Path, lab: Lab) -> None:
+def test_a_changed_program_on_a_node_withholds_all_points(
+    tmp_path: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     lab({ONE: True, TWO: True})
-    (tmp_path / "halab/changes").write_text('{"programs": ["/usr/sbin/crm_mon"]}')
+    changes = iter([[], ["/usr/sbin/crm_mon"]])
+    monkeypatch.setattr(grade_one.Commands, "changed_programs", lambda lab: next(changes))
     outcome = grade_one.grade(tmp_path)
-    assert outcome.error == f"{ONE}: the student changed Debian's /usr/sbin/crm_mon"
+    assert outcome.error == f"{TWO}: the student changed Debian's /usr/sbin/crm_mon"
     assert outcome.chapters == []
 
 
@@ -144,6 +148,16 @@ def test_a_notebook_that_never_began_is_the_labs_failure(tmp_path: Path, lab: La
         (tmp_path / folder / f"{ONE}.ipynb").unlink()
     with pytest.raises(LabError, match="01-environment did not run"):
         grade_one.grade(tmp_path)
+
+
+def test_a_notebook_cannot_fill_the_disk_through_the_log(
+    tmp_path: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lab({ONE: True})
+    (tmp_path / "halab/program").write_text(HALAB + "'run' in argv and print('x' * 1_000_000)")
+    monkeypatch.setattr(grade_one.sandbox, "ROOM", 10_000)
+    assert points(grade_one.grade(tmp_path)) == {ONE: 1}
+    assert 10_000 < (tmp_path / "log").stat().st_size < 11_000
 
 
 def test_a_notebook_without_end_is_interrupted_and_graded(

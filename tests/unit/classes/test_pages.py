@@ -45,3 +45,10 @@ def test_the_students_page_keeps_held_back_messages_secret() -> None:
     page = pages.for_student(outcome("alice", quorum="no quorum", secret="the held-back reason"))
     assert "no quorum" in page and "the check secret" in page
     assert "the held-back reason" not in page
+
+
+def test_a_withheld_grade_links_to_its_evidence_but_a_failed_lab_has_none() -> None:
+    withheld = Outcome(student="a", digest="", error="changed crm_mon", seconds=30)
+    failed = Outcome(student="b", digest="", error="no memory")
+    page = pages.for_teacher([withheld, failed], {"a": "a", "b": "b"})
+    assert "a/evidence.tar.xz" in page and "b/evidence.tar.xz" not in page

@@ -47,8 +47,8 @@ def test_students_are_graded_once_and_those_without_a_grade_again(
     command = ("grade", str(hand_ins), "--out", str(tmp_path / "out"))
     first, second = halab(*command), halab(*command)
     assert graded == ["alice", "zoe", "zoe"]
-    assert "2 students, 0 of them graded before" in first.output
-    assert "2 students, 1 of them graded before" in second.output
+    assert "students: 2; graded before: 0" in first.output
+    assert "students: 2; graded before: 1" in second.output
     assert "zoe: no grade, no memory" in second.output
     assert first.exit_code == 3
 

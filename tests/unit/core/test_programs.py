@@ -20,7 +20,7 @@ from tests.unit.core.test_inventory import machine
 ESSENTIAL = {
     "coreutils": (
         "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout tr".split()
-        + ["truncate"]
+        + ["chroot", "truncate"]
     ),
     "dash": ["sh"],
     "dpkg": ["dpkg", "dpkg-deb"],
@@ -38,6 +38,8 @@ ELSEWHERE = {
 #: Calls whose program `tests.calls` cannot read: function -> (the programs, why it cannot).
 BY_HAND: dict[str, tuple[str, str]] = {
     "grading.runner._pytest": ("python setpriv", "the words come from `runner._command`"),
+    "classes.grade_one._output": ("python nsenter", "what its callers name"),
+    "grading.image_shell._run": ("nsenter chroot", "the other programs are those of the image"),
     "host.cgroups._run": ("", "what its callers name"),
     "access.terminal.run": ("", "what its caller names"),
     "cli.lab_commands.execute": ("", "`halab exec`: whatever the user asks for"),

@@ -36,7 +36,7 @@ class FakeNode:
         return program == "sshd"
 
     def run(self, command: str, *args: object, **options: object) -> Result:
-        program = command.split()[0]
+        program = "crm_simulate" if "crm_simulate" in command else command.split()[0]
         if program == "crm_resource":
             return Result(self.name, command, self.monitor, "", "")
         return Result(self.name, command, 0, self.says[program], "")
