@@ -11,6 +11,7 @@ import shutil
 import socket
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import nbformat
@@ -18,6 +19,7 @@ import pytest
 from playwright.sync_api import expect, sync_playwright
 
 from halab.course import student_edition
+from halab.host import cgroups
 from tests.browser.desk import Desk
 from tests.chromium import FLAGS
 from tests.install import course_image
@@ -37,10 +39,13 @@ NAME = f"box-{os.getpid()}"
 
 
 @pytest.fixture(scope="module")
-def image(engine: Engine) -> str:
+def image(engine: Engine) -> Iterator[str]:
     """The name of the image, built from this checkout."""
     course_image.build(engine)
-    return IMAGE
+    yield IMAGE
+    for lab in (NAME, f"{NAME}-2"):  # a killed container leaves the empty cgroups of its lab
+        with suppress(OSError):
+            cgroups.remove(lab)
 
 
 @pytest.fixture(scope="module")
