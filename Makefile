@@ -2,7 +2,7 @@
 PY := .venv/bin/python
 HALAB := .venv/bin/halab
 
-.PHONY: setup run lab test lint test-unit test-live test-install test-class test-vm check nbval record book image wsl bench bench-class mutants exercises upstream pcs clean drills soak pictures
+.PHONY: setup run lab test lint test-unit test-live test-install test-class test-vm check nbval record book image wsl bench bench-class bench-profile mutants exercises upstream pcs clean drills soak pictures
 
 setup: ## install what is missing: Debian packages and .venv
 	@sh .ci/setup
@@ -66,7 +66,12 @@ bench: setup ## measure durations and memory beside the least that could do the 
 	$(PY) -m tests.bench --record $(if $(IMAGE),--image)
 
 bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 25 minutes)
-	$(PY) -m tests.bench.classes
+	$(PY) -m tests.bench.classes --labs 1 --students 3
+	$(PY) -m tests.bench.classes --labs 4 --students 12
+
+bench-profile: ## show which programs use the processors while halab works (takes about 6 minutes)
+	@sh .ci/setup linux-perf
+	$(PY) -m tests.bench.profiles
 
 mutants: setup ## break a running cluster in every known way, and verify that the checks notice; continues after an interruption (STAGE=05: only after chapter 05; AGAIN=1: everything again)
 	$(PY) -m tests.mutants.matrix --labs $(or $(LABS),2) $(if $(STAGE),--stage $(STAGE)) $(if $(AGAIN),--again)

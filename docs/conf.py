@@ -21,7 +21,6 @@ include_patterns = [
     "CONTRIBUTING.md",
     "docs/*.md",
     "notebooks/*",
-    "tests/bench/CLASSES.md",
     "tests/mutants/MATRIX.md",
     "tests/soak/RESULT.md",
     "tests/upstream/RESULT.md",

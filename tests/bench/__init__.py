@@ -10,5 +10,6 @@ chain.py        the times in the notebooks of a run
 grading.py      the times of verdicts
 table.py, plot.py, page.py    the result, as docs/speed.md shows it
 
-`make bench-class` measures whole classes: classes.py writes CLASSES.md.
+`make bench-class` measures whole classes: classes.py and class_table.py.
+`make bench-profile` shows which programs use the processors: profiles.py.
 """

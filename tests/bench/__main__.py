@@ -11,17 +11,13 @@ failed.
 import argparse
 import json
 import os
-import subprocess
 import sys
 import time
 from collections.abc import Sequence
-from datetime import date
-
-import psutil
 
 from halab.core.errors import HalabError
 from tests.bench import page, table
-from tests.bench.measuring import Figures, halab
+from tests.bench.measuring import Figures, conditions, halab
 from tests.bench.sections import SECTIONS, Section, image
 
 
@@ -80,17 +76,6 @@ def end_lab() -> None:
         print(f"  the lab did not end: {error}", flush=True)
 
 
-def conditions() -> dict[str, object]:
-    """Describe the code and the machine."""
-    commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], text=True).strip()
-    return {
-        "commit": commit,
-        "date": str(date.today()),
-        "cores": os.cpu_count(),
-        "memory": round(psutil.virtual_memory().total / 1e9),
-    }
-
-
 def main() -> int:
     """Measure, and print the table. Return the exit status."""
     chosen = arguments()
@@ -114,6 +99,9 @@ def main() -> int:
             rounds += 1
         if chosen.image:
             run("image", image)
+    except KeyboardInterrupt:
+        print("bench: interrupted; nothing was recorded", file=sys.stderr)
+        return 130
     finally:
         end_lab()
     about |= {"rounds": rounds, "minutes": round((time.monotonic() - start) / 60)}

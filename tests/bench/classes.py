@@ -1,153 +1,145 @@
-"""`make bench-class`: how many hand-ins an hour this machine grades, and what one of them costs.
+"""`make bench-class`: how many hand-ins this machine grades in an hour, and what one costs.
 
-    python -m tests.bench.classes [--students 12] [--labs 1 4]
+    python -m tests.bench.classes [--students 12] [--labs 4] [--dask]
 
-Each student hands in chapters 01 to 05 with our solutions. The class is graded once for each number
-of labs side by side; with a single lab, a quarter of it. Needs root and a quiet machine. Writes
-`CLASSES.md`.
+Grades one class, in which each student hands in chapters 01 to 05 with our solutions. Needs root
+and a quiet machine. The result replaces the same run in `CLASSES.json`, and in the book.
 """
 
 import argparse
 import json
 import os
 import subprocess
+import tarfile
 import threading
 import time
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
-from typing import NamedTuple
 
-import psutil
-
+from halab.classes.job import Outcome
+from halab.classes.results import Results
 from halab.core.command import python
 from halab.host import cgroups
-from tests.live.hand_ins import SAMPLES
+from tests.bench import class_table, page
+from tests.bench.class_table import Run
+from tests.bench.measuring import conditions, memory, processor_seconds, timed
+from tests.live import dask_programs
+from tests.live.hand_ins import CHAPTERS, ONE, SAMPLES
 
-RESULT = Path(__file__).parent / "CLASSES.md"
-TEXT = """# Classes, measured
-
-`make bench-class` makes this page. Commit {commit}, {date}, {cores} cores, {memory} GB of memory.
-
-{students} students handed in chapters 01 to 05 with our solutions. `halab grade` graded them with
-different numbers of labs side by side. With a single lab it graded a quarter of the class.
-
-{table}
-
-- *Processor time*: seconds of all cores together for one hand-in.
-- *Share of the ceiling*: the ceiling is the number of hand-ins an hour if the processors never had
-  to wait. We calculate it from the processor time in the first row.
-- *Memory*: the most memory that all processes of one lab used together. A page that several
-  processes share counts only once (PSS).
-- *Points*: whether the students got the same points as in the first row.
-"""
-
-
-COLUMNS = "labs, hand-ins an hour, processor time, share of the ceiling, memory, processes, points"
-
-
-class Row(NamedTuple):
-    """What one run over the whole class showed."""
-
-    labs: int
-    wall: float
-    cpu: float
-    memory: int
-    processes: int
-    points: dict[str, dict[str, float]]
+#: What corosync logs when a member is lost without a goodbye (corosync, exec/totemsrp.c).
+LOST = b"Failed to receive the leave message"
+#: The chapters lose a member on purpose, once in chapter 02 and once in chapter 05.
+PLANNED = 2
+WORKERS = 2
 
 
 class Watch(threading.Thread):
-    """Looks every few seconds at the labs that grade, for the largest one."""
+    """Finds the most memory (MiB) and processes that a lab has while it grades."""
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
         self.over = threading.Event()
-        self.memory = self.processes = 0
+        self.memory, self.processes = 0.0, 0
 
     def run(self) -> None:
-        while not self.over.wait(5):
-            for folder in cgroups.ROOT.glob("**/halab-grade-*"):
-                self._look(folder.name.removeprefix("halab-"))
-
-    def _look(self, lab: str) -> None:
-        pids = cgroups.processes(lab)
-        memory = 0
-        for pid in pids:
-            try:
-                memory += psutil.Process(pid).memory_full_info().pss
-            except psutil.Error:
-                continue
-        self.memory = max(self.memory, memory)
-        self.processes = max(self.processes, len(pids))
+        while not self.over.wait(15):  # reading PSS takes processor time
+            folders = cgroups.folders("grade-*")
+            for folder in folders[0].parent.glob(folders[0].name):
+                pids = cgroups.processes(folder.name.removeprefix("halab-"))
+                self.memory = max(self.memory, memory(pids))
+                self.processes = max(self.processes, len(pids))
 
 
-def busy() -> float:
-    """The processor seconds that this machine has worked since it started."""
-    times = psutil.cpu_times()
-    return times.user + times.nice + times.system + times.softirq + times.irq
-
-
-def measure(hand_ins: Path, labs: int, out: Path) -> Row:
-    """Grade the hand-ins in a folder with this many labs side by side."""
-    argv = ["grade", str(hand_ins), "--to", "05", "--labs", str(labs), "--out", str(out), "--json"]
-    watch = Watch()
-    watch.start()
-    start, before = time.monotonic(), busy()
-    done = subprocess.run(python("halab", *argv), check=True, stdout=subprocess.PIPE, text=True)
-    wall, cpu = time.monotonic() - start, busy() - before
-    watch.over.set()
-    events = [json.loads(line) for line in done.stdout.splitlines()]
-    points = {event["student"]: event["points"] for event in events if "points" in event}
-    return Row(labs, wall, cpu, watch.memory, watch.processes, points)
-
-
-def main() -> None:
-    """Measure, print and write the table."""
-    parser = argparse.ArgumentParser(prog="python -m tests.bench.classes")
-    parser.add_argument("--students", type=int, default=12)
-    parser.add_argument("--labs", type=int, nargs="+", default=[1, 4])
-    options = parser.parse_args()
-    rows = []
-    with TemporaryDirectory(prefix="bench-") as name:
-        for labs in options.labs:
-            hand_ins = Path(name, f"in-{labs}")
-            for number in range(options.students if labs > 1 else options.students // 4):
-                (hand_ins / f"student-{number:02d}").mkdir(parents=True)
-                SAMPLES["everything-right"].write(hand_ins / f"student-{number:02d}")
-            rows.append(measure(hand_ins, labs, Path(name, f"out-{labs}")))
-            print(table(rows)[-1], flush=True)
-    commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], text=True).strip()
-    RESULT.write_text(
-        TEXT.format(
-            commit=commit,
-            date=time.strftime("%Y-%m-%d"),
-            cores=os.cpu_count(),
-            memory=round(psutil.virtual_memory().total / 1e9),
-            students=options.students,
-            table="\n".join(table(rows)),
-        )
+def measure(folder: Path, students: int, labs: int, dask: bool) -> Run:
+    """Grade a class in an empty folder, with this many labs side by side."""
+    for number in range(students):
+        (folder / "in" / f"student-{number:02d}").mkdir(parents=True)
+        SAMPLES["everything-right"].write(folder / "in" / f"student-{number:02d}")
+    argv = python("halab", "grade", str(folder / "in"), f"--out={folder / 'out'}", "--json")
+    env, watch = dict(os.environ), Watch()
+    with ExitStack() as stack:
+        if dask:
+            cluster = stack.enter_context(dask_programs.cluster(folder))
+            for _ in range(WORKERS):
+                cluster.worker(f"--nthreads={labs // WORKERS}")
+            cluster.wait_for_workers(WORKERS)
+            with cluster.client() as client:
+                task = empty_task(client.get_executor(pure=False))
+            argv.append(f"--scheduler={cluster.address}")
+            env |= cluster.env
+        else:
+            task = empty_task(stack.enter_context(ThreadPoolExecutor(labs)))
+            argv.append(f"--labs={labs}")
+        watch.start()
+        stack.callback(watch.over.set)
+        start, before = time.monotonic(), processor_seconds()
+        done = subprocess.run(argv, env=env, stdout=subprocess.PIPE, text=True, check=False)
+        seconds, work = time.monotonic() - start, processor_seconds() - before
+    begun = [json.loads(line).get("running") for line in done.stdout.splitlines()]
+    results = Results(folder / "out")
+    outcomes = results.known()
+    return Run(
+        about=conditions(),
+        labs=labs,
+        dask=dask,
+        students=students,
+        seconds=round(seconds),
+        work=round(work),
+        task=round(task, 6),
+        memory=round(watch.memory),
+        processes=watch.processes,
+        repeated=begun.count(ONE) - students,
+        flapped=sum(lost_members(results.evidence(name)) > PLANNED for name in outcomes),
+        wrong=students - sum(map(all_passed, outcomes.values())),
     )
 
 
-def table(rows: list[Row]) -> list[str]:
-    """The lines of the table."""
-    ceiling = 3600 * (os.cpu_count() or 1) * len(rows[0].points) / rows[0].cpu
-    lines = [f"| {COLUMNS.replace(', ', ' | ')} |", "|" + "---|" * len(COLUMNS.split(", "))]
-    for row in rows:
-        students = len(row.points)
-        rate = 3600 * students / row.wall
-        same = "the same" if rows[0].points.items() <= row.points.items() else "DIFFERENT"
-        cells = [
-            str(row.labs),
-            f"{rate:.0f}",
-            f"{row.cpu / students:.0f}",
-            f"{100 * rate / ceiling:.0f} %",
-            f"{row.memory / 1e6:.0f} MB",
-            str(row.processes),
-            same,
-        ]
-        lines.append(f"| {' | '.join(cells)} |")
-    return lines
+def empty_task(executor: Executor) -> float:
+    """The seconds from submitting a task that does nothing until its result arrives."""
+    return median(timed(lambda: executor.submit(int).result()) for _ in range(50))
+
+
+def all_passed(outcome: Outcome) -> bool:
+    """True if every check of the five chapters passed. Prints what did not."""
+    checks = [check for chapter in outcome.chapters for check in chapter.checks]
+    wrong = [f"{check.id}: {check.message}" for check in checks if check.verdict != "passed"]
+    if len(outcome.chapters) != len(CHAPTERS):
+        wrong.append(outcome.error or "; ".join(outcome.notes))
+    for line in wrong:
+        print(f"{outcome.student}: {line}")
+    return not wrong
+
+
+def lost_members(evidence: Path) -> int:
+    """How often a member was lost, according to the node that saw the most losses."""
+    if not evidence.exists():
+        return 0
+    counts = [0]
+    with tarfile.open(evidence) as archive:
+        for member in archive:
+            if member.name.endswith(".tar.gz") and member.size:
+                with tarfile.open(fileobj=archive.extractfile(member)) as files:
+                    journal = files.extractfile("run/journal.txt")
+                    counts.append(journal.read().count(LOST) if journal else 0)
+    return max(counts)
+
+
+def main() -> None:
+    """Measure one class, record it, and print the table of all classes."""
+    parser = argparse.ArgumentParser(prog="python -m tests.bench.classes")
+    parser.add_argument("--students", type=int, default=12)
+    parser.add_argument("--labs", type=int, default=4, help="labs side by side")
+    parser.add_argument("--dask", action="store_true", help="let two Dask workers share the labs")
+    options = parser.parse_args()
+    if options.dask and options.labs % WORKERS:
+        parser.error("two workers cannot share an odd number of labs")
+    with TemporaryDirectory(prefix="bench-") as name:
+        class_table.add(measure(Path(name), options.students, options.labs, options.dask))
+    page.rewrite()
+    print(class_table.markdown(class_table.load()))
 
 
 if __name__ == "__main__":

@@ -5,9 +5,11 @@ programs that they run in the lab host produce figures. `Figures` collects them 
 """
 
 import os
+import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
+from datetime import date
 
 import psutil
 
@@ -21,6 +23,17 @@ Figures = dict[str, list[float]]
 LAB = os.environ.get("HALAB_NAME", "bench")
 #: Seconds that one command may take.
 DEADLINE = 600
+
+
+def conditions() -> dict[str, object]:
+    """Describe the code and the machine."""
+    commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], text=True).strip()
+    return {
+        "commit": commit,
+        "date": str(date.today()),
+        "cores": os.cpu_count(),
+        "memory": round(psutil.virtual_memory().total / 1e9),
+    }
 
 
 def timed(work: Callable[[], object]) -> float:

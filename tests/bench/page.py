@@ -12,6 +12,7 @@ from halab.desk.picture import svg
 from tests.bench import plot, table
 
 RESULT = Path(__file__).with_name("RESULT.json")
+PROFILE = RESULT.with_name("PROFILE.json")
 PAGE = ROOT / "docs" / "speed.md"
 PICTURE = ROOT / "docs" / "images" / "speed.svg"
 TEXT = """# Speed and memory
@@ -76,5 +77,10 @@ def write(result: dict[str, Any]) -> None:
         PICTURE.write_text(svg(plot.draw(rows)) + "\n")
 
 
-if __name__ == "__main__":
+def rewrite() -> None:
+    """Write the page from the recorded results."""
     write(json.loads(RESULT.read_text()))
+
+
+if __name__ == "__main__":
+    rewrite()

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from tests.bench.measuring import Figures
 
-HEAD = "| what | median | spread | floor | its median | ratio |"
+HEAD = ["what", "median", "spread", "floor", "its median", "ratio"]
 
 
 class Line(NamedTuple):
@@ -98,7 +98,7 @@ def rows(figures: Figures) -> list[Row]:
 
 def markdown(rows: Sequence[Row]) -> str:
     """The table as Markdown."""
-    lines = [HEAD, "|---|---|---|---|---|---|"]
+    lines = [HEAD]
     for row in rows:
         cells = [
             row.line.what,
@@ -108,7 +108,14 @@ def markdown(rows: Sequence[Row]) -> str:
             f"{number(row.floor)} {row.line.unit}",
             number(row.ratio),
         ]
-        lines.append(f"| {' | '.join(cells)} |")
+        lines.append(cells)
+    return grid(lines)
+
+
+def grid(rows: Sequence[Sequence[object]]) -> str:
+    """Any rows as a Markdown table. The first row is its head."""
+    lines = [f"| {' | '.join(map(str, cells))} |" for cells in rows]
+    lines.insert(1, "|---" * len(rows[0]) + "|")
     return "\n".join(lines)
 
 
