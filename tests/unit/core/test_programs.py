@@ -39,7 +39,7 @@ ELSEWHERE = {
 BY_HAND: dict[str, tuple[str, str]] = {
     "grading.runner._pytest": ("python setpriv", "the words come from `runner._command`"),
     "classes.grade_one._output": ("python nsenter", "what its callers name"),
-    "grading.image_shell._run": ("nsenter chroot", "the other programs are those of the image"),
+    "classes.grade_one.run": ("python nsenter", "halab, outside or inside the lab host"),
     "host.cgroups._run": ("", "what its callers name"),
     "access.terminal.run": ("", "what its caller names"),
     "cli.lab_commands.execute": ("", "`halab exec`: whatever the user asks for"),
