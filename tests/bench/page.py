@@ -4,12 +4,13 @@ python -m tests.bench.page      # write the page again, from RESULT.json
 """
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
 from halab.core.paths import ROOT
 from halab.desk.picture import svg
-from tests.bench import plot, table
+from tests.bench import class_table, plot, table
 
 RESULT = Path(__file__).with_name("RESULT.json")
 PROFILE = RESULT.with_name("PROFILE.json")
@@ -49,14 +50,67 @@ Rounds: {rounds}, in {minutes} minutes.
 - *Processor time* is the sum over all cores.
 - *Memory*: a page that several processes share counts only once (PSS).
 
+## Our goals
+
+{goals}
+
+## Where the time goes
+
+`make bench-profile` samples all cores with `perf` while one command runs. The table shows seconds.
+*Typed* and *chapters* are chapters 01 to 05, typed over SSH and run as notebooks. *All pass* and
+*one fails* are `halab check 04`.
+
+{profiles}
+
+This is why we miss some goals on two cores:
+
+- **`halab up`** starts libvirt and several Python programs, and each node boots systemd. Plain
+  nodes do none of this. systemd alone keeps both cores busy for about as long as the floor takes.
+- **The chapters** do more than the floor: they reboot nodes, break the cluster more often, show its
+  state, and check it. Kernels, checks and halab's own programs use less than a quarter of the
+  processor time. Even the floor uses about as much processor time as our goal allows.
+- **Checks that pass** spend half of their processor time in systemd and the cluster's programs,
+  which answer their questions. Some checks also wait, to see that a state lasts.
+- **A check that fails** waits one second, and then watches the cluster for at least three more. It
+  must watch for as long as corosync needs to notice a lost member. Otherwise a correct cluster
+  could fail while it is still changing.
+- **`halab reset`** boots the nodes, waits for a membership and a DC, and then checks the result.
+  Each step needs the one before it, so the cores are often idle.
+
+## Whole classes
+
+Each student hands in chapters 01 to 05 with our solutions, and `halab grade` grades the class.
+
+{classes}
+
+- *Share of the ceiling*: the ceiling is the number of hand-ins per hour if no core were ever idle.
+  We calculate it, and the *speed-up*, from the first column.
+- *An empty task*: the time to submit a task that does nothing, and to get its result.
+- *Lost a member*: hand-ins in which corosync lost a member more often than the chapters intend.
+- *Got a wrong verdict*: hand-ins in which any check did not pass.
+
+One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
+A class with mistakes takes longer: after a chapter with lost points, halab builds a new cluster.
+
 ## Measure it yourself
 
     make bench                                  # all but the image; writes this page
     .venv/bin/python -m tests.bench up chain    # only these sections; writes nothing
     .venv/bin/python -m tests.bench --help      # the other sections and options
-
-`make bench-class` measures how many hand-ins this machine grades in an hour.
+    make bench-profile                          # where the time goes
+    make bench-class                            # two small classes
+    .venv/bin/python -m tests.bench.classes --students 60 --dask
 """
+RATIO = "times the floor"
+#: What we aim for: a title, an expression for the names of its figures, the limit, and its unit.
+GOALS = [
+    ("`halab up`", "up 1 x 3", 1.3, RATIO),
+    ("chapters 01 to 05", "chain", 1.7, RATIO),
+    ("their processor time", "chain work", 36, "s"),
+    ("checks of a chapter, all pass", "checks ..", 2, "s"),
+    ("checks of a chapter, one fails", "red verdict", 6, "s"),
+    ("`halab reset`", "reset ..", 15, "s"),
+]
 
 
 def text(result: dict[str, Any]) -> str:
@@ -67,7 +121,35 @@ def text(result: dict[str, Any]) -> str:
         parts = [table.markdown(rows), f"![{plot.sentence(rows)}](images/speed.svg)"]
     for name, reasons in result["failures"].items():
         parts.append(f"Failures of the section `{name}`: {len(reasons)}. RESULT.json says why.")
-    return TEXT.format(**result["about"], result="\n\n".join(parts))
+    return TEXT.format(
+        **result["about"],
+        result="\n\n".join(parts),
+        goals=goals(rows),
+        profiles=profiles(json.loads(PROFILE.read_text())),
+        classes=class_table.markdown(class_table.load()),
+    )
+
+
+def goals(rows: list[table.Row]) -> str:
+    """A table of the goals. A goal for several figures is met only if all of them meet it."""
+    lines = [["what", "goal", "measured", "met"]]
+    for title, names, limit, unit in GOALS:
+        chosen = [row for row in rows if re.fullmatch(names, row.line.figure)]
+        values = [row.ratio if unit == RATIO else row.median for row in chosen]
+        if values:
+            measured = " to ".join(map(table.number, sorted({min(values), max(values)})))
+            met = "yes" if max(values) <= limit else "no"
+            lines.append([title, f"{limit} {unit}", f"{measured} {unit}", met])
+    return table.grid(lines)
+
+
+def profiles(recorded: dict[str, Any]) -> str:
+    """A table of what `tests.bench.profiles` recorded, with one column per command."""
+    columns = recorded["profiles"]
+    lines = [[f"commit {recorded['about']['commit']}", *columns]]
+    for title in columns["up"]:
+        lines.append([title, *(column[title] for column in columns.values())])
+    return table.grid(lines)
 
 
 def write(result: dict[str, Any]) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from halab.core.errors import LabError
 from tests.bench import __main__ as bench
-from tests.bench import chain, floors, page, plot, sections, table
+from tests.bench import chain, class_table, floors, page, plot, profiles, sections, table
 from tests.bench.sections import SECTIONS
 from tests.drawings import faults, words
 
@@ -224,3 +224,29 @@ def test_a_run_without_figures_has_a_page_too() -> None:
 
 def test_the_committed_page_shows_the_committed_result() -> None:
     assert page.PAGE.read_text() == page.text(json.loads(page.RESULT.read_text()))
+
+
+def test_a_goal_for_several_figures_is_met_only_if_the_slowest_meets_it() -> None:
+    assert "| 15 s | 14 s | yes |" in page.goals(table.rows(FIGURES))
+    assert "| 15 s | 14 to 16 s | no |" in page.goals(table.rows(FIGURES | {"reset 02": [16.0]}))
+
+
+def test_a_profile_knows_python_by_its_command_line_and_ignores_idle_cores() -> None:
+    second = " swapper 0\n python -7\n Thread 2 -8\n crm -9\n crm_mon -10\n" * profiles.FREQUENCY
+    pythons = {-7: "python -m ipykernel_launcher halab", -8: "python -P -m halab run"}
+    found = profiles.seconds_by_group(second, pythons)
+    assert {title: seconds for title, seconds in found.items() if seconds} == {
+        "processor time": 4,
+        "kernels of notebooks": 1,
+        "halab's commands and daemons": 1,
+        "`crm`": 1,
+        "corosync, pacemaker and their tools": 1,
+    }
+
+
+def test_the_first_class_gives_the_ceiling_and_the_speed_up() -> None:
+    facts = {"about": ABOUT, "students": 2, "seconds": 200, "work": 160}
+    alone = class_table.load()[0].model_copy(update=facts)
+    shown = class_table.markdown([alone, alone.model_copy(update={"seconds": 100, "work": 190})])
+    assert "| speed-up | 1.0 | 2.0 |" in shown
+    assert "| share of the ceiling | 40 % | 80 % |" in shown
