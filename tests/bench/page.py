@@ -62,7 +62,7 @@ Rounds: {rounds}, in {minutes} minutes.
 
 {profiles}
 
-This is why we miss some goals on two cores:
+This is why we miss our goals on two cores:
 
 - **`halab up`** starts libvirt and several Python programs, and each node boots systemd. Plain
   nodes do none of this. systemd alone keeps both cores busy for about as long as the floor takes.
