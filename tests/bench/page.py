@@ -80,6 +80,7 @@ This is why we miss our goals on two cores:
 ## Whole classes
 
 Each student hands in chapters 01 to 05 with our solutions, and `halab grade` grades the class.
+With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 {classes}
 
