@@ -122,7 +122,15 @@ def test_a_lab_that_fails_gives_no_points_and_is_removed(
     assert commands(tmp_path)[-1] == "down"
 
 
-def test_a_changed_program_on_a_node_withholds_all_points(
+def test_a_changed_program_on_a_node_withholds_the_grade(tmp_path: Path, lab: Lab) -> None:
+    lab({ONE: True, TWO: True})
+    (tmp_path / "halab/changes").write_text('{"programs": ["/usr/sbin/crm_mon"]}')
+    outcome = grade_one.grade(tmp_path)
+    assert outcome.error == f"{ONE}: the student changed Debian's /usr/sbin/crm_mon"
+    assert outcome.chapters == []
+
+
+def test_a_withheld_grade_has_no_points_of_earlier_chapters(
     tmp_path: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab({ONE: True, TWO: True})
