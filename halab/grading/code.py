@@ -74,9 +74,16 @@ def _constant(value: object) -> str:
     if isinstance(value, re.Pattern):
         return str(value.pattern)
     try:
-        return json.dumps(value, sort_keys=True)
+        return json.dumps(value, sort_keys=True, default=_members)
     except TypeError:
         return ""
+
+
+def _members(value: object) -> list[str]:
+    """Return the members of a set in a fixed order. Raises TypeError for anything else."""
+    if not isinstance(value, set | frozenset):
+        raise TypeError(type(value))
+    return sorted(map(_constant, value))
 
 
 def _plain(tree: ast.Module) -> str:

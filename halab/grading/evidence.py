@@ -12,6 +12,7 @@ of a check with a new question.
 import hashlib
 import json
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +20,7 @@ import pytest
 
 from halab.core import answers
 from halab.core.answers import NotRecorded
+from halab.core.paths import PACKAGE
 from halab.grading import plugin, runner
 from halab.grading.code import code_of
 from halab.grading.report import Report
@@ -83,9 +85,15 @@ def _is_new(item: pytest.Item) -> bool:
 
 
 def _code(item: pytest.Item) -> str:
-    """A digest of the code of a check, and of the arguments of its marker."""
+    """A digest of the code of a check, the arguments of its marker, and `halab.cluster`."""
     assert isinstance(item, pytest.Function)
     folders = (item.path.parent, item.config.rootpath)
-    parts = [json.dumps(plugin.mark_of(item), sort_keys=True, default=str)]
+    parts = [json.dumps(plugin.mark_of(item), sort_keys=True, default=str), _cluster_code()]
     parts += sorted(code_of(item.function, folders))
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]
+
+
+@cache
+def _cluster_code() -> str:
+    """The source of `halab.cluster`, which parses the cluster's answers for all checks."""
+    return "".join(path.read_text() for path in sorted((PACKAGE / "cluster").glob("*.py")))

@@ -118,8 +118,11 @@ def with_dependent(items: list[pytest.Item], wanted: set[str]) -> list[pytest.It
 
 
 def _needs(item: pytest.Item) -> set[str]:
-    """The ids of the checks that a check needs."""
-    return {f"{_chapter(item)}/{name}" for name in mark_of(item).get("needs", ())}
+    """The possible ids of the checks that a check needs: public ones and held-back ones."""
+    places = [_chapter(item)]
+    if _held_back(item):
+        places.append(f"{_chapter(item)}/held-back")
+    return {f"{place}/{name}" for place in places for name in mark_of(item).get("needs", ())}
 
 
 def _rests_on(item: pytest.Function) -> list[str]:

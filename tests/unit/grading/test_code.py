@@ -17,3 +17,7 @@ def test_comments_and_docstrings_do_not_count() -> None:
     one = ast.parse('def f():\n    """One."""\n    return 1  # why')
     other = ast.parse("def f():\n    return 1")
     assert code._plain(one) == code._plain(other)
+
+
+def test_the_members_of_a_set_count() -> None:
+    assert code._constant({"allowed": {"a", "b"}}) != code._constant({"allowed": {"a"}})

@@ -73,3 +73,17 @@ def test_a_check_with_a_new_question_needs_the_lab(again: Callable) -> None:
 
 def test_a_removed_check_costs_no_points(again: Callable) -> None:
     assert list(again("def test_size", "def size")) == ["name", "runs", "after"]
+
+
+def test_a_held_back_check_runs_again_with_the_one_that_it_needs(
+    write: Callable[..., Path], path: Path, tmp_path: Path
+) -> None:
+    write("def test_public(): pass")
+    more, kept = tmp_path / "more", tmp_path / "answers"
+    more.mkdir()
+    text = CHECKS.format(count=str(tmp_path / "count"))
+    (more / "test_02_corosync.py").write_text(text)
+    runner.run(["02-corosync"], path, keep=kept, more=more)
+    (more / "test_02_corosync.py").write_text(text.replace('== "pacemaker01"', '== "other"'))
+    report = runner.again(["02-corosync"], path, kept, more=more)
+    assert found(report)["held-back/after"].verdict == "skipped"
