@@ -73,10 +73,20 @@ def _read(data: bytes) -> NotebookNode:
         for cell in notebook.cells:
             text = cell.source.replace("\r\n", "\n").replace("\r", "\n")
             cell.source = text.encode(errors="replace").decode()  # half of a character
+            _refuse_malformed(cell)
+        if not isinstance(notebook.metadata, dict):
+            raise TypeError("metadata")
     except Exception as error:  # nbformat raises many kinds
         why = type(error).__name__
         raise StudentError(f"Jupyter cannot open the file as a notebook ({why})") from None
     return notebook
+
+
+def _refuse_malformed(cell: NotebookNode) -> None:
+    """Raise TypeError if a cell lacks a field that we read. nbformat only logs this."""
+    for field, kind in (("cell_type", str), ("id", str), ("metadata", dict)):
+        if not isinstance(cell.get(field), kind):
+            raise TypeError(field)
 
 
 def _chapter(notebook: NotebookNode, node_name: str) -> str:

@@ -102,7 +102,7 @@ def prepare(
         notes += [f"{copy.chapter}: {note}" for note in copy.notes]
         if own and copy.variant.node_name not in (own.node_name, Variant().node_name):
             notes.append(f"{copy.chapter} was made for another student's cluster")
-    if missing := [chapter for chapter in chapters if chapter not in copies]:
+    if missing := [chapter[:2] for chapter in chapters if chapter not in copies]:
         notes.append(f"not handed in: {', '.join(missing)}")
     notebooks = {name: nbformat.writes(copies[name].notebook) for name in sorted(copies)}
     return Job(
@@ -111,8 +111,21 @@ def prepare(
         checks=checks,
         notes=notes,
         course=course(),
-        variant=next((copy.variant for copy in copies.values()), Variant()),
+        variant=_variant([copy.variant for copy in copies.values()], own),
     )
+
+
+def _variant(found: list[Variant], own: Variant | None) -> Variant:
+    """The variant of the first notebook.
+
+    A notebook without metadata tells only the nodes' name. Then the other values come from another
+    notebook or from the roster, if the name is the same there.
+    """
+    bare = Variant(node_name=found[0].node_name) if found else Variant()
+    for variant in [*found, own]:
+        if variant and variant != bare and variant.node_name == bare.node_name:
+            return variant
+    return bare
 
 
 def _rank(notebook: Notebook) -> tuple[bool, int, str]:

@@ -192,3 +192,10 @@ def test_any_notebook_is_a_chapter_or_refused(solved: NotebookNode, drawn: st.Da
         part[name] = drawn.draw(JSON)
     with suppress(StudentError):
         nbformat.writes(copy_of(json.dumps(text).encode()).notebook).encode()
+
+
+@pytest.mark.parametrize("odd", [{}, {"cell_type": 7}, {"cell_type": "raw", "id": 7}])
+def test_a_chapter_with_a_malformed_cell_is_refused(handed_in: NotebookNode, odd: dict) -> None:
+    handed_in.cells.append({"id": "x", "metadata": {}, "source": "x"} | odd)
+    with pytest.raises(StudentError, match="Jupyter cannot open the file"):
+        copy_of(json.dumps(handed_in).encode())

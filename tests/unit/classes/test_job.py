@@ -7,6 +7,7 @@ import nbformat
 from halab.classes.hand_ins import HandIn, Notebook
 from halab.classes.job import Job, prepare
 from halab.course import student_edition
+from halab.course.variant import Variant
 
 ONE, TWO = "01-environment", "02-corosync"
 
@@ -34,7 +35,7 @@ def test_what_is_missing_refused_or_there_twice_is_named() -> None:
     assert made.notes == [
         "01-environment: class/alice/copy.ipynb is a second copy, and was ignored",
         "other.ipynb was refused: Jupyter cannot open the file as a notebook (ValidationError)",
-        "not handed in: 02-corosync",
+        "not handed in: 02",
     ]
 
 
@@ -46,3 +47,12 @@ def test_chapters_that_are_not_graded_are_left_out() -> None:
 def test_the_digest_is_that_of_the_work() -> None:
     same = [job(notebook(ONE, name)).digest for name in ("a.ipynb", "b.ipynb")]
     assert same[0] == same[1] != job(notebook(TWO)).digest
+
+
+def test_the_roster_completes_a_variant_whose_metadata_an_editor_removed() -> None:
+    own = Variant.of("alice")
+    edition = student_edition.student_chapter(student_edition.read(ONE, own.node_name), ONE)
+    edition.metadata = {}
+    stripped = Notebook(PurePosixPath("a.ipynb"), nbformat.writes(edition).encode)
+    assert prepare(HandIn("alice", [stripped]), [ONE], {}, own).variant == own
+    assert prepare(HandIn("alice", [notebook(ONE)]), [ONE], {}, own).variant == Variant()
