@@ -49,6 +49,25 @@ def mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
     return sorted(found.values(), key=lambda one: -len(one.students))
 
 
+@dataclass
+class Verdicts:
+    """A chapter's verdicts. `titles`: check id -> title. `rows`: student -> check id -> check."""
+
+    titles: dict[str, str] = field(default_factory=dict)
+    rows: dict[str, dict[str, Check]] = field(default_factory=dict)
+
+
+def verdicts(outcomes: Iterable[Outcome]) -> dict[str, Verdicts]:
+    """Return chapter -> the verdicts of the students who handed it in."""
+    found: dict[str, Verdicts] = defaultdict(Verdicts)
+    for outcome in outcomes:
+        for chapter in outcome.chapters:
+            table = found[chapter.name]
+            table.titles |= {check.id: check.title for check in chapter.checks}
+            table.rows[outcome.student] = {check.id: check for check in chapter.checks}
+    return dict(sorted(found.items()))
+
+
 def for_teacher(outcomes: list[Outcome], folders: dict[str, str]) -> str:
     """The page of a class. `folders`: student -> folder with the student's files."""
     chapters: dict[str, dict[str, Chapter]] = defaultdict(dict)
@@ -63,6 +82,8 @@ def for_teacher(outcomes: list[Outcome], folders: dict[str, str]) -> str:
         chapters=chapters,
         folders=folders,
         mistakes=mistakes(outcomes),
+        verdicts=verdicts(outcomes),
+        signs=SIGNS,
         script=base64.b64encode(library.read_bytes()).decode(),
         style=library.with_suffix(".css").read_text(),
     )

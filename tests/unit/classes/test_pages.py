@@ -1,5 +1,7 @@
 """The pages of a class: complete for the teacher, discreet for the student, safe for both."""
 
+from lxml import html
+
 from halab.classes import pages
 from halab.classes.job import Outcome
 from halab.grading.report import Chapter, Check, Report
@@ -52,3 +54,10 @@ def test_a_withheld_grade_links_to_its_evidence_but_a_failed_lab_has_none() -> N
     failed = Outcome(student="b", digest="", error="no memory")
     page = pages.for_teacher([withheld, failed], {"a": "a", "b": "b"})
     assert "a/evidence.tar.xz" in page and "b/evidence.tar.xz" not in page
+
+
+def test_the_teacher_sees_each_students_verdict_below_its_check() -> None:
+    class_ = [outcome("a", quorum=""), outcome("b", members="")]
+    page = html.fromstring(pages.for_teacher(class_, {"a": "a", "b": "b"}))
+    rows = [[cell.xpath("string()") for cell in row] for row in page.iterfind(".//details//tr")]
+    assert rows == [["student", "quorum", "members"], ["a", "✘", ""], ["b", "", "✘"]]
