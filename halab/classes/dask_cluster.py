@@ -21,7 +21,7 @@ from distributed import Client, Reschedule, get_worker
 from halab.classes import pool
 from halab.classes.job import Job, course
 from halab.classes.pool import Began, Graded, Submit
-from halab.core.errors import LabError, UsageError
+from halab.core.errors import DiskFull, LabError, UsageError
 from halab.core.paths import NOTEBOOKS, PACKAGE
 
 #: Addresses of schedulers to which nobody can read our connection: it is encrypted, or it stays on
@@ -128,13 +128,18 @@ def _version() -> str:
 def _grade(job: Job, topic: str, expected: str) -> Graded:
     """Grade a student on the worker that runs this, and report each chapter that begins.
 
-    A worker without the `expected` version returns the student to the scheduler, and exits. If it
-    stayed, it would always be idle, and would get one student after the other.
+    A worker without the `expected` version, or with a full disk, returns the student to the
+    scheduler and exits. If it stayed, it would always be idle, and would get every student.
     """
     worker = get_worker()
     if _version() != expected:
         worker.loop.add_callback(worker.close, reason=f"this worker {DIFFERS}")
         raise Reschedule
+    try:
+        pool.require_space()
+    except DiskFull as error:
+        worker.loop.add_callback(worker.close, reason=error.one_line)
+        raise Reschedule from None
     return pool.grade(
         job, lambda student, name: worker.log_event(topic, (student, name, worker.address))
     )

@@ -51,6 +51,8 @@ tar --create --gzip --ignore-failed-read --exclude=authkey --exclude=*.key \\
 """
 #: In the folder of a job: the executed notebooks, the held-back checks, and the notebook that runs.
 EXECUTED, HELD_BACK, SCRATCH = "executed", "checks", "scratch"
+#: The check that the nodes have started. In this chapter, the student's notebook starts them.
+RUNNING = "01-environment/running"
 #: So much of an output counts, in bytes.
 MOST = 50_000_000
 
@@ -68,8 +70,9 @@ def grade(folder: Path) -> Outcome:
         _grade_chapters(lab, job, outcome)
         nodes = Settings(**job.variant.model_dump()).identities
         lab.keep_files([node.name for node in nodes])
+        _rule_out_the_machine(lab, outcome)
     finally:
-        lab.run("down")
+        lab.remove()
     outcome.seconds = round(time.monotonic() - began, 1)
     return outcome
 
@@ -101,6 +104,13 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
             passed = number
         report.chapters = [*outcome.chapters, *report.chapters]
         outcome.report = report
+
+
+def _rule_out_the_machine(lab: Commands, outcome: Outcome) -> None:
+    """Raise LabError if the student's nodes did not run, and halab cannot start any either."""
+    verdicts = {one.id: one.verdict for chapter in outcome.chapters for one in chapter.checks}
+    if verdicts.get(RUNNING, "passed") != "passed" and (lab.run("down") or lab.run("up")):
+        raise LabError(f"this machine cannot start nodes: {lab.said}")
 
 
 def _begin_in_new_lab(lab: Commands, chapter: str) -> None:
@@ -164,15 +174,17 @@ class Commands:
                 preexec_fn=self._confine if confined else None,
             )
             try:
-                return process.wait(seconds(limit))
+                process.wait(seconds(limit))
             except subprocess.TimeoutExpired:
                 log.write(f"interrupted after {seconds(limit):g} s\n")
-                process.terminate()
-            try:
-                return process.wait(60)
-            except subprocess.TimeoutExpired:  # a notebook may have stopped it (signal(7))
-                process.kill()
-                return process.wait()
+            finally:
+                _end(process)  # a command that still runs could start the lab again
+        return process.returncode
+
+    def remove(self) -> None:
+        """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
+        command = ["timeout", f"{seconds(COMMAND):g}", *python("halab", "down")]
+        subprocess.Popen(command, env=self.env, stdout=subprocess.DEVNULL).wait()
 
     def _inside(self, module: str, *argv: str) -> list[str]:
         """The command line that runs a module on the machine's side. Raises HostDown."""
@@ -241,6 +253,16 @@ class Commands:
         return printed
 
 
+def _end(process: subprocess.Popen) -> None:
+    """End a process if it still runs."""
+    process.terminate()
+    try:
+        process.wait(60)
+    except subprocess.TimeoutExpired:  # a notebook may have stopped it (signal(7))
+        process.kill()
+        process.wait()
+
+
 def _began(executed: Path) -> bool:
     """True when a cell of this notebook ran. What a student can cause only happens after that."""
     try:
@@ -262,9 +284,18 @@ def _write(folder: Path, files: dict[str, str]) -> None:
         (folder / name).write_text(text)
 
 
+def _interrupt_once(number: int, frame: object) -> None:
+    """Raise KeyboardInterrupt for the first signal, so that no later one stops the clean-up.
+
+    A killed parent can cause one signal for each of its threads (PR_SET_PDEATHSIG(2const)).
+    """
+    signal.signal(number, lambda number, frame: None)
+    raise KeyboardInterrupt
+
+
 def main() -> int:
     """Grade the job in the folder that the command line names. Returns the exit status."""
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # then the lab is removed, too
+    signal.signal(signal.SIGTERM, _interrupt_once)
     folder = Path(sys.argv[1])
     os.umask(0o022)  # the student's side must read the notebooks that we write
     sandbox.isolate()

@@ -30,6 +30,11 @@ def remove() -> list[str]:
         ours = FOLDER.fullmatch(folder.name)
         if ours and not _grades(int(ours[1])) and folder.lstat().st_uid in _us():
             shutil.rmtree(folder, ignore_errors=True)
+    return remove_labs()
+
+
+def remove_labs() -> list[str]:
+    """End the same labs as `remove`, but leave the temporary folders."""
     found = []
     for folder in sorted(load().state.glob("grade-*")):
         ours = NAME.fullmatch(folder.name)

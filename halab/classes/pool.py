@@ -8,23 +8,29 @@ import signal
 import subprocess
 import tarfile
 import tempfile
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from threading import Thread
 from typing import IO, NamedTuple
 
 import psutil
 
+from halab.classes import disk_space, leftovers
 from halab.classes.job import Job, Outcome
 from halab.core.command import python
-from halab.core.errors import LabError
+from halab.core.errors import DiskFull, LabError
 from halab.core.files import caller
+from halab.core.settings import load
 from halab.core.timeouts import seconds
+from halab.lab import space_guard
 
 #: Seconds after which the process of one student is killed, for each chapter.
 DEADLINE = 2400
+#: Seconds in which an interrupted process must end its notebook and remove its lab.
+CLEAN_UP = 120
 #: How often a student is graded whose lab fails.
 ATTEMPTS = 2
 #: Larger files do not belong to the evidence, in bytes.
@@ -55,9 +61,10 @@ def this_machine(labs: int, began: Began) -> Iterator[Submit]:
     try:
         yield lambda job, attempt: threads.submit(grade, job, began)
     finally:
+        threads.shutdown(wait=False, cancel_futures=True)
         for process in list(_running):  # after Ctrl-C
             process.terminate()
-        threads.shutdown(cancel_futures=True)
+        threads.shutdown()
 
 
 def labs_here() -> int:
@@ -71,9 +78,14 @@ def grade_all(jobs: list[Job], submit: Submit) -> Iterator[Graded]:
     """Grade these students; yield each as soon as it is graded.
 
     A student whose lab fails is graded once more. After that the outcome says what failed.
+    Students who met a full disk come last and one at a time, as one of them may have filled it.
     """
     running = {submit(job, 1): (job, 1) for job in jobs}
-    while running:
+    alone: list[tuple[Job, int]] = []
+    while running or alone:
+        if not running:
+            job, attempt = alone.pop(0)
+            running[submit(job, attempt)] = (job, attempt)
         done = wait(running, return_when=FIRST_COMPLETED).done
         for future in sorted(done, key=Future.cancelled):  # results first: `submit` may fail
             job, attempt = running.pop(future)
@@ -81,6 +93,8 @@ def grade_all(jobs: list[Job], submit: Submit) -> Iterator[Graded]:
             error = CancelledError("lost") if future.cancelled() else future.exception()
             if not error:
                 yield future.result()
+            elif attempt < ATTEMPTS and isinstance(error, DiskFull):
+                alone.append((job, attempt + 1))
             elif attempt < ATTEMPTS:
                 running[submit(job, attempt + 1)] = (job, attempt + 1)
             else:
@@ -95,6 +109,7 @@ def grade(job: Job, began: Began) -> Graded:
     def chapter(name: str) -> None:
         began(job.student, name)
 
+    require_space()
     with tempfile.TemporaryDirectory(prefix=f"halab-grade-{os.getpid()}-") as name:
         folder = Path(name)
         user = caller()  # halab writes reports as this user
@@ -115,6 +130,18 @@ def grade(job: Job, began: Began) -> Graded:
         return Graded(outcome, _packed(folder, list(job.notebooks)))
 
 
+def require_space() -> None:
+    """Raise DiskFull if a disk is almost full, and is still so when the running labs have ended."""
+    state = load().state
+    try:
+        disk_space.refuse_full(state)
+    except DiskFull:
+        for process in list(_running):  # `_wait` ends them
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(CLEAN_UP)
+        disk_space.refuse_full(state)
+
+
 def _packed(folder: Path, chapters: list[str]) -> bytes:
     """The files of a graded student.
 
@@ -130,7 +157,7 @@ def _packed(folder: Path, chapters: list[str]) -> bytes:
 
 
 def _run(command: list[str], deadline: float, line: Callable[[str], None], errors: IO[str]) -> None:
-    """Run a command in a session of its own, and kill all of it at the deadline.
+    """Run a command in a session of its own, and end all of it at the deadline or on a full disk.
 
     `line` gets each line that the command prints, and `errors` what it writes to stderr. When this
     process is killed, the kernel sends SIGTERM to the command, which removes its lab.
@@ -147,17 +174,30 @@ def _run(command: list[str], deadline: float, line: Callable[[str], None], error
         reader = Thread(target=_read, args=(process.stdout, line), daemon=True)
         reader.start()
         try:
-            process.wait(deadline)
+            _wait(process, deadline)
         except BaseException:
             process.terminate()  # it removes its lab
             try:
-                process.wait(60)
+                process.wait(CLEAN_UP)
             except subprocess.TimeoutExpired:
                 os.killpg(process.pid, signal.SIGKILL)
             raise
         finally:
             _running.discard(process)
+            if process.wait() == -signal.SIGKILL:
+                leftovers.remove_labs()
             reader.join()
+
+
+def _wait(process: subprocess.Popen, deadline: float) -> None:
+    """Wait for a process. Raises TimeoutExpired, or DiskFull as soon as a disk is almost full."""
+    state, end = load().state, time.monotonic() + deadline
+    while process.poll() is None:
+        if time.monotonic() > end:
+            raise subprocess.TimeoutExpired(process.args, deadline)
+        disk_space.refuse_full(state)
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(space_guard.EVERY)
 
 
 def _read(lines: IO[str], line: Callable[[str], None]) -> None:

@@ -4,6 +4,7 @@ results.jsonl          one line for each student who was graded; the last one co
 class.csv              the points, one line for each student
 class.html             the same for a browser, with the most frequent mistakes
 canvas.csv             the same for Canvas
+held-back.json         the held-back checks of the last command
 students/NAME/         a page for the student, the verdicts in several formats, the evidence
 """
 
@@ -12,13 +13,25 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 from halab.classes import pages, tables
 from halab.classes.job import Outcome
 from halab.classes.pool import Graded
-from halab.core.files import caller, write_text
+from halab.core.errors import LabError
+from halab.core.files import caller, write_bytes, write_text
+from halab.core.records import read_record, write_record
 from halab.grading import export
+from halab.grading.report import Report
+
+#: The files with a student's verdicts, and the functions that return their texts.
+REPORTS: dict[str, Callable[[Report], str]] = {
+    "report.json": export.as_json,
+    "report.xml": export.as_junit,
+    "report.md": export.as_markdown,
+    "gradescope.json": tables.gradescope,
+}
 
 
 class Results:
@@ -49,30 +62,58 @@ class Results:
         """The archive with a student's evidence."""
         return self._own(student) / "evidence.tar.xz"
 
+    def checks(self) -> dict[str, str] | None:
+        """The held-back checks that `keep_checks` saved last: file -> text. Raises LabError."""
+        return read_record(self.folder / "held-back.json", dict[str, str], fix="use --checks DIR")
+
+    def keep_checks(self, checks: dict[str, str]) -> None:
+        """Save the held-back checks for a later `--regrade`. Raises LabError."""
+        user = caller()
+        write_record(self.folder / "held-back.json", checks, owner=(user.pw_uid, user.pw_gid))
+
     def add(self, graded: Graded) -> None:
-        """Keep what belongs to one student; the line in `results.jsonl` comes last."""
+        """Save the result of one student. Raises LabError, for example on a full disk.
+
+        The line in `results.jsonl` comes last. After a crash before it, the next command grades
+        the student again, and so completes the other files.
+        """
+        outcome = graded.outcome
+        try:
+            self._write_student(graded)
+            self._write_class(self.known() | {outcome.student: outcome})
+            with self.path.open("a") as file:
+                self._give(*self.folder.iterdir())
+                file.write(f"\n{outcome.model_dump_json(by_alias=True)}\n")
+                file.flush()
+                os.fsync(file.fileno())
+        except OSError as error:
+            raise LabError(
+                f"halab cannot save results in {self.folder}: {error.strerror or error}",
+                fix="free some space or correct the permissions, and run the same command again",
+            ) from None
+
+    def _write_student(self, graded: Graded) -> None:
+        """Write the files in a student's folder, and remove the reports of a former grade."""
         outcome = graded.outcome
         folder = self._own(outcome.student)
         folder.mkdir(parents=True, exist_ok=True)
         if graded.evidence:
-            self.evidence(outcome.student).write_bytes(graded.evidence)
-        if outcome.report:
-            write_text(folder / "report.json", export.as_json(outcome.report))
-            write_text(folder / "report.xml", export.as_junit(outcome.report))
-            write_text(folder / "report.md", export.as_markdown(outcome.report))
-            write_text(folder / "gradescope.json", tables.gradescope(outcome.report))
+            write_bytes(self.evidence(outcome.student), graded.evidence)
+        for name, text_of in REPORTS.items():
+            if outcome.report:
+                write_text(folder / name, text_of(outcome.report))
+            else:
+                (folder / name).unlink(missing_ok=True)
         write_text(folder / "feedback.html", pages.for_student(outcome))
-        with self.path.open("a") as file:
-            file.write(f"\n{outcome.model_dump_json(by_alias=True)}\n")
-            file.flush()
-            os.fsync(file.fileno())
-        known = self.known()
+        self._give(folder, *folder.iterdir())
+
+    def _write_class(self, known: dict[str, Outcome]) -> None:
+        """Write the tables and the page of the class. `known`: student -> outcome."""
         folders = {student: f"students/{folder_name(student)}" for student in known}
-        outcomes = list(known.values())
+        outcomes = [known[student] for student in sorted(known)]
         write_text(self.folder / "class.csv", tables.class_csv(outcomes))
         write_text(self.folder / "canvas.csv", tables.canvas_csv(outcomes))
         write_text(self.folder / "class.html", pages.for_teacher(outcomes, folders))
-        self._give(*self.folder.iterdir(), folder, *folder.iterdir())
 
     def _own(self, student: str) -> Path:
         """The folder of one student."""

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from halab.classes.pool import Graded, Submit
     from halab.classes.results import Results
 
+OUTDATED = "these points are from an earlier grading, because the last lab failed"
+
 
 @click.command()
 @click.argument("hand_ins", nargs=-1, type=click.Path(path_type=Path))
@@ -121,6 +123,7 @@ def grade(
             click.echo(f"students: {len(before)}; new labs needed: {len(jobs)}", err=as_json)
         else:
             _refuse_others(before, found, names)
+            kept.keep_checks(more or {})
             jobs = _new(found, names, more or {}, before, listed=roster is not None)
             done = len(found) - len(jobs)
             click.echo(f"students: {len(found)}; graded before: {done}", err=as_json)
@@ -237,6 +240,11 @@ def _regrade(
     from halab.classes.pool import Graded
     from halab.classes.regrade import regrade
 
+    if not before:
+        raise UsageError(f"{kept.folder} has no results", fix="name the folder of a graded class")
+    if checks:
+        kept.keep_checks(checks)
+    checks = kept.checks()
     jobs, failed = [], 0
     for name, outcome in before.items():
         if outcome.error:
@@ -265,14 +273,22 @@ def _files(folder: Path) -> dict[str, str]:
 def _keep(graded: Iterable[Graded], results: Results, display: Display) -> int:
     """Save and show each result as soon as it arrives. Returns how many labs failed.
 
-    A student who has a grade keeps it when the lab fails.
+    A student who has a grade keeps it when the lab fails, but not when halab withholds the new one.
     """
+    from halab.classes.pool import Graded
+
     failed = 0
     before = results.known()
     for one in graded:
         if one.outcome.error:
             failed += 1
-        if not (one.outcome.error and one.outcome.student in before):
+        lab_failed = one.outcome.error and not one.outcome.has_evidence
+        old = before.get(one.outcome.student)
+        if lab_failed and old and not old.error:
+            if OUTDATED not in old.notes:
+                old.notes.insert(0, OUTDATED)
+                results.add(Graded(old, b""))
+        else:
             results.add(one)
         display.graded(one.outcome)
     return failed
@@ -295,6 +311,9 @@ def _enter(outcomes: Iterable[Outcome], path: Path) -> None:
         for outcome in outcomes:
             if outcome.report:
                 into_gradebook(outcome.report, gradebook, outcome.student)
+            else:
+                note = f"{outcome.student} has no grade; any older points stay in the gradebook"
+                click.echo(f"note: {note}", err=True)
 
 
 COMMANDS = (grade,)

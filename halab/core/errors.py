@@ -5,6 +5,7 @@ HalabError                    exit code
 ├── LabError                  3   the lab or the machine failed, never blamed on the student
 │   ├── MachineLacks          3   a program, a privilege or a kernel feature is missing
 │   ├── ImageError            3   the golden root file system could not be built or found
+│   ├── DiskFull              3   a disk of the machine has too little free space
 │   ├── HostDown              3   the lab host is not running, or died
 │   ├── Unreachable           3   a node did not answer in time
 │   ├── HostKeyRefused        3   a node answered with a host key that is not its own
@@ -71,6 +72,10 @@ class MachineLacks(LabError):
 
 class ImageError(LabError):
     """The golden root file system could not be built or found."""
+
+
+class DiskFull(LabError):
+    """A disk of the machine has too little free space."""
 
 
 class HostDown(LabError):

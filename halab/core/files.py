@@ -168,6 +168,13 @@ def read_text(path: Path) -> str:
 def write_text(
     path: Path, text: str, *, mode: int = 0o644, owner: tuple[int, int] | None = None
 ) -> None:
+    """Write a text in UTF-8, as `write_bytes` writes bytes."""
+    write_bytes(path, text.encode(), mode=mode, owner=owner)
+
+
+def write_bytes(
+    path: Path, content: bytes, *, mode: int = 0o644, owner: tuple[int, int] | None = None
+) -> None:
     """Write a file atomically: a new file takes the place of the old one, or of a link.
 
     `mode` and `owner` (user id, group id) are the new file's. Raises OSError; the old file stays
@@ -175,8 +182,8 @@ def write_text(
     """
     descriptor, part = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
     try:
-        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
-            file.write(text)
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(content)
             if owner:
                 os.fchown(file.fileno(), *owner)
             os.fchmod(file.fileno(), mode)

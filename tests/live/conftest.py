@@ -7,6 +7,7 @@ notebooks run. All other tests run on the machine.
 
 import os
 import subprocess
+import tempfile
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -60,12 +61,13 @@ def live() -> Iterator[Live]:
 
 
 @pytest.fixture
-def small_disk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., Path]]:
+def small_disk() -> Iterator[Callable[..., Path]]:
     """Make a folder that holds at most `size` bytes, given as in `tmpfs(5)`."""
     made: list[Path] = []
 
     def make(size: str) -> Path:
-        folder = tmp_path_factory.mktemp("small")  # a lab's state needs a short path
+        # A lab's state needs a short path that nodes may enter. They may not enter pytest's.
+        folder = Path(tempfile.mkdtemp(prefix="small-"))
         subprocess.run(
             ["mount", "-t", "tmpfs", "-o", f"size={size},mode=755", "small", str(folder)],
             check=True,
@@ -76,6 +78,7 @@ def small_disk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..
     yield make
     for folder in made:
         eventually(partial(_unmounted, folder), within=10, what=f"{folder} unmounted")
+        folder.rmdir()
 
 
 def _unmounted(folder: Path) -> bool:

@@ -2,21 +2,38 @@
 
 import csv
 import os
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tarfile
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import nbformat
+import psutil
 import pytest
 
+from halab.classes.results import Results
 from halab.core.command import python
 from halab.core.timeouts import eventually
 from tests.live import dask_programs
 from tests.live.hand_ins import CONNECT, ONE, SAMPLES, added, save, write_all
+
+#: A held-back check, with a command and the output that it expects.
+HELD_BACK = """
+import pytest
+from halab.grading.expect import require
+
+@pytest.mark.check(points=2, hint="ask your teacher")
+def test_kernel(lab):
+    "The first node runs the right kernel"
+    command, expected = %r, %r
+    seen = lab.nodes[0].check_output(command).strip()
+    require(seen == expected, expected=expected, observed=seen, command=command)
+"""
 
 
 def grade(folder: Path, *options: str, env: dict[str, str] | None = None, status: int = 0) -> str:
@@ -32,6 +49,31 @@ def grade(folder: Path, *options: str, env: dict[str, str] | None = None, status
     assert done.returncode == status, done.stdout + done.stderr
     assert "Traceback" not in done.stderr, done.stderr
     return done.stdout + done.stderr
+
+
+def start(folder: Path, *options: str, state: Path) -> subprocess.Popen[str]:
+    """Start to grade the hand-ins in a folder, with labs that keep their state in `state`."""
+    return subprocess.Popen(
+        python("halab", "grade", str(folder / "in"), f"--out={folder / 'out'}", *options),
+        env=os.environ | {"HALAB_STATE": str(state)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+
+
+def processes(state: Path) -> list[list[str]]:
+    """The command lines of the processes that `start` caused with this `state`."""
+    found = []
+    for process in psutil.process_iter(["environ", "cmdline"]):
+        if (process.info["environ"] or {}).get("HALAB_STATE") == str(state):
+            found.append(process.info["cmdline"] or [])
+    return found
+
+
+def wait_for_command(name: str, state: Path) -> None:
+    """Wait until a grader runs this command of halab."""
+    eventually(lambda: any(name in argv for argv in processes(state)), within=600, what=name)
 
 
 def points(folder: Path) -> dict[str, dict[str, float]]:
@@ -86,6 +128,95 @@ def test_a_hand_in_reaches_no_server_of_the_machine(tmp_path: Path) -> None:
         save(added(ONE, source), tmp_path / "in/eve", ONE)
         grade(tmp_path)
     assert last_outputs(tmp_path, "eve") == []
+
+
+@pytest.mark.slow
+def test_a_changed_check_needs_a_new_lab_only_for_a_new_question(tmp_path: Path) -> None:
+    write_all(tmp_path / "in", ["no-notebook-at-all", "saved-on-windows"])
+    checks = tmp_path / "checks"
+    checks.mkdir()
+    for command, expected, options, said, score in [
+        ("uname", "Linux", [], "graded before: 0", 18),
+        ("uname", "Hurd", ["--regrade"], "new labs needed: 0", 16),
+        ("uname -o", "GNU/Linux", ["--regrade"], "new labs needed: 1", 18),
+    ]:
+        (checks / "test_01_environment.py").write_text(HELD_BACK % (command, expected))
+        assert said in grade(tmp_path, f"--checks={checks}", *options)
+        assert points(tmp_path)["saved-on-windows"] == {ONE: score}
+        assert "->" not in grade(tmp_path, "--regrade")  # the last checks still count
+
+
+@pytest.mark.slow
+def test_a_killed_command_leaves_no_lab_and_keeps_its_results(
+    tmp_path: Path, small_disk: Callable[[str], Path]
+) -> None:
+    names, state = ["no-notebook-at-all", "saved-on-windows"], small_disk("2g")
+    write_all(tmp_path / "in", names)
+    for command in ("reset", "run", "check"):
+        with start(tmp_path, "--labs=1", state=state) as grading:
+            wait_for_command(command, state)
+            grading.kill()
+        eventually(lambda: not processes(state), within=120, what=f"no process after {command}")
+        assert list(state.glob("grade-*")) == []
+    assert "graded before: 1" in grade(tmp_path)
+    assert points(tmp_path) == deserved(names)
+
+
+@pytest.mark.slow
+def test_a_machine_that_cannot_start_nodes_gives_no_grade(
+    tmp_path: Path, small_disk: Callable[[str], Path]
+) -> None:
+    closed = small_disk("1g")
+    closed.chmod(0o700)  # root in a node is not the machine's root, and cannot reach its disk
+    write_all(tmp_path / "in", ["saved-on-windows"])
+    said = grade(tmp_path, env={"HALAB_STATE": str(closed / "state")}, status=3)
+    assert "no grade" in said and "this machine cannot start nodes" in said
+
+
+@pytest.mark.slow
+def test_a_disk_that_fills_under_a_lab_costs_no_points(
+    tmp_path: Path, small_disk: Callable[[str], Path]
+) -> None:
+    names, state = ["saved-on-windows"], small_disk("1g")
+    write_all(tmp_path / "in", names)
+    with start(tmp_path, state=state) as grading:
+        eventually(lambda: list(state.glob("*/nodes/*")), within=600, what="a node has a disk")
+        subprocess.run(["cp", "--sparse=never", "/dev/zero", state / "other"], check=False)
+        said, _ = grading.communicate()
+    assert grading.returncode == 3 and "no grade, less than 512 MiB is free" in said, said
+    assert list(state.glob("grade-*")) == []
+    (state / "other").unlink()
+    grade(tmp_path, env={"HALAB_STATE": str(state)})
+    assert points(tmp_path) == deserved(names)
+
+
+@pytest.mark.slow
+def test_a_hand_in_that_fills_the_machines_disk_harms_no_other(
+    tmp_path: Path, small_disk: Callable[[str], Path]
+) -> None:
+    names, state = ["nothing-done", "saved-on-windows"], small_disk("1g")
+    write_all(tmp_path / "in", names)
+    (tmp_path / "in/eve").mkdir()
+    fill = "%%node pacemaker01\ndd if=/dev/zero of=/root/x bs=1M oflag=dsync"
+    save(added(ONE, fill), tmp_path / "in/eve", ONE)
+    grade(tmp_path, "--labs=2", env={"HALAB_STATE": str(state)}, status=3)
+    known = Results(tmp_path / "out").known()
+    assert "less than 512 MiB is free" in known["eve"].error
+    assert {name: {ONE: known[name].points} for name in names} == deserved(names)
+
+
+@pytest.mark.slow
+def test_the_same_command_continues_after_the_disk_of_the_results_was_full(
+    small_disk: Callable[[str], Path],
+) -> None:
+    names, folder = ["no-notebook-at-all"], small_disk("20m")
+    write_all(folder / "in", names)
+    # The student's own files still fit, but the page of the class does not.
+    (folder / "other").write_bytes(bytes(shutil.disk_usage(folder).free - 100_000))
+    assert "cannot save results" in grade(folder, status=3)
+    (folder / "other").unlink()
+    grade(folder)
+    assert names[0] in (folder / "out/class.html").read_text()
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 from halab.classes import dask_cluster, pool
 from halab.classes.job import Job, Outcome
 from halab.classes.pool import Began, Graded
-from halab.core.errors import LabError, UsageError
+from halab.core.errors import DiskFull, LabError, UsageError
 from halab.core.timeouts import eventually
 
 JOB = Job(student="alice", notebooks={})
@@ -47,6 +47,23 @@ def test_the_second_attempt_is_on_another_worker(
     assert graded.outcome.error == "" and len(set(seen)) == 2
     eventually(lambda: len(events) == 2, within="fact")
     assert events == [("alice", "01-environment")] * 2
+
+
+def test_a_worker_with_a_full_disk_leaves_its_student_to_another(
+    client: distributed.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked = []
+
+    def require_space() -> None:
+        asked.append(distributed.get_worker().address)
+        if asked[-1] == asked[0]:
+            raise DiskFull("no space")
+
+    graded = Graded(Outcome(student=JOB.student, digest=JOB.digest), b"")
+    monkeypatch.setattr(pool, "require_space", require_space)
+    monkeypatch.setattr(pool, "grade", lambda job, began: graded)
+    assert dask_cluster.workers(client, print)(JOB, 1).result(60) == graded
+    assert len(set(asked)) == 2
 
 
 def test_settings_that_a_scheduler_should_have(client: distributed.Client) -> None:

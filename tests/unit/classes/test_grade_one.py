@@ -122,6 +122,17 @@ def test_a_lab_that_fails_gives_no_points_and_is_removed(
     assert commands(tmp_path)[-1] == "down"
 
 
+def test_nodes_that_do_not_run_cost_points_only_if_the_machine_can_start_nodes(
+    tmp_path: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(grade_one, "RUNNING", f"{ONE}/x")
+    lab({ONE: False})
+    assert points(grade_one.grade(tmp_path)) == {ONE: 0}
+    lab({ONE: False}, up=3)
+    with pytest.raises(LabError, match="this machine cannot start nodes"):
+        grade_one.grade(tmp_path)
+
+
 def test_a_changed_program_on_a_node_withholds_the_grade(tmp_path: Path, lab: Lab) -> None:
     lab({ONE: True, TWO: True})
     (tmp_path / "halab/changes").write_text('{"programs": ["/usr/sbin/crm_mon"]}')

@@ -67,6 +67,21 @@ def test_a_process_is_ended_at_its_deadline(
     eventually(lambda: not alive(int(note.read_text())), within=10)
 
 
+def test_a_process_is_ended_when_a_disk_gets_full(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    note = tmp_path / "pid"
+    use(monkeypatch, f"import os, time; os.symlink(str(os.getpid()), '{note}'); time.sleep(60)")
+
+    def usage(folder: Path) -> SimpleNamespace:
+        return SimpleNamespace(free=0 if note.is_symlink() else 10**12)
+
+    monkeypatch.setattr("shutil.disk_usage", usage)
+    with pytest.raises(LabError, match="is free on the disk"):
+        pool.grade(JOB, ignore)
+    assert not alive(int(note.readlink().name))
+
+
 def alive(pid: int) -> bool:
     try:
         return Process.of(pid).alive

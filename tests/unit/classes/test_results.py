@@ -9,6 +9,7 @@ import pytest
 from halab.classes.job import Outcome
 from halab.classes.pool import Graded
 from halab.classes.results import Results, folder_name
+from halab.core.errors import LabError
 from halab.grading.report import Chapter, Check, Report
 from tests.unit.classes.facts import FACTS
 
@@ -38,6 +39,20 @@ def test_the_last_result_of_a_student_counts(results: Results) -> None:
         ("alice", "2", "2", "2")
     )
     assert (bob["points"], bob["error"]) == ("", "no memory")
+
+
+def test_a_student_counts_as_graded_only_when_the_tables_are_written(results: Results) -> None:
+    (results.folder / "class.csv").mkdir()
+    with pytest.raises(LabError, match="cannot save results"):
+        results.add(Graded(outcome("alice"), b""))
+    assert results.known() == {}
+
+
+def test_a_withheld_grade_leaves_no_report_of_the_former_one(results: Results) -> None:
+    results.add(Graded(outcome("alice"), b"first"))
+    results.add(Graded(outcome("alice", error="changed crm_mon"), b"second"))
+    files = {path.name for path in results.evidence("alice").parent.iterdir()}
+    assert files == {"evidence.tar.xz", "feedback.html"}
 
 
 def test_a_line_that_a_crash_cut_off_is_lost_alone(results: Results) -> None:
