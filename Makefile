@@ -65,8 +65,8 @@ wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, w
 bench: setup ## measure durations and memory beside the least that could do the same (IMAGE=1: also build the image)
 	$(PY) -m tests.bench --record $(if $(IMAGE),--image)
 
-bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 25 minutes)
-	$(PY) -m tests.bench.classes --labs 1 --students 3
+bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 40 minutes)
+	$(PY) -m tests.bench.classes --labs 1 --students 12
 	$(PY) -m tests.bench.classes --labs 4 --students 12
 
 bench-profile: ## show which programs use the processors while halab works (takes about 6 minutes)

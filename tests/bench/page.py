@@ -93,13 +93,16 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
 A class with mistakes takes longer: after a chapter with lost points, halab builds a new cluster.
 
+By default, halab runs two labs per core. Six labs per core were slower, but corosync lost no member
+and every verdict was right. We have not tested more labs, so we do not know when members get lost.
+
 ## Measure it yourself
 
     make bench                                  # all but the image; writes this page
     .venv/bin/python -m tests.bench up chain    # only these sections; writes nothing
     .venv/bin/python -m tests.bench --help      # the other sections and options
     make bench-profile                          # where the time goes
-    make bench-class                            # two small classes
+    make bench-class                            # twelve hand-ins: in one lab, then in four
     .venv/bin/python -m tests.bench.classes --students 60 --dask
 """
 RATIO = "times the floor"
