@@ -3,6 +3,7 @@
 import io
 import sys
 import tarfile
+from concurrent.futures import Future
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -11,7 +12,7 @@ import pytest
 
 from halab.classes import pool
 from halab.classes.job import Job
-from halab.core.errors import LabError
+from halab.core.errors import DiskFull, LabError
 from halab.core.process import Process
 from halab.core.timeouts import eventually
 
@@ -80,6 +81,29 @@ def test_a_process_is_ended_when_a_disk_gets_full(
     with pytest.raises(LabError, match="is free on the disk"):
         pool.grade(JOB, ignore)
     assert not alive(int(note.readlink().name))
+
+
+def test_after_a_full_disk_students_are_graded_again_one_at_a_time() -> None:
+    events = []
+
+    def submit(job: Job, attempt: int) -> Future[pool.Graded]:
+        events.append(f"attempt {attempt}")
+        future: Future[pool.Graded] = Future()
+        future.set_exception(DiskFull("no space"))
+        return future
+
+    for graded in pool.grade_all([JOB, Job(student="bob", notebooks={})], submit):
+        events.append(graded.outcome.error)
+    assert events == ["attempt 1", "attempt 1", "attempt 2", "no space", "attempt 2", "no space"]
+
+
+def test_the_lab_of_a_killed_process_is_removed_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    removed = []
+    monkeypatch.setattr(pool.leftovers, "remove_labs", lambda: removed.append(True))
+    use(monkeypatch, "import signal; signal.raise_signal(signal.SIGKILL)")
+    with pytest.raises(LabError, match="the lab of alice failed"):
+        pool.grade(JOB, ignore)
+    assert removed
 
 
 def alive(pid: int) -> bool:
