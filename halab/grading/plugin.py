@@ -90,21 +90,37 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """With `--halab-only`, keep these checks and those that they need, directly or not.
+    """Put each check behind those that it needs. With `--halab-only`, keep no other checks.
 
     The checks of an exercise run in the order in which they are given: the first one that fails
     explains the others.
     """
     wanted = config.getoption("--halab-only")
-    if not wanted:
-        return
-    needs = {id_of(item): _needs(item) for item in items}
-    reached = _reached(set(wanted), needs)
-    items[:] = [item for item in items if id_of(item) in reached]
-    if not config.getoption("--halab-separately"):
-        only_needed = [item for item in items if id_of(item) not in wanted]
-        asked = [item for item in items if id_of(item) in wanted]
-        items[:] = only_needed + sorted(asked, key=lambda item: wanted.index(id_of(item)))
+    asked = [item for item in items if not wanted or id_of(item) in wanted]
+    if wanted and not config.getoption("--halab-separately"):
+        asked.sort(key=lambda item: wanted.index(id_of(item)))
+    items[:] = _after_their_needs(asked, items)
+
+
+def _after_their_needs(asked: list[pytest.Item], known: list[pytest.Item]) -> list[pytest.Item]:
+    """Return these checks and the known ones that they need, each after all that it needs."""
+    ids = {item: id_of(item) for item in known}
+    seen: set[pytest.Item] = set()
+    ordered: list[pytest.Item] = []
+
+    def add(item: pytest.Item) -> None:
+        if item in seen:
+            return
+        seen.add(item)
+        needs = _needs(item)
+        for other in known:
+            if ids[other] in needs:
+                add(other)
+        ordered.append(item)
+
+    for item in asked:
+        add(item)
+    return ordered
 
 
 def with_dependent(items: list[pytest.Item], wanted: set[str]) -> list[pytest.Item]:

@@ -160,3 +160,27 @@ def test_a_chapter_alone_and_chapters_graded_separately_have_their_own_verdicts(
     for options in ({"separately": True}, {"keep": tmp_path / "answers"}):
         found = failed(graded(**options))
         assert {*own, "04-agreement", "04-resource"} < set(found)
+
+
+CHAIN = """
+import pytest
+
+@pytest.mark.check(needs=("packets",))
+def test_members(): pass
+
+def test_service(): pass
+
+@pytest.mark.check(needs=("service",))
+def test_packets(): pass
+"""
+
+
+@pytest.mark.parametrize("only", [(), ("members",), ("service", "members"), ("members", "service")])
+def test_a_check_runs_after_all_that_it_needs(write, path, only):
+    write(CHAIN)
+    report = runner.run(["02-corosync"], path, only=[f"02-corosync/{name}" for name in only])
+    assert [(name, check.verdict) for name, check in by_id(report).items()] == [
+        ("02-service", "passed"),
+        ("02-packets", "passed"),
+        ("02-members", "passed"),
+    ]
