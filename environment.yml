@@ -1,22 +1,23 @@
 # For conda users: the same dependencies as pyproject.toml, checked by tests/unit/test_environment.py.
-# libvirt-python is compiled against the system's libvirt; `make setup` installs libvirt-dev, pkg-config and gcc.
+# libvirt-python is compiled against the system's libvirt.
 #
+#   sudo apt-get install gcc libc6-dev pkg-config libvirt-dev
 #   conda env create -f environment.yml && conda activate halab && pip install --no-deps -e .
+#   halab setup && halab lab
 name: halab
 channels:
   - conda-forge
+  - nodefaults
 dependencies:
   - python>=3.11
   - pip
   - click>=8.1,<9
   - cryptography>=42,<60
   - ipython>=8.20,<10
-  - itables>=2.9,<3
   - jinja2>=3.1,<4
   - jsonschema>=4.21,<4.25
   - jupyter>=1.1,<2
   - jupyter_client>=8,<9
-  - jupyter-server-proxy>=4.4,<5
   - lxml>=5,<7
   - matplotlib>=3.8,<4
   - nbclient>=0.10,<0.12
@@ -38,20 +39,17 @@ dependencies:
   - python-build>=1.2,<2  # `build` on PyPI
   - httpx>=0.27,<1
   - hypothesis>=6.100,<7
-  - import-linter>=2.1,<3
   - jupyterhub>=5,<7
-  - lxml-stubs>=0.5,<1
   - mypy>=1.10,<3
   - nbgrader>=0.9.5,<0.10
   - packaging>=24,<28
-  - playwright>=1.48,<2
+  - pytest-timeout>=2.3,<3
   - pytest-xdist>=3.6,<4
   - pyyaml>=6,<7
   - ruff>=0.6,<1
   - setuptools>=77,<90
   - traitlets>=5.14,<6
   - types-paramiko>=3.4
-  - types-pexpect>=4.9
   - types-psutil>=5.9
   - types-pyyaml>=6
   - websocket-client>=1.7,<2
@@ -62,4 +60,10 @@ dependencies:
   - sphinx-book-theme>=1.1,<2
   - pip:
       - axe-playwright-python>=0.1.8,<0.2
+      - import-linter>=2.1,<3
+      - itables>=2.9,<3
+      - jupyter-server-proxy>=4.5,<5
       - libvirt-python>=9,<13
+      - lxml-stubs>=0.5,<1
+      - playwright>=1.48,<2  # conda-forge's package of this name is for Node.js
+      - types-pexpect>=4.9

@@ -75,9 +75,9 @@ def test_no_dependency_is_installed_by_both_conda_and_pip() -> None:
     assert set(conda_part()) & set(bounds(pip_part())) == set()
 
 
-def test_only_two_packages_come_from_pip() -> None:
-    """libvirt-python must match the system's libvirt, and conda-forge has no axe."""
-    assert list(bounds(pip_part())) == ["axe-playwright-python", "libvirt-python"]
+def test_libvirt_python_comes_from_pip() -> None:
+    """It must match the system's libvirt."""
+    assert "libvirt-python" in bounds(pip_part())
     assert "pip" in conda_part()
 
 
@@ -129,3 +129,7 @@ def test_the_package_and_pyproject_have_the_same_version() -> None:
     import halab
 
     assert project()["version"] == halab.__version__
+
+
+def test_every_allowed_jupyter_server_proxy_has_the_standalone_proxy() -> None:
+    assert "4.4.0" not in wanted()["jupyter-server-proxy"]

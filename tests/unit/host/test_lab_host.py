@@ -361,7 +361,8 @@ def test_notebooks_get_no_folder_with_something_that_halab_runs(
     runs: dict, settings: Settings, tmp_path: Path
 ) -> None:
     link = tmp_path / "link"
-    link.symlink_to("/tmp")
+    (tmp_path / "folder").mkdir()
+    link.symlink_to(tmp_path / "folder")
     for folder, why in (
         (ROOT, "contains halab"),
         (Path(sys.prefix), "contains halab's Python"),
