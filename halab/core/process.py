@@ -6,6 +6,7 @@ clock would not do: it changes with NTP, and when a laptop wakes up.
 
 from __future__ import annotations
 
+import ctypes
 import os
 import signal
 import time
@@ -13,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+_PIDFD_SEND_SIGNAL = 424  # asm/unistd.h, on amd64 and arm64
 
 
 @dataclass(frozen=True)
@@ -50,15 +52,16 @@ class Process:
     def kill(self) -> None:
         """Kill it with SIGKILL, if it has not ended.
 
-        A later process with the same pid is safe (pidfd_open(2)).
+        A later process with the same pid is safe: an open /proc/PID stands for one process only
+        (pidfd_send_signal(2)).
         """
         try:
-            handle = os.pidfd_open(self.pid)
-        except ProcessLookupError:
+            handle = os.open(f"/proc/{self.pid}", os.O_RDONLY | os.O_DIRECTORY)
+        except (FileNotFoundError, ProcessLookupError):
             return
         try:
             if self.alive:
-                signal.pidfd_send_signal(handle, signal.SIGKILL)
+                _kill(handle)
         except ProcessLookupError:
             pass
         finally:
@@ -72,6 +75,13 @@ class Process:
         except (FileNotFoundError, ProcessLookupError):
             return []
         return [int(pid) for pid in text.split()]
+
+
+def _kill(handle: int) -> None:
+    """Send SIGKILL. conda's Python is built without `signal.pidfd_send_signal`. Raises OSError."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.syscall(_PIDFD_SEND_SIGNAL, handle, signal.SIGKILL, None, 0) < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def _stat(pid: int) -> tuple[str, int]:

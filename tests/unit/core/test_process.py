@@ -94,3 +94,13 @@ def test_its_age_is_counted_since_it_started() -> None:
         young, old = Process.of(child.pid), Process.of(os.getpid())
         assert 0 <= young.age < old.age
         child.kill()
+
+
+def test_condas_python_kills_a_process(
+    child: subprocess.Popen, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It is built for old kernels, and lacks these functions."""
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
+    monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
+    Process.of(child.pid).kill()
+    assert child.wait(5) == -signal.SIGKILL
