@@ -8,7 +8,6 @@ handbook.
 """
 
 import os
-import tomllib
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from ipaddress import IPv4Address, IPv4Network
@@ -25,6 +24,7 @@ from pydantic_settings import (
     TomlConfigSettingsSource,
 )
 
+from halab.core import _toml
 from halab.core.capabilities import ENGINES, Capabilities
 from halab.core.errors import UsageError, unknown
 from halab.core.files import caller, read_config, refuse_untrusted
@@ -66,7 +66,7 @@ class ConfigFile(TomlConfigSettingsSource):
 
     def _read_file(self, file_path: Any) -> dict[str, Any]:
         """The settings in the file. Raises UsageError as `read_config` does."""
-        return tomllib.loads(read_config(file_path).decode())
+        return _toml.parse(read_config(file_path))
 
 
 class Settings(BaseSettings):

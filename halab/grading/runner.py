@@ -23,7 +23,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import tomllib
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
@@ -31,6 +30,7 @@ from typing import IO
 
 import pytest
 
+from halab.core import _toml
 from halab.core.command import PATH
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.locks import only_one
@@ -270,7 +270,7 @@ def _declared(path: Path) -> dict[str, int]:
     """
     example = "write lines such as 05-apache = 2"
     try:
-        numbers = tomllib.loads(path.read_text()) if path.exists() else {}
+        numbers = _toml.parse(path.read_bytes()) if path.exists() else {}
     except ValueError as error:
         raise UsageError(f"{path} is not TOML: {error}", fix=example) from None
     for name, number in numbers.items():

@@ -124,7 +124,7 @@ def test_an_unknown_setting_in_halab_toml_is_named() -> None:
     "content",
     [
         b"nodes = = 3\n",
-        b"\xff\xfe",
+        b"\xff\xfe\x00",
         b"\x00",
         b"nodes = " + b"9" * 5000,
         b"nodes = " + b"[" * 100_000,
@@ -243,4 +243,16 @@ def test_a_setting_of_machines_and_networks_that_cannot_be_is_refused(
 ) -> None:
     monkeypatch.setenv(name, value)
     with pytest.raises(UsageError, match=name.removeprefix("HALAB_").lower()):
+        load()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_a_halab_toml_from_windows_is_read(encoding: str) -> None:
+    Path("halab.toml").write_bytes("\ufeffnodes = 5\r\n# für Zoë\r\n".encode(encoding))
+    assert load().nodes == 5
+
+
+def test_a_line_in_another_encoding_is_named() -> None:
+    Path("halab.toml").write_bytes("nodes = 5\n# für Zoë\n".encode("cp1252"))
+    with pytest.raises(UsageError, match="line 2 is not UTF-8"):
         load()

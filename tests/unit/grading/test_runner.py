@@ -273,7 +273,7 @@ def test_a_score_says_how_many_held_back_checks_were_not_run(
     more: Path, path: Path, write: Write
 ) -> None:
     write("", "test_05_apache")
-    (write(OURS) / "held-back.toml").write_text("02-corosync = 2\n05-apache = 1\n")
+    (write(OURS) / "held-back.toml").write_text("02-corosync = 2\n05-apache = 1\n", "utf-8-sig")
     chapter = runner.run(["02-corosync"], path).chapter("02-corosync")
     assert (chapter.not_run, chapter.score) == (2, "1 of 2 points; 2 held-back checks were not run")
     (more / "test_02_extra.py").write_text("def test_one(): pass\n")
