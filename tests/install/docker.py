@@ -16,10 +16,7 @@ from uuid import uuid4
 
 from halab.core.files import remove_tree
 from halab.core.timeouts import eventually
-
-#: What leads pip to its packages on this machine, if it is configured.
-PIPS_OWN = Path("/etc/pip.conf")
-CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
+from tests.install.debian import bootstrap
 
 
 @dataclass(frozen=True)
@@ -117,24 +114,9 @@ class Engine:
             self.output("rm", "--force", "--volumes", container.name)
 
     def make_debian(self, release: str, name: str, *packages: str) -> None:
-        """Build a stock minimal Debian with these packages, as the image `name`.
-
-        It has this machine's certificates, and its settings for pip.
-        """
+        """Build a stock minimal Debian with these packages, as the image `name`."""
         archive = self.folder / f"{release}.tar"
-        argv = [
-            "mmdebstrap",
-            "--variant=minbase",
-            f"--include=ca-certificates,{','.join(packages)}",
-        ]
-        argv += _apt_options()
-        argv.append(f"--customize-hook=upload {CERTIFICATES} {CERTIFICATES}")
-        if PIPS_OWN.exists():
-            argv.append(f"--customize-hook=upload {PIPS_OWN} {PIPS_OWN}")
-        done = subprocess.run(
-            [*argv, release, str(archive)], capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, done.stderr[-4000:]
+        bootstrap(release, archive, packages)
         self.output("import", str(archive), name)
         archive.unlink()
 
@@ -209,13 +191,3 @@ def missing() -> str:
     path = os.environ["PATH"] + ":/usr/sbin"
     found = [folder for folder in path.split(":") if Path(folder, "dockerd").exists()]
     return "" if found else "this machine has no Docker engine; install the package docker.io"
-
-
-def _apt_options() -> list[str]:
-    """Give the new system this machine's way to its mirror: proxies, and checks of dates."""
-    options = []
-    for name in ("http", "https", "Check-Valid-Until", "Check-Date"):
-        argv = ["apt-config", "dump", f"Acquire::{name}"]
-        found = subprocess.run(argv, capture_output=True, text=True, check=True)
-        options += [f"--aptopt={line.rstrip(';')}" for line in found.stdout.splitlines()]
-    return options

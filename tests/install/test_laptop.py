@@ -1,0 +1,124 @@
+"""`make run` as an ordinary user with sudo, on a stock Debian 13 in an emulated machine.
+
+Unlike a container, this machine has Debian's own kernel, systemd, cgroup v2 and AppArmor.
+`make setup` runs in a chroot at full speed; only the lab is emulated. The machine has no network.
+"""
+
+import json
+import os
+import platform
+import shlex
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from halab.core.files import remove_tree
+from halab.core.settings import Settings
+from halab.lab.images.root_file_system import Image
+from tests.install.debian import bootstrap
+
+QEMU = "qemu-system-x86_64"
+PACKAGES = (
+    "linux-image-cloud-amd64 systemd-sysv udev dbus libpam-systemd kmod apparmor sudo git make"
+).split()
+PREPARE = """\
+useradd --create-home --shell /bin/bash student
+echo 'student ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/student
+echo laptop > /etc/hostname
+echo '127.0.0.1 localhost laptop' >> /etc/hosts
+chown -R student: /srv/project.git
+runuser -l student -c 'git clone /srv/project.git ha-workbook && make -C ha-workbook setup'
+"""
+#: What the user types. It ends at the first command that fails.
+SESSION = """\
+cd ha-workbook
+stat --file-system --format=%T /sys/fs/cgroup > ../cgroups
+cat /sys/module/apparmor/parameters/enabled > ../apparmor
+export HALAB_TIMEOUT_SCALE=10
+make run TO=02
+cp runs/latest/report.json ..
+.venv/bin/halab down
+find . ! -user student > ../foreign
+ps -e -o comm= > ../processes
+"""
+UNIT = """\
+[Unit]
+Requires=multi-user.target
+After=multi-user.target
+SuccessAction=poweroff
+FailureAction=poweroff
+[Service]
+Type=oneshot
+ExecStart=runuser -l student -c 'sh -ex /srv/session'
+StandardOutput=journal+console
+"""
+#: With random addresses, QEMU would translate the code of every process anew. A login prompt would
+#: take the console from the session.
+KERNEL_OPTIONS = (
+    "root=/dev/vda rw console=ttyS0 quiet panic=-1 mitigations=off norandmaps "
+    "systemd.unit=session.service systemd.mask=serial-getty@ttyS0.service"
+)
+
+
+@pytest.fixture
+def folder() -> Iterator[Path]:
+    """Room for some GB. pytest would keep its own folder, which may also lie in memory."""
+    if os.geteuid() != 0 or platform.machine() != "x86_64" or not shutil.which(QEMU):
+        pytest.skip(f"needs root on amd64, and {QEMU}")
+    made = Path(tempfile.mkdtemp(prefix="halab-laptop-", dir="/var/tmp"))
+    made.chmod(0o755)  # apt downloads as a user of its own
+    yield made
+    remove_tree(made)
+
+
+def install(project: Path, root: Path) -> None:
+    """Make the machine's file system, with the user's checkout and the image of the nodes."""
+    hooks = (
+        "upload /etc/hosts /etc/hosts",  # it may name this machine's mirror
+        f"copy-in {shlex.quote(str(project))} /srv",
+        f'chroot "$1" sh -ec {shlex.quote(PREPARE)}',
+    )
+    bootstrap("trixie", root, PACKAGES, *hooks)
+    (root / "srv/session").write_text(SESSION)
+    (root / "etc/systemd/system/session.service").write_text(UNIT)
+    image = Image(Settings())
+    image.build()
+    cache = root / "var/cache/halab"
+    cache.mkdir(exist_ok=True)
+    subprocess.run(["cp", "--archive", image.folder, cache], check=True)
+
+
+def boot(root: Path, disk: Path, console: Path) -> None:
+    """Copy a file system to a disk, and run a machine on it until it powers off."""
+    subprocess.run(["mkfs.ext4", "-q", "-d", root, disk, "30G"], check=True)
+    # NumPy does not start on QEMU's default processor.
+    argv = [QEMU, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "Nehalem"]
+    argv += ["-m", "4096", "-smp", "2", "-nic", "none", "-display", "none", "-no-reboot"]
+    argv += ["-serial", f"file:{console}", "-drive", f"file={disk},if=virtio,format=raw"]
+    argv += ["-kernel", f"{root}/vmlinuz", "-initrd", f"{root}/initrd.img"]
+    subprocess.run([*argv, "-append", KERNEL_OPTIONS], stdin=subprocess.DEVNULL, check=True)
+
+
+def read(disk: Path, name: str) -> str:
+    """A file in the user's home folder; empty if it is missing."""
+    return subprocess.check_output(["debugfs", "-R", f"cat /home/student/{name}", disk], text=True)
+
+
+@pytest.mark.slow
+def test_a_user_with_sudo_runs_two_chapters(project: Path, folder: Path, tmp_path: Path) -> None:
+    root, disk, console = folder / "root", folder / "disk", tmp_path / "console"
+    install(project, root)
+    boot(root, disk, console)
+
+    processes = set(read(disk, "processes").split())
+    assert "systemd" in processes, console.read_text(errors="replace")[-6000:]
+    assert (read(disk, "cgroups"), read(disk, "apparmor")) == ("cgroup2fs\n", "Y\n")
+    chapters = json.loads(read(disk, "report.json"))["chapters"]
+    assert [chapter["name"] for chapter in chapters] == ["01-environment", "02-corosync"]
+    assert {check["verdict"] for chapter in chapters for check in chapter["checks"]} == {"passed"}
+    assert not processes & {"libvirt_lxc", "corosync"}
+    assert read(disk, "foreign") == ""
