@@ -1,17 +1,28 @@
 # Each target takes a few lines; the work is in Python (halab) and in .ci/setup.
 PY := .venv/bin/python
 HALAB := .venv/bin/halab
+PORT :=
 
-.PHONY: setup run lab test lint test-unit test-live test-install test-class test-vm check nbval record book image wsl bench bench-class bench-profile mutants exercises upstream pcs clean drills soak pictures
+# Where setup refuses the system, `run` and `lab` use the container image. CONTAINER=1 asks for that.
+CONTAINER := $(shell sh halab/cli/install-packages.sh >/dev/null 2>&1 || echo 1)
+ifeq ($(CONTAINER),1)
+SETUP :=
+COURSE := sh .ci/container
+else
+SETUP := setup
+COURSE := $(HALAB)
+endif
+
+.PHONY: setup run lab test lint test-unit test-live test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-class bench-profile mutants exercises upstream pcs clean drills soak pictures
 
 setup: ## install what is missing: Debian packages and .venv
 	@sh .ci/setup
 
-run: setup ## everything without a person: image, lab, every chapter from start to grade (TO=05: up to chapter 05)
-	$(HALAB) run $(if $(TO),--to $(TO))
+run: $(SETUP) ## everything without a person: image, lab, every chapter from start to grade (TO=05: up to chapter 05)
+	$(COURSE) run $(if $(TO),--to $(TO))
 
-lab: setup ## JupyterLab with your own copies of the chapters (in work/), in your browser
-	$(HALAB) lab
+lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
+	$(COURSE) lab $(if $(PORT),--port $(PORT))
 
 test: ## the tests of this project (the live ones need root or sudo; the tests of JupyterLab need Chromium)
 	@sh .ci/setup chromium openvswitch-switch slirp4netns sudo
@@ -36,6 +47,13 @@ test-live:
 
 test-install: setup ## the README's commands on a clean Debian 13 and 12, in containers; needs a Docker engine (TO=05: up to chapter 05 on both)
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 --dist loadfile tests/install $(if $(TO),--to $(TO))
+
+test-routes: setup ## install from a checkout, a wheel, git and environment.yml (needs micromamba), and run chapter 01 with each
+	$(PY) -m pytest $(SLOWEST) tests/install/test_routes.py -m slow
+
+test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock Debian 13 with cgroup v2 and AppArmor
+	@sh .ci/setup qemu-system-x86
+	$(PY) -m pytest $(SLOWEST) tests/install/test_laptop.py -m slow
 
 test-class: ## grade twenty hand-ins: right and wrong ones, of several editors, and hostile ones; also with Dask, and with JupyterHub
 	@sh .ci/setup node-configurable-http-proxy
@@ -80,7 +98,7 @@ nbval: setup ## run every chapter on a new lab, and compare its outputs with the
 	export HALAB_NAME=nbval; $(HALAB) down && $(HALAB) up --empty && \
 		$(HALAB) exec -- $(PY) -m tests.nbval; code=$$?; $(HALAB) down; exit $$code
 
-record: run ## run every chapter, and store its outputs in notebooks/
+record: setup run ## run every chapter, and store its outputs in notebooks/
 	$(PY) -P -m halab.course.record_outputs
 
 book: setup ## build a web site with the executed chapters, in build/book/html

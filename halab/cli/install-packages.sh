@@ -1,6 +1,7 @@
 #!/bin/sh
 # Install those of the named Debian packages that are missing, with sudo unless the user is root.
 # `.ci/setup` calls this before .venv exists; `halab setup` calls it with the packages that your settings need.
+# Without a package, it only tests the system; the Makefile uses that.
 #
 # It starts no service and makes no libvirt network. Debian 13 enables libvirt's daemon for the next
 # boot; the lab host runs a daemon of its own.
@@ -9,9 +10,23 @@ set -eu
 say() { echo "setup: $*"; }
 fail() { say "$*" >&2; exit 3; }
 
-. /etc/os-release
-[ "$ID" = debian ] && [ "${VERSION_ID:-13}" -ge 12 ] || # unstable has no VERSION_ID
-    fail "$PRETTY_NAME is not Debian 12 or 13; use the container image (docs/other-systems.md)"
+ID= ID_LIKE= VERSION_ID= PRETTY_NAME="this system"
+[ ! -r /etc/os-release ] || . /etc/os-release # a Mac has none
+instead='use the container image: "make lab" and "make run" do that (docs/other-systems.md)'
+otherwise=
+case "$ID: $ID_LIKE " in
+    debian:*) # unstable has no VERSION_ID
+        [ "${VERSION_ID:-13}" -ge 12 ] || fail "$PRETTY_NAME is not Debian 12 or 13; $instead" ;;
+    *" debian "* | *" ubuntu "*)
+        # Each derivative counts its versions in its own way. Debian 12 has Python 3.11.
+        python=$(dpkg-query -W -f '${Version}' python3 2>/dev/null) || true
+        dpkg --compare-versions "${python:-3.11}" ge 3.11 ||
+            fail "$PRETTY_NAME has no Python 3.11 or later; $instead"
+        [ -n "${SETUP_CONTINUES:-}" ] ||
+            say "$PRETTY_NAME is not tested here; going on, and \"halab doctor\" names what it lacks"
+        otherwise='; on Ubuntu, enable the component "universe", or run "make lab CONTAINER=1"' ;;
+    *) fail "$PRETTY_NAME is not Debian 12 or 13; $instead" ;;
+esac
 
 missing=
 for package; do
@@ -33,10 +48,12 @@ if [ ! -e $policy ]; then
     $as_root chmod 755 $policy
 fi
 # sudo drops APT_CONFIG, by which `.ci/setup` names packages on disk (apt.conf(5)).
-apt="$as_root env DEBIAN_FRONTEND=noninteractive ${APT_CONFIG:+APT_CONFIG=$APT_CONFIG} apt-get -qq"
+apt="$as_root env DEBIAN_FRONTEND=noninteractive ${APT_CONFIG:+APT_CONFIG=$APT_CONFIG}"
+# A laptop may be installing its automatic updates; wait for them.
+apt="$apt apt-get -qq -o DPkg::Lock::Timeout=300"
 $apt update || fail "apt-get update failed"
 # shellcheck disable=SC2086
-$apt install -y --no-install-recommends $missing >/dev/null || fail "apt-get install failed"
+$apt install -y --no-install-recommends $missing >/dev/null || fail "apt-get install failed$otherwise"
 # The lab host runs a fence device of its own; the machine's would start at the next boot.
 case $missing in
     *fence-virtd*) $as_root systemctl --quiet disable fence_virtd.service 2>/dev/null || true ;;

@@ -8,8 +8,10 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import socket
 import subprocess
+import warnings
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -18,13 +20,14 @@ import nbformat
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
+from halab.core.timeouts import eventually
 from halab.course import student_edition
 from halab.host import cgroups
 from tests.browser.desk import Desk
 from tests.chromium import FLAGS
 from tests.install import course_image
+from tests.install.course_image import ADDRESS, address, documented_options
 from tests.install.course_image import NAME as IMAGE
-from tests.install.course_image import address, documented_options
 from tests.install.docker import Container, Engine, engine_with_bridge
 from tests.install.remote_kernel import RemoteKernel
 
@@ -50,10 +53,16 @@ def image(engine: Engine) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def options(engine: Engine, image: str) -> list[str]:
-    """`--privileged`, or the documented options where the engine refuses it."""
+    """`--privileged`; where the engine refuses it, the documented options and a warning."""
     name = ["--env", f"HALAB_NAME={NAME}"]
-    if engine.run("run", "--rm", "--privileged", IMAGE, "bash", "-c", "true").returncode == 0:
+    done = engine.run("run", "--rm", "--privileged", IMAGE, "bash", "-c", "true")
+    if done.returncode == 0:
         return ["--privileged", *name]
+    warnings.warn(
+        "--privileged is NOT tested, because this engine refuses it. The tests use the other "
+        f"options of docs/container.md. The engine said: {done.stderr.strip()}",
+        stacklevel=1,
+    )
     return [*shlex.split(" ".join(documented_options())), *name]
 
 
@@ -124,6 +133,71 @@ def test_check_grades_the_students_own_copies(
     )
     done = course("check", "--to", "01")
     assert done.returncode == status, done.stdout + done.stderr
+
+
+# -- `make run` and `make lab` on another system --------------------------------------------------
+
+
+@pytest.fixture
+def checkout(tmp_path: Path) -> Path:
+    """An ordinary user's copy of the files that the image was built from."""
+    folder = tmp_path / "my workbook"
+    made = shutil.ignore_patterns(".venv", ".git", ".*_cache", "build", "runs", "work")
+    shutil.copytree(course_image.ROOT, folder, ignore=made)
+    os.chown(folder, OWNER, OWNER)
+    return folder
+
+
+@pytest.fixture
+def make(engine: Engine, options: list[str], checkout: Path, tmp_path: Path) -> list[str]:
+    """The command `make` in that copy, on this machine with Fedora's /etc/os-release."""
+    about = tmp_path / "os-release"
+    about.write_text("ID=fedora\n")
+    script = 'mount --bind "$0" /etc/os-release && exec make "$@"'
+    return [
+        *("unshare", "--mount", "sh", "-c", script, str(about), "-C", str(checkout)),
+        f"ENGINE={shlex.join(engine.command)}",
+        "OPTIONS=--network host",
+        f"RUN_OPTIONS={shlex.join(options)} --network none",
+    ]
+
+
+def test_make_run_on_another_system_leaves_the_results_in_the_checkout(
+    make: list[str], checkout: Path
+) -> None:
+    (checkout / "halab.toml").write_text('node_name = "mine"\n')
+    os.chown(checkout / "halab.toml", OWNER, OWNER)
+    subprocess.run([*make, "run", "TO=01"], check=True)
+    latest = checkout / "runs" / "latest"
+    assert (latest / "report.json").stat().st_uid == OWNER
+    assert "mine01" in (latest / "01-environment.ipynb").read_text()
+    assert not (checkout / ".venv").exists()
+
+
+def test_make_lab_on_another_system_leaves_the_chapters_in_the_checkout(
+    engine: Engine, make: list[str], checkout: Path, tmp_path: Path
+) -> None:
+    running = ("ps", "--quiet", "--filter", "volume=ha-workbook")
+    log = tmp_path / "log"
+    with log.open("w") as output:
+        lab = subprocess.Popen([*make, "lab", "PORT=9000"], stdout=output, process_group=0)
+
+    def printed() -> re.Match[str] | None:
+        assert lab.poll() is None, log.read_text()
+        return ADDRESS.search(log.read_text())
+
+    try:
+        found = eventually(printed, within=600, every=1, what="make prints the address")
+        assert found
+        page = f"http://127.0.0.1:9000/api/contents/01-environment.ipynb?token={found[2]}"
+        container = engine.output(*running).strip()
+        assert "cells" in engine.output("exec", container, "curl", "--fail", page)
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(lab.pid, signal.SIGINT)  # Ctrl-C
+        lab.wait(120)
+    assert (checkout / "work" / "01-environment.ipynb").stat().st_uid == OWNER
+    assert engine.output(*running) == ""
 
 
 # -- a container that cannot run a lab ------------------------------------------------------------

@@ -29,3 +29,27 @@ def test_the_readmes_commands_work_on_a_clean_debian(
             clean.type("make test-unit", minutes=20)
     graded = [chapter["name"] for chapter in report["chapters"]]
     assert graded[-1].startswith(last), graded
+
+
+#: What Ubuntu 24.04 has: another name, an apt that does not trust Debian's keys, and a keyring from
+#: before Debian 13.
+DERIVATIVE = """\
+set -e
+printf 'ID=derived\\nID_LIKE=debian\\nPRETTY_NAME=Derived\\n' > /etc/os-release
+cd /usr/share/keyrings
+cp debian-archive-keyring.gpg derived.gpg
+cat debian-archive-bullseye-*.gpg debian-archive-bookworm-*.gpg > debian-archive-keyring.gpg
+rm /etc/apt/trusted.gpg.d/*
+sed -i -E "s|^deb (\\[.*\\] )?|deb [signed-by=$PWD/derived.gpg] |" /etc/apt/sources.list
+"""
+
+
+@pytest.mark.slow
+def test_make_run_works_on_a_derivative(engine: Engine, project: Path, tmp_path: Path) -> None:
+    flags = ("--network", "host", "--volume", f"{project}:/project.git:ro")
+    with machine(engine, "bookworm", f"derived-{os.getpid()}", tmp_path / "log", *flags) as clean:
+        clean.type("git clone /project.git ha-workbook", minutes=1, folder="/root")
+        clean.type(DERIVATIVE, minutes=1)
+        assert clean.type("make setup", minutes=30).count("not tested here") == 1
+        clean.type(".venv/bin/halab doctor && .venv/bin/halab image", minutes=30)
+        clean.type("make run TO=01 && .venv/bin/halab down", minutes=10)

@@ -40,7 +40,8 @@ def install(programs: Path, *packages: str) -> tuple[subprocess.CompletedProcess
     log = programs.parent / "log"
     log.write_text("")
     script = programs.parent / "script"
-    text = INSTALL.read_text()
+    (programs.parent / "os-release").write_text("ID=debian")
+    text = INSTALL.read_text().replace("/etc/os-release", str(programs.parent / "os-release"))
     assert POLICY in text
     script.write_text(text.replace(POLICY, str(programs.parent / "policy")))
     done = subprocess.run(
@@ -58,7 +59,7 @@ def test_only_missing_packages_are_installed_through_sudo(programs: Path) -> Non
     assert done.returncode == 0, done.stderr
     assert done.stdout == "setup: installing Debian packages: mmdebstrap nftables\n"
     apt = [command for command in commands if "apt-get" in command]
-    assert [command.split("apt-get -qq ")[1] for command in apt] == [
+    assert [command.split("DPkg::Lock::Timeout=300 ")[1] for command in apt] == [
         "update",
         "install -y --no-install-recommends mmdebstrap nftables",
     ]
@@ -91,6 +92,7 @@ def test_apt_that_fails_exits_3_and_cleans_up(programs: Path) -> None:
 
 def test_without_root_and_sudo_the_packages_are_named(programs: Path, tmp_path: Path) -> None:
     (programs / "sudo").unlink()
+    add(programs, "dpkg", "")  # the script calls it on a derivative of Debian
     done = subprocess.run(
         ["/bin/sh", str(INSTALL), "nftables"],
         env={"PATH": str(programs)},
@@ -107,7 +109,6 @@ def test_without_root_and_sudo_the_packages_are_named(programs: Path, tmp_path: 
 @pytest.mark.parametrize(
     ("about", "name"),
     [
-        ('ID=ubuntu\nVERSION_ID="24.04"\nPRETTY_NAME="Ubuntu 24.04.3 LTS"', "Ubuntu 24.04.3 LTS"),
         ("ID=fedora\nVERSION_ID=43\nPRETTY_NAME='Fedora Linux 43'", "Fedora Linux 43"),
         ('ID=debian\nVERSION_ID="11"\nPRETTY_NAME="Debian 11"', "Debian 11"),
     ],

@@ -1,0 +1,104 @@
+"""Which way `make lab` and `make run` take on each system. Programs of our own log their calls."""
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+INSTALL = "halab/cli/install-packages.sh"
+TOOLS = "awk cat chown dirname dpkg env grep id ls make mkdir printenv sed sh sha256sum".split()
+UBUNTU = "ID=ubuntu\nID_LIKE=debian\nVERSION_ID=24.04"
+MINT = 'ID=linuxmint\nID_LIKE="ubuntu debian"\nVERSION_ID=22.1'
+FEDORA = "ID=fedora\nVERSION_ID=43"
+#: A Mac has no /etc/os-release.
+MAC = ""
+
+
+@pytest.fixture(autouse=True)
+def checkout(own_settings: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Work in a checkout on a machine that has every package, but no container engine."""
+    folder = tmp_path / "my workbook"
+    shutil.copytree(ROOT / ".ci", folder / ".ci")
+    monkeypatch.chdir(folder)
+    for name in ("bin", ".venv/bin", "halab/cli", "halab/core"):
+        Path(name).mkdir(parents=True)
+    for name in ("Makefile", "pyproject.toml", "requirements.lock", "halab/core/programs.txt"):
+        shutil.copy(ROOT / name, name)
+    Path(INSTALL).write_text((ROOT / INSTALL).read_text().replace("/etc/os-", "./os-"))
+    for name in TOOLS:
+        Path("bin", name).symlink_to(shutil.which(name))
+    program("bin/dpkg-query", 'case "$*" in *Version*) echo 3.12.3-0 ;; *) echo installed ;; esac')
+    program(".venv/bin/python")
+    program(".venv/bin/halab", f'[ "$1" != setup ] || sh {INSTALL}')
+
+
+def program(path: str, script: str = "") -> None:
+    Path(path).write_text(f'#!/bin/sh\n(IFS="|"; echo "${{0##*/}}|$*" >> calls)\n{script}\n')
+    Path(path).chmod(0o755)
+
+
+def make(system: str, *argv: str, **env: str) -> subprocess.CompletedProcess[str]:
+    if system:
+        Path("os-release").write_text(system)
+    env["PATH"] = str(Path("bin").absolute())
+    return subprocess.run(["make", *argv], env=env, capture_output=True, text=True, check=False)
+
+
+def last_call() -> str:
+    return Path("calls").read_text().splitlines()[-1]
+
+
+@pytest.mark.parametrize(("system", "warnings"), [("ID=debian", 0), (UBUNTU, 1), (MINT, 1)])
+def test_debian_and_its_derivatives_run_halab_themselves(system: str, warnings: int) -> None:
+    done = make(system, "run", "TO=02")
+    assert done.stdout.count("not tested here") == warnings
+    assert last_call() == "halab|run|--to|02"
+
+
+@pytest.mark.parametrize("engine", ["docker", "podman"])
+@pytest.mark.parametrize("system", [FEDORA, MAC, "ID=debian\nVERSION_ID=11"])
+def test_other_systems_use_the_engine_that_answers(system: str, engine: str) -> None:
+    program("bin/docker", "exit 1")
+    program(f"bin/{engine}")
+    assert make(system, "lab").returncode == 0
+    assert f"{engine}|build|" in Path("calls").read_text()
+    assert last_call() == (
+        f"{engine}|run|--rm|-v|ha-workbook:/var/lib/halab|-v|{Path.cwd()}/work:/work|"
+        "--privileged|-p|127.0.0.1:8888:8888|ha-workbook|lab"
+    )
+
+
+def test_a_derivative_with_an_old_python_uses_the_image() -> None:
+    program("bin/dpkg-query", "echo 3.10.6-1~22.04")
+    program("bin/docker")
+    make(UBUNTU, "run")
+    assert last_call().endswith("|ha-workbook|run")
+
+
+def test_options_and_settings_reach_the_container() -> None:
+    program("bin/docker")
+    options = "RUN_OPTIONS=--device-cgroup-rule 'a *:* rwm'"
+    make(UBUNTU, "lab", "CONTAINER=1", "PORT=9000", options, HALAB_NODES="5", HALAB_STATE="/mine")
+    assert last_call().endswith(
+        ":/work|--device-cgroup-rule|a *:* rwm|--env|HALAB_NODES=5|"
+        "-p|127.0.0.1:9000:9000|ha-workbook|lab|--port|9000"
+    )
+
+
+@pytest.mark.parametrize("system", [FEDORA, MAC])
+def test_without_an_engine_nothing_changes(system: str) -> None:
+    done = make(system, "run")
+    assert done.returncode and done.stderr.startswith("container: no container engine answers")
+    assert not Path("work").exists()
+
+
+def test_rootless_podman_runs_with_sudo_on_linux_and_is_refused_on_a_mac() -> None:
+    program("bin/podman", "echo '    rootless: true'")
+    program("bin/sudo")
+    program("bin/uname", "echo Darwin")
+    assert "podman is rootless" in make(MAC, "run").stderr
+    program("bin/uname", "echo Linux")
+    make(FEDORA, "run")
+    assert last_call().startswith("sudo|podman|run|")
