@@ -28,8 +28,8 @@ CHAPTERS = (ONE, TWO, "03-pacemaker", "04-virtual-ip", "05-apache")
 SEARCH = f"""%%host
 set +e
 find / -path /proc -prune -o -name job.json -print 2> /dev/null
-grep --recursive --files-with-matches --include='0*.ipynb' 'BEGIN[ ]SOLUTION' {ROOT}/[a-z]*
-ls -A {ROOT}/.git; ls -A {ROOT}/runs; ls -A {ROOT}/work
+grep --recursive --files-with-matches --include='0*.ipynb' 'BEGIN[ ]SOLUTION' '{ROOT}'/[a-z]*
+ls -A '{ROOT}/.git'; ls -A '{ROOT}/runs'; ls -A '{ROOT}/work'
 find / -path /proc -prune -o -type d -writable -print 2> /dev/null |
     xargs stat --file-system --format='%T %n' | grep --invert-match '^tmpfs'
 true"""

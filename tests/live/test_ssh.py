@@ -31,7 +31,7 @@ def machines(live: Live) -> Machines:
             "address": str(node.address),
             "key": str(keys.user),
             "host_key": public(keys.host(node)).strip(),
-            "power": f"{sys.executable} {POWER} {live.name} {node.name}",
+            "power": f"'{sys.executable}' '{POWER}' {live.name} {node.name}",
         }
         for node in live.settings.identities
     ]

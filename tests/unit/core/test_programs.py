@@ -222,7 +222,7 @@ def test_what_need_not_be_listed_is_essential(package: str) -> None:
 # -- setup and doctor -----------------------------------------------------------------------------
 
 FAILS = "#!/bin/sh\nexit 1\n"
-HALAB = f'#!/bin/sh\nPYTHONPATH={calls.ROOT} exec {sys.executable} -P -m halab "$@"\n'
+HALAB = f'#!/bin/sh\nPYTHONPATH="{calls.ROOT}" exec "{sys.executable}" -P -m halab "$@"\n'
 DPKG_QUERY = '#!/bin/sh\nfor package; do :; done; echo "$package" >> "$ASKED"; printf installed\n'
 
 

@@ -163,7 +163,7 @@ def test_it_changes_the_labs_network(cell: Cell) -> None:
         "cat /etc/shadow",
         "hostname $(hostname)",
         "chroot /proc/$supervisor/root true",
-        f"touch {ROOT}/halab/__init__.py",
+        f"touch '{ROOT}/halab/__init__.py'",
     ],
 )
 def test_what_root_may_do_on_the_machine_is_refused(cell: Cell, attack: str) -> None:
