@@ -1,8 +1,8 @@
 """The server of one JupyterHub user: a lab, JupyterLab in it, and the proxy that asks the hub.
 
 `halab.desk.hub_spawner` starts this program as root. The proxy runs as the user. It asks the hub
-who has logged in with the browser, and admits only this user (jupyter-server-proxy, "Standalone
-Proxy"). The lab ends with the server, so that unused labs do not fill the memory.
+who has logged in with the browser, and admits only this user (`halab.desk.hub_proxy`). The lab ends
+with the server, so that unused labs do not fill the memory.
 """
 
 from __future__ import annotations
@@ -91,12 +91,7 @@ def _proxy(user: pwd.struct_passwd, hub: dict[str, str], path: Path) -> Iterator
 
     If the proxy ends, this program ends too.
     """
-    command = [
-        *_as(user),
-        str(Path(sys.executable).parent / "jupyter-standaloneproxy"),
-        *("--absolute-url", f"--unix-socket={path}"),
-        *("--", "sleep", "infinity"),  # it wants to start the server itself
-    ]
+    command = [*_as(user), *python("halab.desk.hub_proxy", str(path))]
     env = {**os.environ, **hub, "HOME": user.pw_dir}
     with subprocess.Popen(command, env=env, cwd=user.pw_dir) as process:
 
