@@ -7,12 +7,13 @@ and ovs-ofctl(8).
 
 from __future__ import annotations
 
-import json
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
+
+from halab.host import packet_filter
 
 if TYPE_CHECKING:
     from halab.host.lab_host import Host
@@ -22,15 +23,8 @@ if TYPE_CHECKING:
 Way = tuple[list[str], list[str]]
 #: Seconds in which Open vSwitch's daemons answer, or do not run (ovs-vsctl(8), --timeout).
 PROMPT = 5
-#: The table of the faults' rules (nft(8)). Deleting it undoes them all.
+#: The table in nft's bridge family in which an older halab may have left a fault.
 FAULTS = "halab_faults"
-FAULT_CHAINS = f"""\
-table bridge {FAULTS} {{
-  chain forward {{ type filter hook forward priority 0; }}
-  chain input {{ type filter hook input priority 0; }}
-  chain output {{ type filter hook output priority 0; }}
-}}
-"""
 #: The upper half of the cookies of all faults' flows in Open vSwitch. Each fault has its own lower
 #: half and its own priority: a flow replaces one with the same match and priority (ovs-ofctl(8),
 #: add-flow).
@@ -79,21 +73,6 @@ class Bridge(Protocol):
         """Drop nothing any more, also after a process that died; safe when nothing is dropped."""
 
 
-def _drops(froms: list[str], tos: list[str]) -> Iterator[str]:
-    """The rules of nft(8) for one way; the lab host's own traffic passes other chains."""
-    chains, match = ["forward"], []
-    if froms:
-        match.append(f"iifname {{ {', '.join(froms)} }}")
-    else:
-        chains.append("output")
-    if tos:
-        match.append(f"oifname {{ {', '.join(tos)} }}")
-    else:
-        chains.append("input")
-    for chain in chains:
-        yield f"add rule bridge {FAULTS} {chain} {' '.join(match)} drop"
-
-
 class LinuxBridge:
     """The kernel's own bridge."""
 
@@ -121,28 +100,13 @@ class LinuxBridge:
         """The names of the interfaces that are plugged in."""
         return {name for name, link in links.items() if link.master == self.name}
 
-    @contextmanager
-    def dropping(self, *ways: Way) -> Iterator[None]:
-        """Drop what goes these ways, while the block runs.
-
-        Rules are removed by the handles that nft gave them.
-        """
-        self.host.check_output("nft -f -", input=FAULT_CHAINS.encode())
-        rules: list[str] = []
-        for way in ways:
-            rules += _drops(*way)
-        # One command adds all rules, or none.
-        answer = self.host.check_output("nft --echo --json --handle %s", "\n".join(rules))
-        added = [item["add"]["rule"] for item in json.loads(answer)["nftables"]]
-        try:
-            yield
-        finally:
-            for rule in added:  # `heal` may have removed them
-                command = "nft delete rule bridge %s %s handle %s"
-                self.host.run(command, FAULTS, rule["chain"], rule["handle"])
+    def dropping(self, *ways: Way) -> AbstractContextManager[None]:
+        """Drop what goes these ways, while the block runs."""
+        return packet_filter.dropping(self.host, ways)
 
     def heal(self) -> None:
         """Drop nothing any more; safe when nothing is dropped."""
+        packet_filter.heal(self.host)
         self.host.run("nft delete table bridge %s", FAULTS)
 
 

@@ -87,11 +87,18 @@ def for_containers(cache: Path, state: Path) -> Iterator[Permission]:
 
 
 def for_network_faults() -> Iterator[Permission]:
-    """What chapter 06 needs to lose packets between nodes: filters on a bridge. Needs root."""
-    nft = ("nft", "add", "table", "bridge", "x")
-    refused = _error("unshare", "--net", *nft)
+    """What chapters 06 and 07 need to drop packets (`halab.host.packet_filter`). Needs root."""
+    commands = ["add table netdev x"]
+    for hook in ("ingress", "egress"):
+        chain = f"{{ type filter hook {hook} device lo priority 0; }}"
+        commands.append(f"add chain netdev x on_{hook} {chain}")
+    # The last line of nft's own error only underlines the command.
+    refused = _error("unshare", "--net", "nft", "; ".join(commands))
     yield Permission(
-        "nft's filters on a bridge", refused, "load or build the module nf_tables_bridge"
+        "nft's filters on a bridge",
+        "nft cannot add a chain of the netdev family" if refused.endswith("^") else refused,
+        "use a kernel with CONFIG_NF_TABLES_NETDEV, CONFIG_NETFILTER_INGRESS and "
+        "CONFIG_NETFILTER_EGRESS (5.16 or later)",
     )
 
 

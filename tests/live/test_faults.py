@@ -279,11 +279,11 @@ def test_heal_repairs_standby_a_cut_network_and_a_node_without_power(live: Live)
     lab = live.lab
     first, second, third = lab.nodes
     first.check_output("crm_standby --node %s --update on", first.name)
-    lab.network.dropping(([second.name], [])).__enter__()
-    third.power_off()
-    heal(lab)
-    assert list(problems(lab)) == []
-    assert [corosync.joined(node) for node in lab] == [[1, 2, 3]] * 3
+    with lab.network.dropping(([second.name], [])):
+        third.power_off()
+        heal(lab)
+        assert list(problems(lab)) == []
+        assert [corosync.joined(node) for node in lab] == [[1, 2, 3]] * 3
 
 
 @pytest.mark.inside

@@ -3,7 +3,7 @@
 What they do to a cluster is in tests/live/test_faults.py.
 """
 
-import json
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -20,11 +20,12 @@ from halab.lab.node import Node
 
 
 class Host:
-    """Records what is run as root; rules get the handles 1, 2, …"""
+    """Records what is run as root, and the rules that nft gets."""
 
     def __init__(self, settings: Settings, stderr: str = "") -> None:
         self.settings, self.stderr = settings, stderr
         self.commands: list[str] = []
+        self.rules: list[str] = []
 
     def run(self, command: str, *args: object, input: bytes | None = None) -> Result:
         self.commands.append(quote(command, *args))
@@ -32,15 +33,8 @@ class Host:
 
     def check_output(self, command: str, *args: object, input: bytes | None = None) -> str:
         self.run(command, *args)
-        rules = str(args[0]).splitlines() if "--echo" in command else []
-        return json.dumps(
-            {
-                "nftables": [
-                    {"add": {"rule": {"chain": r.split()[4], "handle": k}}}
-                    for k, r in enumerate(rules, 1)
-                ]
-            }
-        )
+        self.rules += re.findall(r"drops (.*) drop", (input or b"").decode())
+        return "[]"
 
 
 @pytest.fixture
@@ -56,43 +50,27 @@ def no_repair(node: Node) -> Iterator[None]:
     yield
 
 
-def test_packets_are_dropped_both_ways_and_the_rules_go_by_their_handles(lab: Lab) -> None:
+OUT = 'ether saddr { 52:54:00:9b:d5:11 } oifname { "pacemaker02", "pacemaker03" }'
+IN = 'ether saddr { 52:54:00:9b:d5:12, 52:54:00:9b:d5:13 } oifname { "pacemaker01" }'
+
+
+@pytest.mark.parametrize(("ways", "rules"), [("both", [OUT, IN]), ("in", [IN]), ("out", [OUT])])
+def test_a_partition_has_one_rule_for_each_way_until_it_ends(
+    lab: Lab, ways: Any, rules: list[str]
+) -> None:
     host = Host(lab.settings)
     lab.network = Network(host)
-    with pytest.raises(KeyboardInterrupt), faults.partition(lab, [lab.nodes[0]]):
-        assert host.commands[1].endswith(
-            "'add rule bridge halab_faults forward iifname { pacemaker01 } "
-            "oifname { pacemaker02, pacemaker03 } drop\n"
-            "add rule bridge halab_faults forward iifname { pacemaker02, pacemaker03 } "
-            "oifname { pacemaker01 } drop'"
-        )
+    with pytest.raises(KeyboardInterrupt), faults.partition(lab, [lab.nodes[0]], ways):
+        assert host.rules == rules
         raise KeyboardInterrupt
-    assert host.commands[2:] == [
-        f"nft delete rule bridge halab_faults forward handle {k}" for k in (1, 2)
-    ]
-
-
-@pytest.mark.parametrize(
-    ("ways", "origin"),
-    [("in", "iifname { pacemaker02, pacemaker03 }"), ("out", "iifname { pacemaker01 }")],
-)
-def test_a_partition_of_one_way_has_one_rule(lab: Lab, ways: Any, origin: str) -> None:
-    host = Host(lab.settings)
-    lab.network = Network(host)
-    with faults.partition(lab, [lab.nodes[0]], ways):
-        assert origin in host.commands[1] and host.commands[1].count("add rule") == 1
+    assert any(command.startswith("nft delete table netdev") for command in host.commands)
 
 
 def test_a_pulled_cable_leads_nowhere_not_even_to_the_lab_host(lab: Lab) -> None:
     host = Host(lab.settings)
     lab.network = Network(host)
     with faults.cable_pulled(lab.nodes[1]):
-        rules = host.commands[1]
-    assert [rules.count(f"halab_faults {chain} ") for chain in ("forward", "input", "output")] == [
-        2,
-        1,
-        1,
-    ]
+        assert host.rules == ["ether saddr { 52:54:00:9b:d5:12 }", 'oifname { "pacemaker02" }']
     assert "ip link set pacemaker02 down" in host.commands
 
 

@@ -3,6 +3,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from halab.core.command import Result
 from halab.core.errors import LabError
 from halab.core.settings import Settings
 from halab.host import network
@@ -84,7 +85,11 @@ def test_what_leaves_is_translated_and_only_a_lab_host_of_our_own_is_made_to_for
         said.append(command % args + input.decode())
         return ""
 
-    host = SimpleNamespace(settings=Settings(**given), check_output=check_output, run=check_output)
+    def run(command: str, *args: object) -> Result:
+        check_output(command, *args)
+        return Result("host", command, 0, '{"nftables": []}', "")
+
+    host = SimpleNamespace(settings=Settings(**given), check_output=check_output, run=run)
     network = Network(host)  # type: ignore[arg-type,unused-ignore]
     network.up()
     assert any(rule in line for line in said)

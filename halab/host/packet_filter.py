@@ -1,0 +1,105 @@
+"""Drop packets on the kernel's bridge, with the netdev family of nft(8).
+
+The bridge family would be simpler, but WSL's kernel does not have it. A netdev chain belongs to one
+interface. Ours see a packet where it leaves the bridge: on a node's cable, or towards the lab host.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from threading import Event, Thread
+from typing import TYPE_CHECKING
+
+from halab.core.errors import HalabError
+
+if TYPE_CHECKING:
+    from halab.host.bridge import Way
+    from halab.host.lab_host import Host
+
+#: Each fault has a table whose name begins like this.
+_PREFIX = "halab_fault_"
+#: Seconds between two polls for new cables. A node needs longer than this to boot.
+_POLL = 0.2
+
+
+@contextmanager
+def dropping(host: Host, ways: Iterable[Way]) -> Iterator[None]:
+    """Drop what goes these ways, while the block runs. Raises LabError."""
+    table = f"netdev {_PREFIX}{secrets.token_hex(4)}"
+    commands = [f"add table {table}", f"add chain {table} drops"]
+    for senders, receivers in ways:
+        commands.append(f"add rule {table} drops {_match(host, senders, receivers)} drop")
+    interfaces = _interfaces(host)
+    for index, name in interfaces.items():
+        commands += _hook(host, table, index, name)
+    ended = Event()
+    follower = Thread(target=_follow, args=(host, table, set(interfaces), ended), daemon=True)
+    try:
+        _apply(host, commands)
+        follower.start()
+        yield
+    finally:
+        ended.set()
+        host.run(f"nft delete table {table}")  # `heal` may have deleted it
+
+
+def heal(host: Host) -> None:
+    """Delete the tables of all faults; safe when there is none."""
+    answer = host.run("nft --json list tables netdev")
+    if not answer.ok:  # a kernel without this family has no such table
+        return
+    for item in json.loads(answer.stdout)["nftables"]:
+        name = item.get("table", {}).get("name", "")
+        if name.startswith(_PREFIX):
+            host.run("nft delete table netdev %s", name)
+
+
+def _match(host: Host, senders: list[str], receivers: list[str]) -> str:
+    """The match for one way. On its way out, only a packet's MAC address names its sender."""
+    cards = {node.name: node.mac for node in host.settings.identities}
+    parts = []
+    if senders:
+        addresses = ", ".join(cards[name] for name in senders)
+        parts.append(f"ether saddr {{ {addresses} }}")
+    if receivers:
+        cables = ", ".join(f'"{name}"' for name in receivers)
+        parts.append(f"oifname {{ {cables} }}")
+    return " ".join(parts)
+
+
+def _interfaces(host: Host) -> dict[int, str]:
+    """Index -> name of the bridge and of the cables. A node without power has no cable."""
+    names = {host.settings.bridge, *(node.name for node in host.settings.identities)}
+    links = json.loads(host.check_output("ip -j link"))
+    return {link["ifindex"]: link["ifname"] for link in links if link["ifname"] in names}
+
+
+def _hook(host: Host, table: str, index: int, name: str) -> list[str]:
+    """The commands that apply a fault's rules to one interface."""
+    chain = f"{table} link{index}"
+    hook = "ingress" if name == host.settings.bridge else "egress"
+    return [
+        f'add chain {chain} {{ type filter hook {hook} device "{name}" priority 0; }}',
+        f"add rule {chain} jump drops",
+    ]
+
+
+def _follow(host: Host, table: str, hooked: set[int], ended: Event) -> None:
+    """Apply a fault's rules to each new cable, until the fault has ended.
+
+    A node that restarts gets a new cable, and older kernels remove a chain with its interface.
+    """
+    while not ended.wait(_POLL):
+        with suppress(HalabError):  # the cable or the table has just gone
+            for index, name in _interfaces(host).items():
+                if index not in hooked:
+                    _apply(host, _hook(host, table, index, name))
+                    hooked.add(index)
+
+
+def _apply(host: Host, commands: list[str]) -> None:
+    """Run commands of nft as one transaction: all take effect, or none."""
+    host.check_output("nft -f -", input="\n".join([*commands, ""]).encode())
