@@ -5,7 +5,8 @@
 This program puts the chapters into the student's own folder and then becomes Jupyter's server,
 which listens on a unix socket. `halab.desk.proxy` starts it and connects the machine's browser to
 it. `URL` is the server's address in the browser. An address with a path belongs to a JupyterHub,
-which admits the user. Any other one needs a token.
+which admits the user. Any other one needs a token. Links use only the path of `URL`: behind a
+forwarded port, the browser knows the server by another host and port.
 
 The server and the kernels keep their files in `FOLDER/.jupyter`. The Jupyter and IPython
 configuration in the user's home is ignored.
@@ -28,7 +29,7 @@ import nbformat
 from halab.core.command import python
 from halab.core.errors import HalabError, LabError, UsageError
 from halab.core.files import refuse_untrusted
-from halab.core.paths import NOTEBOOKS, RUNS, TEMPLATES
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS, TEMPLATES
 from halab.core.settings import Settings
 from halab.core.template import render
 from halab.core.timeouts import seconds
@@ -56,8 +57,11 @@ def main() -> NoReturn:
     token = secrets.token_hex(24)
     page = f"{base}/lab?token={token}"
     _only_one(own / "lock", page)
+    prefix = urlsplit(base).path
+    if prefix and IN_CHECKOUT and RUNS.is_mount():
+        _keep_grades(folder, settings.name)
     lay_out(settings, folder, base, edition)
-    configure(settings, own, prefix=urlsplit(base).path)
+    configure(settings, own, prefix)
     arrange(own / WORKSPACE, base)
     (sockets / PAGE).write_text(page)
     os.chdir(folder)
@@ -143,20 +147,32 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
             print(f"{name} is new, with your answers in it; your old copy is {kept}")
     for page in NOTEBOOKS.glob("*.md"):
         shutil.copy(page, folder)
-    points = {name: _points(name, settings.name) for name in names}
-    text = render("welcome.md.j2", chapters=facts, points=points, base=base, edition=edition)
+    points = {name: _points(folder, name, settings.name) for name in names}
+    prefix = urlsplit(base).path
+    text = render("welcome.md.j2", chapters=facts, points=points, base=prefix, edition=edition)
     (folder / WELCOME).write_text(text)
 
 
-def _points(chapter: str, lab: str) -> str:
+def _points(folder: Path, chapter: str, lab: str) -> str:
     """The score of a chapter's last grade in a lab of this name; empty if there is none.
 
     Other labs may belong to other students.
     """
+    # Without a checkout, a kernel writes below its working directory: the student's folder.
+    runs = RUNS if IN_CHECKOUT else folder / RUNS.name
     try:
-        return Report.load(RUNS / "checks" / lab / f"{chapter}.json").chapter(chapter).score
+        return Report.load(runs / "checks" / lab / f"{chapter}.json").chapter(chapter).score
     except LabError:  # there is none, or an older halab wrote it
         return ""
+
+
+def _keep_grades(folder: Path, lab: str) -> None:
+    """Let grades go to the student's folder: in a hub's checkout, `runs/` ends with the lab."""
+    link, kept = RUNS / "checks" / lab, folder / RUNS.name / "checks" / lab
+    kept.mkdir(parents=True, exist_ok=True)
+    link.parent.mkdir(parents=True, exist_ok=True)
+    if not os.path.lexists(link):
+        link.symlink_to(kept)
 
 
 def configure(settings: Settings, own: Path, prefix: str = "") -> None:
@@ -278,7 +294,7 @@ def _tile(title: str) -> dict[str, str]:
 def arrange(path: Path, base: str) -> None:
     """Write JupyterLab's arrangement of tabs: the first page beside the live picture.
 
-    If the student has an arrangement already, only the address of the server in it is replaced. A
+    If the student has an arrangement already, only the address of the live picture is replaced. A
     damaged one is written anew.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -287,8 +303,8 @@ def arrange(path: Path, base: str) -> None:
         json.loads(text)
     except (OSError, ValueError, RecursionError):
         text = (TEMPLATES / "workspace.json").read_text()
-    text = re.sub(r"http://127\.0\.0\.1:\d+", base, text)
-    path.write_text(text.replace('"/cluster/"', f'"{base}/cluster/"'))
+    picture = json.dumps(f"{urlsplit(base).path}/cluster/")
+    path.write_text(re.sub(r'"(https?:)?(/[^"]*)?/cluster/"', lambda _: picture, text))
 
 
 if __name__ == "__main__":

@@ -88,21 +88,39 @@ def test_the_first_page_has_a_row_for_every_chapter(tmp_path: Path, settings: Se
         assert facts.title and facts.goal and facts.needs
         row = f"| [{facts.title}]({name}.ipynb) | {facts.goal} | {facts.needs} | "
         assert f"{row}{facts.minutes}&nbsp;min |" in page
-    assert f"{BASE}/cluster/" in page
 
 
-def test_the_first_page_has_the_points_of_this_lab_only(
-    tmp_path: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("base", "prefix"),
+    [(BASE, ""), ("/user/anna", "/user/anna"), ("https://example.org/user/anna", "/user/anna")],
+)
+def test_links_name_no_host_and_no_port(
+    tmp_path: Path, settings: Settings, base: str, prefix: str
 ) -> None:
-    monkeypatch.setattr(jupyterlab, "RUNS", tmp_path)
+    jupyterlab.lay_out(settings, tmp_path, base, "student")
+    page = (tmp_path / jupyterlab.WELCOME).read_text()
+    assert f"]({prefix}/cluster/)" in page and f"]({prefix}/cluster/page/)" in page
+    for _ in range(2):  # the second start finds the file of the first one
+        jupyterlab.arrange(tmp_path / "workspace", base)
+        assert f'"url": "{prefix}/cluster/"' in (tmp_path / "workspace").read_text()
+
+
+@pytest.mark.parametrize("in_checkout", [True, False])
+def test_the_first_page_has_the_points_of_this_lab_only(
+    tmp_path: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch, in_checkout: bool
+) -> None:
+    monkeypatch.setattr(jupyterlab, "RUNS", tmp_path / "elsewhere" / "runs")
+    monkeypatch.setattr(jupyterlab, "IN_CHECKOUT", in_checkout)
+    # The kernels of an installed package write below the folder of their notebook.
+    runs = jupyterlab.RUNS if in_checkout else tmp_path / "runs"
     names = ("name", "engine", "release", "image_digest", "instance", "start")
     facts = LabFacts(**dict.fromkeys(names, "x"), versions={})
     for points, lab in enumerate((settings.name, "another"), 1):
         checks = [Check(id="a", title="a", verdict="passed", points=points, max_points=2)]
         report = Report(schema=1, lab=facts, chapters=[Chapter(name="02-corosync", checks=checks)])
-        (tmp_path / "checks" / lab).mkdir(parents=True)
-        report.save(tmp_path / "checks" / lab / "02-corosync.json")
-    (tmp_path / "checks" / settings.name / "03-pacemaker.json").write_text("of an older halab")
+        (runs / "checks" / lab).mkdir(parents=True)
+        report.save(runs / "checks" / lab / "02-corosync.json")
+    (runs / "checks" / settings.name / "03-pacemaker.json").write_text("of an older halab")
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
     page = (tmp_path / jupyterlab.WELCOME).read_text()
     assert page.count(" of 2 points") == page.count("| 1 of 2 points |") == 1
@@ -146,11 +164,14 @@ def test_the_first_arrangement_has_the_page_and_the_live_picture(tmp_path: Path)
     ]
 
 
-def test_a_students_arrangement_follows_the_port(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "old", ["http://127.0.0.1:41234", "http://localhost:9000", "https://example.org/user/anna"]
+)
+def test_a_students_arrangement_loses_the_old_address(tmp_path: Path, old: str) -> None:
     path = tmp_path / "workspace"
-    path.write_text('{"mine": "http://127.0.0.1:41234/cluster/"}')
+    path.write_text(json.dumps({"url": f"{old}/cluster/", "path": "my/cluster/"}))
     jupyterlab.arrange(path, BASE)
-    assert json.loads(path.read_text()) == {"mine": f"{BASE}/cluster/"}
+    assert json.loads(path.read_text()) == {"url": "/cluster/", "path": "my/cluster/"}
 
 
 def test_a_second_jupyterlab_of_a_folder_says_where_the_first_is(tmp_path: Path) -> None:
