@@ -3,6 +3,7 @@ import os
 import signal
 import socket
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -133,7 +134,15 @@ def test_when_jupyterlab_has_failed_the_browser_gets_an_explanation(tmp_path: Pa
     assert b"503" in asyncio.run(asked())
 
 
-@pytest.mark.usefixtures("short_lived")
+@pytest.fixture
+def ctrl_c() -> Iterator[None]:
+    """Handle SIGINT as the command halab does. A shell's background jobs ignore it."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.usefixtures("short_lived", "ctrl_c")
 def test_the_terminal_says_that_the_lab_has_ended_and_waits_for_ctrl_c(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
