@@ -19,7 +19,7 @@ from halab.access import guest_agent
 from halab.access.addresses import Place, parse_addresses
 from halab.core.capabilities import NodeState
 from halab.core.command import Result, python
-from halab.core.errors import LabError
+from halab.core.errors import LabError, MachineLacks
 from halab.core.template import render
 from halab.core.timeouts import seconds
 from halab.host import idmap
@@ -41,8 +41,8 @@ CMDLINE = "root=/dev/vda rw console=tty0 console=ttyS0 net.ifnames=0 quiet mitig
 #: (admin guide, "norandmaps"). QEMU 7.2 translates code for one address. With random addresses it
 #: translated every process anew, and a command took 50 ms instead of 15.
 EMULATED = "norandmaps"
-#: QEMU's machine type for each architecture.
-MACHINES = {"x86_64": "q35", "aarch64": "virt"}
+#: QEMU's machine type for each architecture that `vm.xml.j2` is written for.
+MACHINES = {"x86_64": "q35"}
 #: Seconds in which a guest agent answers, if its machine is alive.
 ANSWER_TIMEOUT = 5
 #: Seconds that one poll of all machines waits for their guest agents.
@@ -51,6 +51,17 @@ POLL_TIMEOUT = 1
 COPYING = 600
 #: A machine in one of these states runs no kernel.
 OFF = (NodeState.SHUT_OFF, NodeState.ABSENT)
+
+
+def _architecture() -> str:
+    """This machine's architecture. Raises MachineLacks if the engine does not support it."""
+    arch = platform.machine()
+    if arch not in MACHINES:
+        raise MachineLacks(
+            f"the engine vm needs an x86_64 processor, but this machine has {arch}",
+            fix="use containers: HALAB_ENGINE=lxc halab up",
+        )
+    return arch
 
 
 class Vm(Engine):
@@ -63,6 +74,7 @@ class Vm(Engine):
 
     def prepare(self, golden: Image, build: Callable[..., None]) -> dict[str, object]:
         """Build the machine image and choose the accelerator; return both for the record."""
+        _architecture()  # refuse before the long build
         image = MachineImage(golden)
         build(image)
         chosen = accelerator.choose(self.host.settings, image.folder / "vmlinuz")
@@ -76,7 +88,7 @@ class Vm(Engine):
     def domain_xml(self, node: Identity) -> str:
         """Render the virtual machine's domain."""
         record = self.host.record
-        arch = platform.machine()
+        arch = _architecture()
         return render(
             "vm.xml.j2",
             node=node,

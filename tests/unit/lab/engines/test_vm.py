@@ -11,13 +11,20 @@ import pytest
 from halab.access import guest_agent
 from halab.access.addresses import Place
 from halab.core.command import Result
-from halab.core.errors import LabError
+from halab.core.errors import LabError, MachineLacks
 from halab.core.settings import Settings, load
 from halab.lab.engines import vm as vm_engine
 from halab.lab.engines.vm import Vm, archive
 from halab.lab.images.accelerator import TRANSLATED
+from halab.lab.images.root_file_system import Image
 
 IP = '[{"ifname":"eth0","flags":["UP"],"addr_info":[{"local":"192.168.100.10","prefixlen":24}]}]'
+
+
+@pytest.fixture(autouse=True)
+def x86_64(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let these tests run on any processor."""
+    monkeypatch.setattr(vm_engine.platform, "machine", lambda: "x86_64")
 
 
 class FakeHost:
@@ -299,3 +306,14 @@ def test_a_look_waits_longer_for_agents_that_are_slow(
         "192.168.100.100",
         "pacemaker01",
     ]
+
+
+@pytest.mark.parametrize("arch", ["aarch64", "riscv64"])
+def test_another_processor_is_refused_before_the_machine_image_is_built(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch, arch: str
+) -> None:
+    monkeypatch.setattr(vm_engine.platform, "machine", lambda: arch)
+    with pytest.raises(MachineLacks, match=f"{arch}(?s:.*)HALAB_ENGINE=lxc"):
+        vm(FakeHost(settings)).prepare(Image(settings), lambda _: pytest.fail("built"))
+    with pytest.raises(MachineLacks, match=arch):
+        domain("tcg")
