@@ -9,6 +9,11 @@ on:
 permissions:
   contents: read
 
+# A new push ends the run for the push before it.
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
 jobs:
   unit:
     runs-on: ubuntu-24.04
@@ -16,7 +21,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: make setup lint test-unit
 
   live:
@@ -33,5 +38,5 @@ jobs:
         - halab-cache:/var/cache/halab
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: make test

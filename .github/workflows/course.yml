@@ -10,6 +10,10 @@ on:
         description: Repository of the workbook, as OWNER/NAME; by default the one that calls
         type: string
         default: ""
+      ref:
+        description: Branch, tag or commit of the workbook; by default its default branch, or the commit that calls
+        type: string
+        default: ""
       notebooks:
         description: Folder of the calling repository with a student's notebooks; empty for the complete chapters
         type: string
@@ -18,6 +22,10 @@ on:
         description: Last chapter, such as 05
         type: string
         default: "07"
+    secrets:
+      workbook_token:
+        description: A token that can read the workbook's repository, if that is private
+        required: false
 
 # A student's notebook can run any program. So it gets no secret, and no right to write.
 permissions:
@@ -38,9 +46,12 @@ jobs:
         - halab-cache:/var/cache/halab
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           repository: ${{ inputs.workbook || github.repository }}
+          ref: ${{ inputs.ref }}
+          # GitHub's own token reads no private repository but the one that calls.
+          token: ${{ secrets.workbook_token || github.token }}
           persist-credentials: false
       - run: make setup
 
@@ -50,7 +61,7 @@ jobs:
           TO: ${{ inputs.to }}
         run: .venv/bin/halab run --to "$TO" --markdown "$GITHUB_STEP_SUMMARY"
 
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         if: ${{ inputs.notebooks }}
         with:
           path: build/hand-in
@@ -69,7 +80,7 @@ jobs:
         if: ${{ always() && inputs.notebooks }}
         run: cat /srv/results/students/student/report.md >> "$GITHUB_STEP_SUMMARY"
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: runs

@@ -12,16 +12,26 @@ from halab.core.paths import IN_CHECKOUT, ROOT
 
 #: A repository on GitHub, as OWNER/NAME.
 NAME = re.compile(r"[\w.-]+/[\w.-]+")
+#: A branch, a tag or a commit.
+_REF = re.compile(r"\w[\w./+-]*")
 #: Calls the workflow of the course's repository (GitHub's documentation, "Reuse workflows").
 WORKFLOW = """\
 # After each push, GitHub runs your notebooks on a new cluster and grades the cluster. The summary
 # page of the workflow run shows your points.
 on: push
+# A new push ends the run for the push before it.
+concurrency:
+  group: grade-${{{{ github.ref }}}}
+  cancel-in-progress: true
 jobs:
   grade:
-    uses: {course}/.github/workflows/course.yml@main
+    uses: {course}/.github/workflows/course.yml@{ref}
+    secrets:
+      # Only a private course needs this secret.
+      workbook_token: ${{{{ secrets.WORKBOOK_TOKEN }}}}
     with:
       workbook: {course}
+      ref: "{ref}"
       notebooks: .
 """
 #: What JupyterLab writes beside the notebooks.
@@ -31,16 +41,19 @@ IGNORED = ".jupyter/\n.ipynb_checkpoints/\n"
 def make(folder: Path, course: str | None = None) -> None:
     """Make this folder a repository with one commit, if Git is installed.
 
-    `course` is a GitHub repository that contains this course, as OWNER/NAME. Its workflow grades
-    the new repository. Without `course`, GitHub grades nothing. Raises UsageError if `course` does
-    not have the form OWNER/NAME.
+    `course` is a GitHub repository that contains this course, as OWNER/NAME or OWNER/NAME@REF. Its
+    workflow at that branch, tag or commit grades the new repository. Without `course`, GitHub
+    grades nothing. Raises UsageError if `course` has another form.
     """
     if course:
-        if not NAME.fullmatch(course):
-            raise UsageError(f'invalid repository name "{course}"', fix="write OWNER/NAME")
+        name, has_ref, ref = course.partition("@")
+        if not NAME.fullmatch(name) or (has_ref and not _REF.fullmatch(ref)):
+            raise UsageError(
+                f'invalid repository name "{course}"', fix="write OWNER/NAME or OWNER/NAME@BRANCH"
+            )
         path = folder / ".github" / "workflows" / "grade.yml"
         path.parent.mkdir(parents=True)
-        path.write_text(WORKFLOW.format(course=course))
+        path.write_text(WORKFLOW.format(course=name, ref=ref or _default_ref(name)))
     (folder / ".gitignore").write_text(IGNORED)
     if shutil.which("git"):
         _git(folder, "init", "--quiet", "--initial-branch=main")
@@ -53,10 +66,26 @@ def origin() -> str | None:
     """Return the repository on GitHub from which this checkout was cloned; None for another one."""
     if not (IN_CHECKOUT and shutil.which("git")):
         return None
-    command = ["git", "-C", str(ROOT), "remote", "get-url", "origin"]
-    url = subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
+    url = _ask("remote", "get-url", "origin")
     found = re.search(r"github\.com[:/]([\w.-]+/[\w.-]+?)(\.git)?$", url)
     return found[1] if found else None
+
+
+def _default_ref(course: str) -> str:
+    """The course's branch that this checkout follows, else its default branch, else `main`."""
+    if course == origin():
+        for name in ("@{upstream}", "origin/HEAD"):
+            remote, _, branch = _ask("rev-parse", "--abbrev-ref", name).partition("/")
+            if remote == "origin" and _REF.fullmatch(branch):
+                return branch
+    return "main"
+
+
+def _ask(*argv: str) -> str:
+    """What Git says about this checkout; empty if the command fails."""
+    command = ["git", "-C", str(ROOT), *argv]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    return "" if done.returncode else done.stdout.strip()
 
 
 def _git(folder: Path, *argv: str) -> None:

@@ -37,3 +37,16 @@ def test_a_script_calls_known_targets_commands_and_options(script: str) -> None:
         known = {option for one in command.params for option in one.opts}
         options = re.findall(r" (--\w[\w-]*)", rest.split(" -- ")[0])
         assert set(options) <= known, click.Context(command).get_usage()
+
+
+def test_no_action_runs_on_node_20() -> None:
+    first_on_node_24 = {"actions/checkout": 5, "actions/upload-artifact": 6}
+    for action in {step["uses"] for _, step in STEPS if "uses" in step}:
+        name, version = action.split("@v")
+        assert int(version) >= first_on_node_24[name], action
+
+
+def test_only_the_checkout_of_the_course_gets_the_token_and_does_not_keep_it() -> None:
+    (step,) = [step for _, step in STEPS if "secrets." in str(step)]
+    assert "inputs.workbook" in step["with"]["repository"]
+    assert step["with"]["persist-credentials"] is False

@@ -31,11 +31,51 @@ def test_everything_is_committed_and_github_grades_it(tmp_path: Path) -> None:
     assert job["uses"] == "example/ha-workbook/.github/workflows/course.yml@main"
     called = yaml.safe_load((repository.ROOT / ".github/workflows/course.yml").read_text())
     assert set(job["with"]) <= set(called[True]["workflow_call"]["inputs"])  # YAML: on is true
+    assert set(job["secrets"]) == set(called[True]["workflow_call"]["secrets"])
+    assert workflow["concurrency"]["group"] == "grade-${{ github.ref }}"
 
 
-def test_a_name_that_ends_the_line_is_refused(tmp_path: Path) -> None:
+def refs(folder: Path) -> set[str]:
+    """The versions of the course that a student's workflow calls and checks out."""
+    job = yaml.safe_load((folder / ".github/workflows/grade.yml").read_text())["jobs"]["grade"]
+    return {job["uses"].partition("@")[2], job["with"]["ref"]}
+
+
+@pytest.mark.parametrize("ref", ["master", "1.10", "class/spring"])
+def test_a_teacher_chooses_the_version_that_grades(tmp_path: Path, ref: str) -> None:
+    repository.make(tmp_path, f"example/course@{ref}")
+    assert refs(tmp_path) == {ref}
+
+
+@pytest.mark.parametrize(
+    ("switch", "course", "ref"),
+    [
+        ("spring", "example/course", "spring"),
+        ("--detach", "example/course", "trunk"),
+        ("--create=unpublished", "example/course", "trunk"),
+        ("spring", "example/another", "main"),
+    ],
+)
+def test_by_default_the_branch_of_the_checkout_grades(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, switch: str, course: str, ref: str
+) -> None:
+    remote, clone = tmp_path / "remote", tmp_path / "clone"
+    remote.mkdir()
+    repository.make(remote)
+    git(remote, "branch", "--move", "trunk")
+    git(remote, "branch", "spring")
+    git(tmp_path, "clone", "--quiet", "remote", "clone")
+    git(clone, "switch", "--quiet", switch)
+    git(clone, "remote", "set-url", "origin", "https://github.com/example/course")
+    monkeypatch.setattr(repository, "ROOT", clone)
+    repository.make(tmp_path / "student", course)
+    assert refs(tmp_path / "student") == {ref}
+
+
+@pytest.mark.parametrize("course", ["a/b\n  evil: true", "a/b@", 'a/b@c"', "a/b@c\n", "@main"])
+def test_an_invalid_name_is_refused(tmp_path: Path, course: str) -> None:
     with pytest.raises(UsageError, match="invalid repository name"):
-        repository.make(tmp_path, "a/b\n  evil: true")
+        repository.make(tmp_path, course)
 
 
 @pytest.mark.parametrize(
