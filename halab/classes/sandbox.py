@@ -19,7 +19,7 @@ from typing import TypeVar
 
 import nbformat
 
-from halab.core.files import caller
+from halab.core.files import caller, make_folder
 from halab.core.paths import CHECKS, IN_CHECKOUT, NOTEBOOKS, PACKAGE, ROOT, WRITABLE
 from halab.course import chapters, student_edition
 from halab.host import idmap, libc
@@ -82,9 +82,7 @@ def _within(namespace: str, work: Callable[[], T]) -> T:
 def _mount_for_caller(folder: Path) -> None:
     """Mount an empty tmpfs that belongs to the user who called halab."""
     user = caller()
-    if not folder.exists():
-        folder.mkdir(exist_ok=True)
-        os.chown(folder, user.pw_uid, user.pw_gid)
+    make_folder(folder, (user.pw_uid, user.pw_gid))
     libc.mount_tmpfs(folder, f"{LIMITS},mode=755,uid={user.pw_uid},gid={user.pw_gid}")
 
 

@@ -16,6 +16,7 @@ from rich.table import Table
 
 from halab.cli.lab_host_entry import (
     as_owner,
+    as_root,
     jupyterlab_open,
     only_run,
     printer,
@@ -26,10 +27,10 @@ from halab.cli.lab_host_entry import (
 from halab.core import container
 from halab.core.command import python
 from halab.core.errors import UsageError
-from halab.core.files import refuse_untrusted, write_text
+from halab.core.files import caller, full_path, make_folder, refuse_untrusted, write_text
 from halab.core.locks import only_one
 from halab.core.paths import RUNS
-from halab.host import student_side
+from halab.host import _ownership, student_side
 from halab.lab.lab import current
 
 if TYPE_CHECKING:
@@ -80,7 +81,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
             f"warning: JupyterLab listens on {address}, so other machines can reach it. Anyone who "
             "learns the token in its address can run programs on this machine."
         )
-    folder = folder.absolute()
+    folder = full_path(folder)
     up = python("halab", "up", "--empty", "--work", str(folder))
     started = subprocess.run(up, check=False)
     if started.returncode:
@@ -129,12 +130,17 @@ def run(
     from halab.course import chapters
 
     screen.stderr = as_json
+    notebooks = full_path(notebooks) if notebooks else None
+    results = full_path(results) if results else None
     asked = chapters.pick(first, last)
     lab = current()
     if markdown_file and not lab.host.inside:  # notebooks cannot write there
         _refuse_output(markdown_file.absolute(), {})
     names = chapters.possible(asked, lab.settings)
     chapters.require_nodes(names, lab.settings.nodes)
+    if notebooks and _ownership.taken(notebooks):
+        as_root()
+        _ownership.give_back(notebooks, caller().pw_uid, caller().pw_gid)
     chapters.refuse_strangers_folder()
     if notebooks:
         _require_notebooks(notebooks, names)
@@ -151,16 +157,30 @@ def _run_outside(
     from halab.grading.report import Report
 
     if results:
-        with as_owner():
-            results.mkdir(parents=True, exist_ok=True)
+        _make_results_folder(results)
     before = _newest_run()
-    code = start_and_rerun_inside(*(one.absolute() for one in (notebooks, results) if one))
+    folders, options = [], []
+    for option, folder in (("--notebooks", notebooks), ("--results", results)):
+        if folder:  # the lab host may not see our working directory
+            folders.append(folder)
+            options += [option, str(folder)]
+    code = start_and_rerun_inside(*folders, options=options)
     if markdown_file and (results or _newest_run() != before):
         path = results / "report.json" if results else _newest_run()
         report = _graded(lab, Report.load(path))
         with as_owner():
             _write(markdown_file, export.as_markdown(report))
     return code
+
+
+def _make_results_folder(results: Path) -> None:
+    """Make the folder for the results. Raises UsageError."""
+    try:
+        with as_owner():
+            make_folder(results)
+    except OSError as error:
+        message = f"--results: cannot make {results}: {error.strerror}"
+        raise UsageError(message, fix="name a folder that you can write to") from None
 
 
 def _run_inside(
@@ -386,7 +406,7 @@ def drill(fault: str | None, fencing: bool, as_json: bool) -> int:
     if fencing and not drills.fencing_enabled(lab):
         raise UsageError(
             "fencing is off: stonith-enabled is false",
-            fix="do chapter 07, or call halab.lab.fencing_setup.enable(lab)",
+            fix="do chapter 07, or run the drill without --fencing",
         )
     with only_one(lab.settings.paths.drill_lock, "a drill"):
         reached = prerequisites.reached(lab)  # another drill would disturb this look

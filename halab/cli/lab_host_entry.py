@@ -9,7 +9,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import IO, NoReturn
@@ -124,17 +124,23 @@ def rerun_inside(*, machine: bool = False) -> int:
     return run_inside(current().host, *sys.argv[1:], machine=machine)
 
 
-def start_and_rerun_inside(*folders: Path) -> int:
+def start_and_rerun_inside(*folders: Path, options: Sequence[str] = ()) -> int:
     """Start the lab host unless it runs, and run this command again inside.
 
-    Notebooks may write to these folders there. Returns the command's exit code.
+    Notebooks may write to these folders there. `options` override those of the command line.
+    Returns the command's exit code.
     """
+    return run_inside(started_host(*folders), *sys.argv[1:], *options)
+
+
+def started_host(*folders: Path) -> Host:
+    """Become root, start the lab host unless it runs, and let notebooks write to these folders."""
     as_root()
     host = Host(load())
     with host.locked(waiting):
         start_host(host)
         host.share(*course_folders(), *folders)
-    return run_inside(host, *sys.argv[1:])
+    return host
 
 
 def course_folders() -> list[Path]:

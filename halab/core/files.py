@@ -193,6 +193,29 @@ def write_bytes(
         raise
 
 
+def full_path(path: Path) -> Path:
+    """The absolute path without `..`, and without a link above its last part.
+
+    The lab host sees a folder that it was given, but not the way that led there.
+    """
+    if path.name == "..":
+        return Path(os.path.realpath(path))
+    return Path(os.path.realpath(path.parent), path.name)
+
+
+def make_folder(folder: Path, owner: tuple[int, int] | None = None) -> None:
+    """Make a folder and the missing ones above it, so that no other user may write to them.
+
+    The umask(2) does not ensure that: a default ACL overrides it (acl(5)). `owner` is the user and
+    the group of the new folders. Raises OSError.
+    """
+    for part in (*reversed(folder.parents), folder):
+        if not part.is_dir():
+            part.mkdir(mode=0o755, exist_ok=True)
+            if owner:
+                os.chown(part, *owner, follow_symlinks=False)
+
+
 def remove_tree(folder: Path) -> None:
     """Remove a folder, and never a file behind a mount: everything below is unmounted first.
 

@@ -19,6 +19,8 @@ ROOT = PACKAGE.parent if IN_CHECKOUT else Path.cwd()
 RUNS = ROOT / "runs"
 #: The folders there that notebooks write to: results, and a student's own copies of the chapters.
 WRITABLE = (RUNS, ROOT / "work")
+#: A file that only processes in a lab host see.
+MARK = Path("/run/halab/lab")
 
 
 @dataclass(frozen=True)

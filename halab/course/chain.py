@@ -61,7 +61,7 @@ class Run:
         self.lab = lab
         self.names = names
         self.notebooks = notebooks
-        self.folder = folder or _new_folder()
+        self.folder = folder.absolute() if folder else _new_folder()  # kernels run elsewhere
         self.path = self.folder / "report.json"
 
     @property
@@ -83,7 +83,7 @@ class Run:
         """
         self.folder.mkdir(parents=True, exist_ok=True)
         self._point_latest()
-        self.report.save(self.path)
+        self._forget_earlier_results()
         os.environ["HALAB_REPORT"] = str(self.path)
         with ExitStack() as stack:
             kernels = Kernels(stack, len(self.names))
@@ -97,6 +97,14 @@ class Run:
                     checkpoints.keep(self.lab, chapters.up_to(name), line)
                 kernels.end(k)
         return 0
+
+    def _forget_earlier_results(self) -> None:
+        """Remove the verdicts and errors that another run of these chapters left in the folder."""
+        report = self.report
+        report.chapters = [one for one in report.chapters if one.name not in self.names]
+        report.save(self.path)
+        for name in self.names:
+            (self.folder / f"{name}.error").unlink(missing_ok=True)
 
     def _chapter(
         self, name: str, kernel: AsyncKernelManager | None, halfway: Callable[[], object]

@@ -15,6 +15,7 @@ import nbformat
 from nbformat.v4 import new_code_cell
 
 from halab.core.errors import UsageError
+from halab.core.files import make_folder, write_text
 from halab.core.paths import NOTEBOOKS
 from halab.course import chapters, pcs
 from halab.course.callouts import add_boxes
@@ -184,9 +185,9 @@ def _write(folder: Path, files: dict[str, nbformat.NotebookNode | str]) -> list[
     written = []
     for name, content in files.items():
         path = folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
+        make_folder(path.parent)
         if isinstance(content, str):
-            path.write_text(content)
+            write_text(path, content)  # halab refuses a halab.toml that others may change
         else:
             nbformat.write(content, path)
         written.append(path)

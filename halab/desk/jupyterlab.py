@@ -28,7 +28,7 @@ import nbformat
 
 from halab.core.command import python
 from halab.core.errors import HalabError, LabError, UsageError
-from halab.core.files import refuse_untrusted
+from halab.core.files import make_folder, refuse_untrusted
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS, TEMPLATES
 from halab.core.settings import Settings
 from halab.core.template import render
@@ -80,7 +80,8 @@ def own_folder(folder: Path) -> Path:
     """
     refuse_untrusted(folder, "notebooks")
     own = folder / OWN
-    own.mkdir(parents=True, exist_ok=True)
+    make_folder(folder)
+    own.mkdir(mode=0o700, exist_ok=True)  # a default ACL may open the files in it to everyone
     refuse_untrusted(own, "notebooks")
     return own
 

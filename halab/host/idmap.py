@@ -23,7 +23,7 @@ BASE, COUNT = 1_000_000, 65_536
 _OPEN_TREE, _MOVE_MOUNT, _MOUNT_SETATTR = 428, 429, 442
 _AT_FDCWD, _AT_EMPTY_PATH = -100, 0x1000
 _OPEN_TREE_CLONE, _MOVE_MOUNT_F_EMPTY_PATH = 1, 4
-_MOUNT_ATTR_RDONLY, _MOUNT_ATTR_IDMAP = 1, 0x100000
+_MOUNT_ATTR_RDONLY, _MOUNT_ATTR_IDMAP, _MOUNT_ATTR_NOSYMFOLLOW = 1, 0x100000, 0x200000
 
 
 class _MountAttr(ctypes.Structure):
@@ -86,6 +86,11 @@ def change_owners(tree: int, ids: Ids) -> None:
 def forbid_writing(tree: int) -> None:
     """Make a cloned mount read-only. Raises OSError."""
     _set(tree, _MountAttr(_MOUNT_ATTR_RDONLY, 0, 0, 0))
+
+
+def forbid_links(tree: int) -> None:
+    """Let nobody follow the symbolic links in a cloned mount. Raises OSError."""
+    _set(tree, _MountAttr(_MOUNT_ATTR_NOSYMFOLLOW, 0, 0, 0))
 
 
 def attach(tree: int, target: Path) -> None:

@@ -359,7 +359,8 @@ class Host:
                 _refuse_to_lend(folder)
             command = python("halab.host.student_mounts", str(self.folder), self.student_mounts)
             done = run_here(*command, *map(str, folders), timeout=seconds("daemon"), where="host")
-            done.check(LabError)
+            if not done.ok:
+                raise LabError(done.stderr.strip())
 
     @property
     def student_mounts(self) -> str:

@@ -23,9 +23,11 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from halab.core.errors import HalabError
+from halab.core.files import make_folder
 from halab.core.paths import IN_CHECKOUT, ROOT, WRITABLE, LabPaths
 from halab.core.settings import Settings
-from halab.host import idmap, libc
+from halab.host import _ownership, idmap, libc
 from halab.host.host_record import HostRecord
 from halab.host.idmap import STUDENTS, Ids
 from halab.host.student_side import HOME, MARK, OPEN, SWITCH
@@ -74,15 +76,15 @@ def arrange(paths: LabPaths, record: HostRecord) -> None:
     kept = {paths.folder: idmap.clone(paths.folder), Path("/run/libvirt"): idmap.clone(OPEN)}
     for folder in _python():
         if hidden.intersection(folder.parents):
-            kept[folder] = _lend(folder, record, write=False)
+            kept[folder] = _read_only(folder, record)
     if IN_CHECKOUT:
-        kept[ROOT] = _lend(ROOT, record, write=False)
+        kept[ROOT] = _read_only(ROOT, record)
         for folder in WRITABLE:
             if _others(folder, record):
                 replaced.append(folder)
             else:
                 kept[folder] = _lend(folder, record)
-    kept[paths.desk] = _lend(paths.desk, record)
+    kept[paths.desk] = _lend_sockets(paths.desk, record)
     for name in DEVICES:
         kept[Path("/dev", name)] = idmap.clone(Path("/dev", name))
     if SWITCH[0].exists():
@@ -144,45 +146,61 @@ def visible(path: Path) -> bool:
 def share(record: HostRecord, namespace: str, folders: Iterable[Path]) -> None:
     """Lend folders to a side that runs."""
     lent = {folder: _lend(folder, record) for folder in folders}
-    disks = {folder: folder.stat().st_dev for folder in lent}
     mounts = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     libc.setns(mounts, libc.CLONE_NEWNS)
-    for folder, disk in disks.items():
-        # A mount of this disk was lent before. One of another disk hides the folder (`arrange`).
-        if folder.is_mount() and folder.stat().st_dev == disk:
-            os.close(lent.pop(folder))
+    for folder, tree in list(lent.items()):
+        if folder.is_mount() and _identity(folder.stat()) == _identity(os.fstat(tree)):
+            os.close(lent.pop(folder))  # it was lent before
     _show(lent)
 
 
-def _lend(folder: Path, record: HostRecord, *, write: bool = True) -> int:
-    """Clone a folder's mount so that the lab owner's files belong to the side's root.
+def _identity(folder: os.stat_result) -> tuple[int, int, int]:
+    """What two mounts of one folder have in common. Each bindfs has a device of its own."""
+    return folder.st_ino, folder.st_uid, folder.st_ctime_ns
 
-    Overlayfs, which containers use, cannot do that. There, halab changes the owner of the files
-    themselves if the side may write to them.
+
+def _lend(folder: Path, record: HostRecord) -> int:
+    """Clone the mount of a folder that the side may write to. Its files stay the owner's.
+
+    Raises MachineLacks.
     """
-    group = grp.getgrnam(record.group).gr_gid
-    if not folder.exists():
-        folder.mkdir(parents=True)
-        os.chown(folder, record.uid, group, follow_symlinks=False)
+    owner = record.uid, grp.getgrnam(record.group).gr_gid
+    make_folder(folder, owner)
+    _ownership.give_back(folder, *owner)
     tree = idmap.clone(folder)
+    if _map_owner(tree, record):
+        return tree
+    os.close(tree)
+    return _ownership.translated(folder, *owner)
+
+
+def _read_only(folder: Path, record: HostRecord) -> int:
+    """Clone the mount of a folder that the side may only read."""
+    tree = idmap.clone(folder)
+    _map_owner(tree, record)
+    idmap.forbid_writing(tree)
+    return tree
+
+
+def _lend_sockets(folder: Path, record: HostRecord) -> int:
+    """Clone the mount of the lab's own folder for sockets, which bindfs would not pass on."""
+    make_folder(folder)
+    tree = idmap.clone(folder)
+    if not _map_owner(tree, record):
+        os.chown(folder, STUDENTS.outside, STUDENTS.outside, follow_symlinks=False)
+    return tree
+
+
+def _map_owner(tree: int, record: HostRecord) -> bool:
+    """Show the lab owner's files as those of the side's root; False if the file system cannot."""
+    group = grp.getgrnam(record.group).gr_gid
     try:
         idmap.change_owners(tree, Ids(record.uid, STUDENTS.outside, 1, group=group))
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise
-        if write:
-            _give(folder)
-    if not write:
-        idmap.forbid_writing(tree)
-    return tree
-
-
-def _give(folder: Path) -> None:
-    """Give a folder and everything in it to the side's root."""
-    root = STUDENTS.outside
-    for _, folders, files, here in os.fwalk(folder):  # it follows no link, and neither do we
-        for name in (".", *folders, *files):
-            os.chown(name, root, root, dir_fd=here, follow_symlinks=False)
+        return False
+    return True
 
 
 def _empty(folder: Path, *, shared: bool = False) -> None:
@@ -217,4 +235,7 @@ def _show(trees: dict[Path, int]) -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except (HalabError, OSError) as error:
+        sys.exit(str(error))

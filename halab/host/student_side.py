@@ -12,13 +12,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from halab.core.command import python
+from halab.core.paths import MARK as MARK
 from halab.core.process import Process
 from halab.core.timeouts import eventually
 from halab.host import idmap, libc
 from halab.host.idmap import STUDENTS
 
-#: A file that only processes in the lab host see.
-MARK = Path("/run/halab/lab")
 #: The home of the side's root.
 HOME = "/run/home"
 #: What the side sees as /run/libvirt: the socket for clients that may only look.

@@ -106,7 +106,10 @@ def serve(paths: LabPaths) -> None:
     daemons = Daemons(paths.logs, settings)
     if settings.capabilities.private_host:
         _mount_private_folders(paths, settings)
-        student_side.prepare(paths.folder)
+        try:
+            student_side.prepare(paths.folder)
+        except OSError as error:  # a traceback would push the reason out of the log's last lines
+            sys.exit(str(error))
         _start_daemons(paths, record, settings, daemons)
         daemons.open_to_notebooks(paths)
         while True:

@@ -12,7 +12,7 @@ import pytest
 
 from halab.core.command import python
 from halab.core.paths import ROOT
-from halab.host import student_mounts, student_side
+from halab.host import _ownership, student_mounts, student_side
 from halab.host.idmap import STUDENTS
 from halab.host.student_mounts import DEVICES
 
@@ -184,13 +184,16 @@ def test_it_cannot_trace_a_process_of_root_that_enters(cell: Cell, supervisor: i
     assert done.returncode != 0 and "denied" in done.stderr
 
 
-def test_folders_of_an_overlay_change_their_owner_and_nothing_behind_a_link(tmp_path: Path) -> None:
-    (tmp_path / "elsewhere").mkdir()
-    (tmp_path / "work" / "folder").mkdir(parents=True)
-    (tmp_path / "work" / "link").symlink_to(tmp_path / "elsewhere")
-    student_mounts._give(tmp_path / "work")
-    owners = [(tmp_path / name).stat().st_uid for name in ("work/folder", "elsewhere")]
-    assert owners == [STUDENTS.outside, 0]
+def test_a_folder_that_an_older_halab_took_is_given_back_but_nothing_behind_a_link(tmp_path):
+    for name in ("elsewhere", "work/folder", "work/others"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "work/link").symlink_to(tmp_path / "elsewhere")
+    after = {"work": 1234, "work/folder": 1234, "work/link": 1234, "elsewhere": STUDENTS.outside}
+    for name in after:
+        os.lchown(tmp_path / name, STUDENTS.outside, STUDENTS.outside)
+    _ownership.give_back(tmp_path / "work", 1234, 1234)
+    assert {name: (tmp_path / name).lstat().st_uid for name in after} == after
+    assert (tmp_path / "work/others").stat().st_uid == 0
 
 
 def test_it_shares_no_memory_with_the_machine(cell: Cell) -> None:
@@ -200,16 +203,14 @@ def test_it_shares_no_memory_with_the_machine(cell: Cell) -> None:
     assert done.stdout.strip() != os.readlink("/proc/self/ns/ipc")
 
 
-def test_a_folder_is_shared_while_it_runs(
-    cell: Cell, supervisor: int, folder: Path, lacks_idmap: bool
-) -> None:
+def test_a_folder_is_shared_while_it_runs(cell: Cell, supervisor: int, folder: Path) -> None:
     mine = folder / "home" / "my work"
     mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
     command = python("halab.host.student_mounts", str(folder / "state/mine"), mounts, str(mine))
     for _ in range(2):  # another command may share it again
         subprocess.run(command, check=True, umask=0o077)
     assert cell(f"touch '{mine}/answers'").returncode == 0
-    assert (mine / "answers").stat().st_uid == (STUDENTS.outside if lacks_idmap else 0)
+    assert (mine / "answers").stat().st_uid == 0
 
 
 def test_another_disk_is_hidden_until_it_is_shared(
