@@ -28,7 +28,8 @@ def two_node(conf: str) -> str:
     Raises UsageError if it has it already."""
     if re.search(r"^\s*two_node:", conf, re.M):
         raise UsageError(
-            "corosync.conf is already one of two nodes", fix="halab.drills.two_node.join(lab)"
+            "corosync.conf is already one of two nodes",
+            fix="from halab.drills import two_node; two_node.join(lab)",
         )
     smaller = NODE.sub(lambda node: node[0] if int(node[1]) < 3 else "", conf)
     return PROVIDER.sub(r"\1\2\n\1two_node: 1", smaller)
