@@ -94,6 +94,14 @@ def solved(chapter: str, variant: Variant | None = None, **answers: str) -> Note
     return notebook
 
 
+def filled_in(folder: Path) -> Path:
+    """Write the student edition with our solutions in it. Returns the folder."""
+    student_edition.write_student(folder)
+    for name in chapters.names():
+        nbformat.write(solved(name), folder / f"{name}.ipynb")
+    return folder
+
+
 def save(notebook: NotebookNode, folder: Path, chapter: str) -> None:
     """Write a notebook under its chapter's name."""
     nbformat.write(notebook, folder / f"{chapter}.ipynb")

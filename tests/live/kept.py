@@ -1,8 +1,7 @@
 """The nodes' disks from the ends of the chapters, which the labs under test share.
 
-So the chapters run only once from nothing, in `test_journey.py`. Any other lab begins with copies
-of the disks that `halab run` kept there. They are for one golden image, and chapters that were
-edited since then run again.
+The first lab that needs a chapter runs it. Any other lab begins with copies of the disks that this
+run kept. They are for one golden image, and chapters that were edited since then run again.
 """
 
 import shutil

@@ -6,6 +6,7 @@ The tests share one lab and run in this order. Each leaves the cluster as it fou
 
 import json
 import os
+import re
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -23,7 +24,7 @@ from halab.course.chapters import pick
 from halab.drills import until
 from halab.grading import runner
 from halab.lab.lab import Lab
-from tests.live import kept
+from tests.live import hand_ins
 from tests.live.livelab import Live, finish, labs
 from tests.mutants import at_stage
 from tests.sampling import sample
@@ -41,15 +42,40 @@ def newest(live: Live) -> Path:
 
 
 @pytest.fixture(scope="module")
-def ran() -> Iterator[tuple[Live, Result, Path]]:
-    """A lab after chapters 01 to 05, the result of `halab run`, and the run's folder."""
+def ran(tmp_path_factory) -> Iterator[tuple[Live, Result, Path]]:
+    """A lab after chapters 01 to 05 of the student edition, the run's result, and its folder."""
+    work = hand_ins.filled_in(tmp_path_factory.mktemp("work"))
     with labs() as make:
         live = make()
-        with kept.store() as shared:
-            result = live.halab("run", "--to", CHAPTERS[-1], timeout=900)
-            if result.ok:
-                kept.share(live.settings.paths, shared)
+        result = live.halab("run", "--notebooks", str(work), "--to", CHAPTERS[-1], timeout=1200)
         yield live, result, newest(live)
+
+
+def green_cells(folder):
+    """The names of the exercises whose locked cell ran, and showed only passed checks."""
+    found = set()
+    for path in folder.glob("*.ipynb"):
+        for cell in nbformat.read(path, as_version=4).cells:
+            kinds = [output.output_type for output in cell.get("outputs", [])]
+            if cell.id.startswith("check-") and kinds == ["display_data"]:
+                table = cell.outputs[0].data["text/plain"]
+                if re.search(r"\b(\d+) of \1 points", table):
+                    found.add(cell.id.removeprefix("check-"))
+    return found
+
+
+def test_the_locked_cell_of_every_exercise_is_green(ran):
+    known = {name for name, one in exercises.known().items() if one.chapter in CHAPTERS}
+    assert green_cells(ran[2]) == known, ran[1].stdout
+
+
+@pytest.mark.slow
+def test_the_whole_student_edition_gets_every_point(new_lab, tmp_path):
+    live = new_lab()
+    done = live.halab("run", "--notebooks", str(hand_ins.filled_in(tmp_path)), timeout=3000)
+    assert done.ok, done.stdout + done.stderr
+    assert green_cells(newest(live)) == set(exercises.known())
+    assert sum(check["points"] for check in all_checks(newest(live) / "report.json")) == 180
 
 
 @pytest.fixture
