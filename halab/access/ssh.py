@@ -13,6 +13,7 @@ from threading import Timer
 
 import paramiko
 
+from halab.access import _guard
 from halab.core.command import PATH, Result
 from halab.core.errors import DeadlinePassed, HostKeyRefused, LabError, Unreachable, UsageError
 from halab.core.settings import Identity
@@ -70,12 +71,14 @@ class Ssh:
         """The transport of a live connection; a new one is opened if need be.
 
         `timeout` is in seconds. Raises Unreachable, HostKeyRefused; for an unusable private key
-        UsageError, or LabError if it is the lab's own.
+        UsageError, or LabError if it is the lab's own; HostDown outside the lab host.
         """
         transport = self._client.get_transport() if self._client else None
         if transport and transport.is_active():
             return transport
         self.close()
+        if not self.node.machine:
+            _guard.before_connecting(self.node.address)
         client = paramiko.SSHClient()
         client.load_host_keys(str(self.known_hosts))
         client.set_missing_host_key_policy(paramiko.RejectPolicy())

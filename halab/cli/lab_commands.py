@@ -10,6 +10,7 @@ from typing import NoReturn
 import click
 
 from halab.access import terminal
+from halab.cli import _papermill_paths
 from halab.cli.lab_host_entry import (
     as_root,
     course_folders,
@@ -20,9 +21,11 @@ from halab.cli.lab_host_entry import (
     run_inside,
     screen,
     start_host,
+    started_host,
     waiting,
 )
 from halab.core.errors import UsageError
+from halab.core.files import full_path
 from halab.core.locks import held
 from halab.core.settings import load
 from halab.host.lab_host import Host
@@ -59,7 +62,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         host = Host(load())
         with host.locked(waiting):
             start_host(host, agreed=agreed)
-            host.share(*course_folders(), *([work.absolute()] if work else []))
+            host.share(*course_folders(), *([full_path(work)] if work else []))
             return 0 if empty else run_inside(host, "up")
     lab.up(printer())
     return 0
@@ -172,15 +175,22 @@ def down() -> int:
 
 @click.command(name="exec", context_settings=VERBATIM)
 @click.option("--root", "machine", is_flag=True, help="run it as root of your machine")
+@click.option("--up", "start", is_flag=True, help="first start the lab host, if it is not running")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
-def execute(machine: bool, command: tuple[str, ...]) -> NoReturn:
+def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoReturn:
     """Run a program inside the lab host.
 
     It has the privileges of a notebook: it can change the lab's network, but not your machine.
+    It can write to `runs` and `work`. Programs of halab's own Python, such as papermill and pytest,
+    need no path.
 
     Example: halab exec -- ipython
     """
+    if start and not current().host.inside:
+        started_host()
     enter(machine=machine)
+    _papermill_paths.check(command)
+    os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
     try:
         os.execvp(command[0], command)
     except OSError as error:

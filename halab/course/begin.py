@@ -3,6 +3,7 @@
 import subprocess
 from contextlib import suppress
 
+from halab.access import _guard
 from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
@@ -76,6 +77,7 @@ def remove_nodes(lab: Lab) -> None:
     """
     from IPython.core.error import StdinNotImplementedError  # slow to import, and rarely needed
 
+    _guard.require_lab_host(lab.settings)
     nodes = [node.name for node in lab if node.state is not NodeState.ABSENT]
     if nodes:
         loss = f"{', '.join(nodes)} and your work from all chapters"
@@ -86,6 +88,8 @@ def remove_nodes(lab: Lab) -> None:
             answer = "yes"
         if not answer.strip().lower().startswith("y"):
             raise UsageError("your nodes are kept", fix="go on with the next cell")
+    else:
+        print("there are no nodes to remove")
     lab.down()
 
 
@@ -96,6 +100,7 @@ def reset(chapter: str) -> None:
     UsageError for an unknown chapter, LabError when the reset fails.
     """
     chapter = chapters.named(chapter)
+    current()  # refuses a notebook outside the lab host
     with subprocess.Popen(
         python("halab", "reset", chapter),
         stdin=subprocess.DEVNULL,

@@ -5,19 +5,20 @@ is started and ended apart from them (`halab.host.lab_host`).
 """
 
 import json
+import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
 from ipaddress import IPv4Address
 from typing import TypeVar
 
-from halab.access import arp
+from halab.access import _guard, arp
 from halab.access.addresses import Sight
 from halab.access.hypervisor import Hypervisor
 from halab.access.keys import Keys
 from halab.cluster import pacemaker
 from halab.core.capabilities import NodeState
-from halab.core.errors import HalabError, HostDown, UsageError, unknown
+from halab.core.errors import HalabError, UsageError, unknown
 from halab.core.settings import Settings, load
 from halab.host.lab_host import Host
 from halab.host.network import LabNetwork, Network
@@ -98,6 +99,7 @@ class Lab:
 
         What exists is kept: a defined node has a whole disk and is only started. `line` gets each
         step. Raises DeadlinePassed, LabError."""
+        _guard.require_lab_host(self.settings)
         if self.settings.capabilities.makes_nodes:
             line("network")
             self.network.up()
@@ -233,16 +235,15 @@ def current(name: str | None = None, *, engine: str | None = None, nodes: int | 
     """Return the lab that this process is in, with the settings it was started with.
 
     Outside a lab host it is the configured lab. Arguments that are given must agree with it. Raises
-    UsageError, HostDown."""
+    UsageError; HostDown in a notebook outside the lab host."""
     settings = load()
     host = Host(settings)
     if host.inside:
         settings = host.record.load_settings()
     elif name is not None:
-        raise HostDown(
-            "this notebook does not run inside the lab host",
-            fix="make lab, or halab exec -- PROGRAM",
-        )
+        raise _guard.outside()
+    elif _in_kernel():  # before a cell changes the lab, and then finds that it cannot reach it
+        _guard.require_lab_host(settings)
     for key, wanted in {"name": name, "engine": engine, "nodes": nodes}.items():
         has = getattr(settings, key)
         if wanted is not None and wanted != has:
@@ -252,3 +253,9 @@ def current(name: str | None = None, *, engine: str | None = None, nodes: int | 
                 fix=f"change the parameter in the notebook, or run {start_anew}",
             )
     return Lab(settings)
+
+
+def _in_kernel() -> bool:
+    """True if this process runs the cells of a notebook."""
+    module = sys.modules.get("ipykernel.kernelapp")
+    return module is not None and module.IPKernelApp.initialized()

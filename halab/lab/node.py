@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from halab.access import _guard
 from halab.access.addresses import Place
 from halab.access.console import Console
 from halab.access.ssh import Ssh
@@ -42,8 +43,9 @@ class Node:
 
     @property
     def ssh(self) -> Ssh:
-        """The SSH connection, made when it is first used."""
+        """The SSH connection, made when it is first used. Raises HostDown outside the lab host."""
         if self._ssh is None:
+            _guard.require_lab_host(self.lab.settings)
             keys = self.lab.keys
             known = keys.known_hosts(self.lab.settings.identities)
             self._ssh = Ssh(self.identity, keys.private_key(self.identity), known)

@@ -98,7 +98,6 @@ def test_nbval_names_the_cells_with_falsified_outputs(live: Live, tmp_path: Path
     copy = tmp_path / "01-environment.ipynb"
     nbformat.write(notebook, copy)
     live.up("--empty", "--work", str(tmp_path))  # now notebooks see this folder, too
-    live.within(lambda: live.lab.down())  # otherwise chapter 01 says which nodes it removes
     done = compared(live, copy)
     assert done.status == 1, done.stdout + done.stderr
     assert sorted(map(int, CHECKED.findall(done.stdout))) == sorted(falsified.values())

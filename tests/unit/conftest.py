@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from halab.access import _guard
 from halab.core.settings import Settings, load
 from halab.grading import runner
 from halab.host import overlay_trial, permissions
@@ -39,6 +40,12 @@ def no_network(monkeypatch: pytest.MonkeyPatch) -> None:
 
     connect = socket.socket.connect
     monkeypatch.setattr(socket.socket, "connect", refuse)
+
+
+@pytest.fixture(autouse=True)
+def past_the_guard(monkeypatch):
+    """Let halab try to connect, as in a lab host. `no_network` refuses real connections."""
+    monkeypatch.setattr(_guard, "MARK", Path("/"))
 
 
 @pytest.fixture(autouse=True)

@@ -72,4 +72,4 @@ def test_a_lab_without_nodes_asks_nothing(
 ) -> None:
     monkeypatch.setattr(Node, "state", NodeState.ABSENT)
     begin.remove_nodes(lab)
-    assert (lab.removed, capsys.readouterr().out) == (1, "")
+    assert (lab.removed, capsys.readouterr().out) == (1, "there are no nodes to remove\n")

@@ -1,0 +1,64 @@
+"""Keep programs outside the lab host away from a lab that has a network of its own.
+
+In the machine's network, the lab's addresses belong to other computers, or to nobody.
+"""
+
+import shlex
+import shutil
+import sys
+from contextlib import suppress
+from ipaddress import IPv4Address
+from pathlib import Path
+
+from halab.core.errors import HostDown
+from halab.core.paths import IN_CHECKOUT, MARK
+from halab.core.settings import Settings, load
+
+
+def require_lab_host(settings: Settings) -> None:
+    """Raise HostDown if the lab has a network of its own, and this process is outside it."""
+    if settings.capabilities.private_host and not MARK.exists():
+        raise outside()
+
+
+def before_connecting(address: object) -> None:
+    """Raise HostDown if this is an address of the lab, and this process is outside its network."""
+    settings = load()
+    with suppress(ValueError):  # a name, so no address of the lab
+        target = IPv4Address(str(address))
+        if target in settings.subnet or target in settings.outside:
+            require_lab_host(settings)
+
+
+def outside() -> HostDown:
+    """The error for a program outside the lab host, with the command that runs it inside."""
+    return HostDown(
+        "this program does not run inside the lab host, so it cannot reach the nodes",
+        fix=_way_inside(_parents_arguments()),
+    )
+
+
+def _way_inside(started_by: list[str]) -> str:
+    """The command that works, for a kernel that this command line has started."""
+    halab = str(Path(sys.executable).with_name("halab"))
+    halab = "halab" if shutil.which("halab") == halab else shlex.quote(halab)
+    names = [Path(word).name for word in started_by]
+    notebooks = [word for word in started_by if word.endswith(".ipynb")]
+    if "papermill" in names and notebooks:
+        command = ["papermill", notebooks[0], f"runs/{Path(notebooks[0]).name}"]
+    elif "pytest" in names and {"--nbval", "--nbval-lax"}.intersection(names):
+        command = ["pytest", *started_by[names.index("pytest") + 1 :]]
+        if IN_CHECKOUT and "--nbval-sanitize-with" not in " ".join(command):
+            command += ["--nbval-sanitize-with", "tests/nbval.cfg"]
+    else:
+        return f"{halab} exec --up -- PROGRAM, or for JupyterLab: {halab} lab"
+    return f"{halab} exec --up -- {shlex.join(command)}"
+
+
+def _parents_arguments() -> list[str]:
+    import psutil  # slow to import, and rarely needed
+
+    with suppress(psutil.Error):
+        if parent := psutil.Process().parent():
+            return parent.cmdline()
+    return []
