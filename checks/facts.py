@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
+from diagnosis import cloned
+
 from halab.cluster import causes, effective, pacemaker, scheduler, trial_start
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError, with_closest
@@ -69,7 +71,7 @@ def _missing_unit(node: Node, unit: str) -> str:
 
 def only_root_reads(node: Node, path: str) -> bool | str:
     """True if only root can read a file; otherwise its mode and its owner."""
-    mode = node.run("stat -c '%%a %%U' %s", path).stdout.strip()
+    mode = node.run("stat -L -c '%%a %%U' %s", path).stdout.strip()
     return mode in ("400 root", "600 root") or mode or "no such file"
 
 
@@ -89,11 +91,12 @@ def starts_at_boot(node: Node, *patterns: str) -> list[str]:
 
 
 def require_managed(
-    lab: Lab, resource: str, want: Mapping[str, object], *, validate: bool = False
+    lab: Lab, resource: str, want: Mapping[str, object], *, validate: bool = False, define: str = ""
 ) -> None:
     """Every node runs a resource with this agent and these parameters, monitors and manages it.
 
-    With `validate`, the agent must accept the parameters on every node.
+    With `validate`, the agent must accept the parameters on every node. `define` is the command
+    that replaces the resource by the right one.
     """
 
     def found(node: Node) -> dict[str, object] | str:
@@ -117,11 +120,13 @@ def require_managed(
             transition = scheduler.simulate(node, scheduler.stopped(cib, resource))
             return resource in [op.resource for op in transition.operations if op.task == "stop"]
 
+        if resource not in pacemaker.status(node).unmanaged:
+            return ""
         cib = pacemaker.cib(node)
         return "" if stops(cib) else causes.advice(cib, stops)
 
     want = {**want, "watched": True, "managed": True}
-    with hinted(unmanaged):
+    with hinted(lambda: _misdefined(lab, resource, want["agent"], define) or unmanaged()):
         require_on_every_node(
             lab,
             found,
@@ -129,6 +134,30 @@ def require_managed(
             expected=describe(want),
             command=f"crm configure show {resource}; crm_mon -1",
         )
+
+
+def _misdefined(lab: Lab, resource: str, agent: object, define: str) -> str:
+    """A hint for a resource that is missing, or has another name or another agent."""
+    node = lab.nodes[0]
+    known = effective.resources(node, pacemaker.cib(node), node.name)
+    if resource in known:
+        if known[resource].agent == agent:
+            # IPaddr2 takes a clone for load sharing, and then fails even to stop.
+            return cloned(lab, resource) if resource == "ClusterIP" else ""
+        return (
+            f"{resource} has the agent {known[resource].agent}, but the task asks for {agent}\n"
+            f"`crm --wait resource stop {resource}`, then `{define}`"
+        )
+    if f"{resource}:0" in known:
+        return f"{resource} is in a unique clone, but the task asks for a single resource"
+    for name, other in known.items():
+        if name.lower() == resource.lower() or other.agent == agent:
+            return (
+                f"the resource is called {name}: rename it to {resource}, spelt exactly like this\n"
+                f"`crm --wait resource stop {name}`, then `crm configure rename {name} {resource}` "
+                f"and `crm resource start {resource}`"
+            )
+    return f"there is no resource {resource}; if `crm` refused it, its output says why\n`{define}`"
 
 
 def _refusal(node: Node, resource: effective.Resource) -> str:
@@ -168,9 +197,11 @@ def watched(
 
 def same_address(lab: Lab) -> str:
     """A hint for an address on several nodes: another resource than ClusterIP has it, too."""
+    if hint := cloned(lab, "ClusterIP"):
+        return hint
     node = lab.nodes[0]
     for name, resource in effective.resources(node, pacemaker.cib(node), node.name).items():
         if name != "ClusterIP" and resource.params.get("ip") == str(lab.virtual_ip):
-            remedy = f"`crm resource stop {name}`, then `crm configure delete {name}`"
+            remedy = f"`crm --wait resource stop {name}`, then `crm configure delete {name}`"
             return f"the resource {name} has this address as well: {remedy}"
     return ""

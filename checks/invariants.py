@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 
 import pytest
+from diagnosis import cloned, pacemaker_error, quoting
 
 from halab.access.http import listens
 from halab.cluster import corosync, pacemaker
@@ -69,20 +70,21 @@ def test_one_holder_each(lab: Lab) -> None:
             if len(machines) > 1 and IPv4Address(address) in lab.settings.subnet
         }
 
-    require_soon(
-        doubles,
-        lambda found: not found,
-        within="resource",
-        expected="each address on one machine only",
-        command="ip -4 addr, on every node",
-    )
+    with hinted(lambda: cloned(lab, "ClusterIP")):
+        require_soon(
+            doubles,
+            lambda found: not found,
+            within="resource",
+            expected="each address on one machine only",
+            command="ip -4 addr, on every node",
+        )
 
 
 @pytest.mark.check(
     points=3,
     hint=(
-        "if `crm_mon -1` shows WebSite on another node than ClusterIP, a colocation is missing or "
-        "wrong"
+        "if Apache runs nowhere, `crm_mon -1rf` says why; if it shows WebSite on another node than "
+        "ClusterIP, a colocation is missing or wrong"
     ),
     more=(
         "if `crm_mon` does not know an Apache, someone started it without the cluster: `systemctl "
@@ -112,13 +114,16 @@ def test_runs_with_the_address(lab: Lab) -> None:
             and not seen["others that answer HTTP"]
         )
 
-    require_soon(
-        view,
-        right,
-        within="resource",
-        expected="Apache on one node, the one that holds the address, and HTTP on no other node",
-        command="pgrep -a apache2; ip -4 addr; ss -tln, on every node",
-    )
+    with hinted(lambda: cloned(lab, "ClusterIP") or cloned(lab, "WebSite")):
+        require_soon(
+            view,
+            right,
+            within="resource",
+            expected=(
+                "Apache on one node, the one that holds the address, and HTTP on no other node"
+            ),
+            command="pgrep -a apache2; ip -4 addr; ss -tln, on every node",
+        )
 
 
 @pytest.mark.check(
@@ -152,7 +157,10 @@ def test_agreement(lab: Lab) -> None:
 
 @pytest.mark.check(
     points=1,
-    hint="`crm_mon -1` shows which node is in standby, in maintenance or offline",
+    hint=(
+        "if `observed` quotes a journal, begin with that error; otherwise `crm_mon -1` shows which "
+        "node is in standby, in maintenance or offline"
+    ),
     more=(
         "`crm node online NAME` or `crm node ready NAME`; if a node is offline, see chapters 02 "
         "and 03"
@@ -162,14 +170,16 @@ def test_agreement(lab: Lab) -> None:
 def test_all_ready(lab: Lab) -> None:
     """Every node can run resources: none is in standby, in maintenance or offline"""
     names = tuple(node.name for node in lab)
-    require_on_every_node(
-        lab,
-        lambda node: pacemaker.status(node).ready,
-        names,
-        within="membership",
-        expected=f"ready: {', '.join(names)}",
-        command="crm_mon -1",
-    )
+    with quoting(lab, pacemaker_error):
+        require_on_every_node(
+            lab,
+            lambda node: pacemaker.status(node).ready,
+            names,
+            within="membership",
+            expected=f"ready: {', '.join(names)}",
+            command="crm_mon -1",
+            must_answer=True,
+        )
 
 
 @pytest.mark.check(
@@ -201,7 +211,7 @@ def test_no_failures(lab: Lab) -> None:
 @pytest.mark.check(
     points=1,
     hint="a resource was deleted from the configuration while it ran",
-    more="set stop-orphan-resources to true again, then `crm resource cleanup NAME`",
+    more="`crm configure property stop-orphan-resources=true`, then `crm resource cleanup NAME`",
     read="Pacemaker Explained, orphaned resources",
 )
 def test_no_orphans(lab: Lab) -> None:

@@ -74,7 +74,37 @@ def dropping_rules(lab: Lab) -> dict[str, str]:
     rules = lab.each(lambda node: node.run(RULES).stdout or lab.engine.packet_filter(node.identity))
     rules["the host"] = lab.host.run("nft list ruleset").stdout
     found = {name: dropping_rule(text) for name, text in rules.items()}
+    for node in lab:
+        found[node.name] = found[node.name] or _routing_rule(node)
     return {name: rule for name, rule in found.items() if rule}
+
+
+def _routing_rule(node: Node) -> str:
+    """The first routing rule or route of a node that discards packets; empty if it has none."""
+    for command in ("ip rule", "ip route"):
+        for line in node.run(command).stdout.splitlines():
+            if re.search(r"\b(prohibit|blackhole|unreachable)\b", line):
+                return f"{command} {' '.join(line.split())}"
+    return ""
+
+
+def cause(lab: Lab) -> str:
+    """A hint for packets that no packet filter drops."""
+    for node in lab:
+        address, _ = _socket(node)
+        if address.startswith("127."):
+            return (
+                f"corosync on {node.name} listens at {address}, which no other node can reach\n"
+                f"its `ring0_addr` must be {node.address}, or a name that /etc/hosts resolves to "
+                "this address; then `systemctl restart corosync` there"
+            )
+        rule = re.match(r"ip rule (\d+):.*(udp|5405)", _routing_rule(node))
+        if rule:
+            return (
+                f"a routing rule of {node.name} discards UDP packets: `ip rule` shows it\n"
+                f"`ip rule del priority {rule[1]}` on {node.name}"
+            )
+    return ""
 
 
 def dropping_rule(rules: str) -> str:

@@ -8,7 +8,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
+from diagnosis import cloned
+
 from halab.cluster import causes, effective, pacemaker, scheduler
+from halab.cluster.errors import Unobserved
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import hinted, holder_names, require
 from halab.lab.lab import Lab
@@ -20,17 +23,14 @@ HASTY = 1000
 def failure_of(lab: Lab, cib: Element, resource: str) -> list[str]:
     """Options for `crm_simulate`: every monitor finds the resource stopped on the holder.
 
-    7 is OCF_NOT_RUNNING. Raises Mismatch if the resource has no monitor.
+    7 is OCF_NOT_RUNNING. Raises Unobserved if the resource has no monitor.
     """
     place = holder_names(lab)[0]
     known = effective.resources(lab.nodes[0], cib, place).get(resource)
     monitors = known.monitors if known else ()
-    require(
-        monitors,
-        expected=f"{resource} has a monitor: without one pacemaker does not notice a failure",
-        observed="no monitor while it runs",
-        command=f"crm configure show {resource}",
-    )
+    if not monitors:
+        seen = "no monitor while it runs" if known else "no such resource"
+        raise Unobserved(f"{resource} has a monitor that notices a failure", seen)
     options = []
     for monitor in monitors:
         options += ["--op-inject", f"{resource}_monitor_{monitor.interval}@{place}=7"]
@@ -162,7 +162,8 @@ def _require_one_place(lab: Lab, cib: Element, resource: str) -> None:
         done = scheduler.simulate(node, leaving, "--op-inject", failure).operations
         return [op.node for op in done if (op.resource, op.task) == (resource, "start")]
 
-    others = started(cib)
+    # A clone is meant to run on several nodes. Chapter 04 refuses that for the address.
+    others = [] if cloned(lab, resource) else started(cib)
     with hinted(lambda: causes.advice(cib, lambda cib: not started(cib))):
         require(
             not others,

@@ -8,10 +8,11 @@ from ipaddress import IPv4Address, IPv4Interface
 from socket import AF_INET
 
 import pytest
+from diagnosis import invisible_character
 
 from halab.access.http import listens
 from halab.core.errors import LabError
-from halab.grading.expect import require, require_on_every_node, require_soon
+from halab.grading.expect import hinted, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -56,7 +57,7 @@ def test_bridge(lab: Lab) -> None:
 @pytest.mark.check(
     points=1,
     hint="a node is not defined or not started: `node.define()`, then `node.start()`",
-    more="`virsh start NAME` in `halab exec -- bash`, or `halab up`",
+    more="`lab.node(NAME).start()` in a notebook, or `halab up` in the terminal of your machine",
     read="virsh(1), define and start",
 )
 def test_running(lab: Lab) -> None:
@@ -91,9 +92,9 @@ def test_plugged(lab: Lab) -> None:
     points=2,
     needs=("running",),
     hint=(
-        "/etc/network/interfaces on that node is wrong, or the node was not rebooted since then; "
-        "`none` means that eth0 is down: its entry has a mistake, or it lacks `auto`; node k has "
-        "the last number 9 + k"
+        "compare the observed addresses with /etc/network/interfaces on that node, which a boot "
+        "reads; `none` means that eth0 is down or has no address: look at its entry and at `auto`; "
+        "node k has the last number 9 + k"
     ),
     more=(
         "`ip link set eth0 up; ip addr flush dev eth0; ifdown eth0; ifup eth0` on its console "
@@ -156,13 +157,14 @@ def test_addresses_at_boot(lab: Lab) -> None:
         configured = _configured_by_networkd(node) or _configured_by_ifupdown(node)
         return configured.replace(str(node.address), "ADDRESS")
 
-    require_on_every_node(
-        lab,
-        at_boot,
-        want,
-        expected=f"eth0 comes up with the node's {want}",
-        command="ifquery --list; ifquery eth0",
-    )
+    with hinted(lambda: invisible_character(lab, "/etc/network/interfaces")):
+        require_on_every_node(
+            lab,
+            at_boot,
+            want,
+            expected=f"eth0 comes up with the node's {want}",
+            command="ifquery --list; ifquery eth0",
+        )
 
 
 def _configured_by_networkd(node: Node) -> str:
@@ -250,8 +252,8 @@ def test_hostnames(lab: Lab) -> None:
         "name, and node k has the last number 9 + k; the file must be the same on all nodes"
     ),
     more=(
-        "`echo 'ADDRESS NAME' >> /etc/hosts` on that node for each missing name; localhost is "
-        "127.0.0.1"
+        "on that node, delete each wrong line, and `echo 'ADDRESS NAME' >> /etc/hosts` for each "
+        "missing name; localhost is 127.0.0.1"
     ),
     read="hosts(5), getent(1)",
 )
@@ -268,16 +270,17 @@ def test_names(lab: Lab) -> None:
         lines = [line.split() for line in node.run(lookup).stdout.splitlines()]
         return {name: addresses for name, *addresses in lines}
 
-    require_on_every_node(
-        lab,
-        resolved,
-        want,
-        expected=(
-            f"the names of {len(lab.nodes)} nodes and localhost in /etc/hosts, with one address "
-            "each"
-        ),
-        command="getent -s files ahostsv4 NAME",
-    )
+    with hinted(lambda: invisible_character(lab, "/etc/hosts")):
+        require_on_every_node(
+            lab,
+            resolved,
+            want,
+            expected=(
+                f"the names of {len(lab.nodes)} nodes and localhost in /etc/hosts, with one "
+                "address each"
+            ),
+            command="getent -s files ahostsv4 NAME",
+        )
 
 
 @pytest.mark.check(
@@ -367,13 +370,14 @@ def test_resolver(lab: Lab) -> None:
         words = node.run(lookup).stdout.split()
         return words[0] if words else "no answer within 2 s"
 
-    require_on_every_node(
-        lab,
-        resolved,
-        want,
-        expected=f"a name server resolves www.example.org to {want}",
-        command=lookup,
-    )
+    with hinted(lambda: invisible_character(lab, "/etc/resolv.conf")):
+        require_on_every_node(
+            lab,
+            resolved,
+            want,
+            expected=f"a name server resolves www.example.org to {want}",
+            command=lookup,
+        )
 
 
 @pytest.mark.check(

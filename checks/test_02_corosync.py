@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import packets
 import pytest
+from diagnosis import corosync_error, invisible_character, quoting
 
 from facts import boot_problem, only_root_reads, service_state
 from halab.cluster import corosync
@@ -22,6 +23,7 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+FILE = "/etc/corosync/corosync.conf"
 #: A link must count as connected after so many milliseconds.
 SLOWEST_LINK = 30_000
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
@@ -47,26 +49,28 @@ def test_service(lab: Lab) -> None:
         found = service_state(node, "corosync")
         return found if found == "active" else f"{found}, {corosync.start_problem(node)}"
 
-    require_on_every_node(
-        lab,
-        state,
-        "active",
-        within="daemon",
-        expected="the service is active",
-        command="systemctl is-active corosync; corosync -t",
-    )
+    with hinted(lambda: invisible_character(lab, FILE)):
+        require_on_every_node(
+            lab,
+            state,
+            "active",
+            within="daemon",
+            expected="the service is active",
+            command="systemctl is-active corosync; corosync -t",
+            must_answer=True,
+        )
 
 
 @pytest.mark.check(
     points=1,
     needs=("service",),
     hint=(
-        "a packet filter drops what corosync sends: remove the rule, or accept corosync's UDP port "
-        "before it"
+        "corosync's packets do not arrive; if `observed` names a rule, remove it, or accept "
+        "corosync's UDP port before it"
     ),
     more=(
         "`nft list ruleset` or `iptables-save` on that node and on the host shows all rules; "
-        "without a rule, look at `ip route` and `tc filter show dev eth0 ingress`"
+        "without a rule, look at `ip rule`, `ip route` and `tc filter show dev eth0 ingress`"
     ),
     read="nft(8); corosync.conf(5), mcastport",
 )
@@ -80,42 +84,64 @@ def test_packets(lab: Lab) -> None:
     if lost:
         for name, rule in packets.dropping_rules(lab).items():
             observed[f"rule of {name}"] = [rule]
-    require(
-        not lost,
-        expected="each node gets the packets of all others",
-        observed=observed,
-        command="nft list ruleset; iptables-save",
-    )
+    with hinted(lambda: packets.cause(lab)):
+        require(
+            not lost,
+            expected="each node gets the packets of all others",
+            observed=observed,
+            command="nft list ruleset; iptables-save",
+        )
 
 
 @pytest.mark.check(
     points=2,
     needs=("service", "packets"),
     hint=(
-        "corosync.conf or authkey differs between nodes: compare both on all nodes; the log names "
-        "refused packets; if the files are the same, the token may be too long for the nodes to "
-        "join in time"
+        "corosync runs, but the nodes do not form one membership; if `observed` quotes a journal, "
+        "begin with that error; otherwise compare corosync.conf on all nodes, and look at the node "
+        "IDs and the token"
     ),
-    more="copy both files from one node to all others and `systemctl restart corosync` on each",
+    more=(
+        "`journalctl -u corosync -n 30` on each node; after a correction, `systemctl restart "
+        "corosync` on each"
+    ),
     read="corosync-cmapctl(8)",
 )
 def test_members(lab: Lab) -> None:
     """Every node sees all nodes as members, and keeps seeing them"""
     want = [node.number for node in lab]
-    require_on_every_node(
-        lab,
-        corosync.joined,
-        want,
-        within="membership",
-        expected=f"members {describe(want)}",
-        command="corosync-cmapctl runtime.members.",
-    )
-    require_steady(
-        lambda: lab.each(corosync.joined),
-        lambda seen: all(ids == want for ids in seen.values()),
-        expected=f"members {describe(want)}, all the time",
-        command="corosync-cmapctl runtime.members.",
-    )
+
+    def refused() -> str:
+        """A hint for packets that arrive, and that corosync refuses."""
+        errors = " ".join(lab.each(corosync_error).values())
+        if re.search("decrypt|Digest does not match", errors):
+            return (
+                "corosync cannot decrypt another node's packets: the nodes run with different keys "
+                "or ciphers\ncopy authkey and corosync.conf from one node to all others, then "
+                "`systemctl restart corosync` on each: a copy alone changes nothing"
+            )
+        if "Packet rejected" in errors:
+            return (
+                "corosync rejects packets from an address that is not in its nodelist\ncorrect "
+                "`ring0_addr` on that node, then `systemctl restart corosync` there"
+            )
+        return ""
+
+    with hinted(refused), quoting(lab, corosync_error):
+        require_on_every_node(
+            lab,
+            corosync.joined,
+            want,
+            within="membership",
+            expected=f"members {describe(want)}",
+            command="corosync-cmapctl runtime.members.",
+        )
+        require_steady(
+            lambda: lab.each(corosync.joined),
+            lambda seen: all(ids == want for ids in seen.values()),
+            expected=f"members {describe(want)}, all the time",
+            command="corosync-cmapctl runtime.members.",
+        )
 
 
 @pytest.mark.check(
@@ -133,21 +159,40 @@ def test_members(lab: Lab) -> None:
 )
 def test_quorum(lab: Lab) -> None:
     """Every node has quorum"""
-    require_on_every_node(
-        lab,
-        lambda node: corosync.quorate(node) or "no quorum",
-        True,
-        within="membership",
-        expected="quorate",
-        command="corosync-quorumtool -s",
-    )
+
+    def too_few_votes() -> str:
+        """A hint for a provider that answers, and misses votes."""
+        for node in lab:
+            if corosync.quorate(node) is False:
+                return (
+                    f"quorum needs {corosync.needed(node)} votes, more than the members have\n"
+                    "on every node, remove `expected_votes`, `quorum_votes` and each node that "
+                    "does not exist from corosync.conf; then `corosync-cfgtool -R`"
+                )
+        return ""
+
+    with hinted(too_few_votes):
+        require_on_every_node(
+            lab,
+            lambda node: corosync.quorate(node) or "no quorum",
+            True,
+            within="membership",
+            expected="quorate",
+            command="corosync-quorumtool -s",
+        )
 
 
 @pytest.mark.check(
     points=2,
     needs=("quorum",),
-    hint="`two_node` and `expected_votes` do not belong in a cluster of three or more nodes",
-    more="remove both and every `quorum_votes`, then `corosync-cfgtool -R`",
+    hint=(
+        "compare the votes and the special rules with what is expected: a cluster of three or more "
+        "nodes needs no special rule"
+    ),
+    more=(
+        "on every node, remove each rule under `observed` and every `quorum_votes`, then "
+        "`corosync-cfgtool -R`"
+    ),
     read="votequorum(5)",
 )
 def test_majority(lab: Lab) -> None:
@@ -350,10 +395,13 @@ def test_identities(lab: Lab) -> None:
 @pytest.mark.check(
     points=2,
     needs=("service",),
-    hint="a name is misspelt: corosync stores an unknown option without a warning",
+    hint=(
+        "this corosync does not read what is named under `observed`, and gives no warning; compare "
+        "it with corosync.conf(5), because older guides have options that no longer exist"
+    ),
     more=(
-        "correct or remove that line on every node, then `corosync-cfgtool -R`; an unknown section "
-        "is gone only after a restart"
+        "correct or remove that line on every node, then `systemctl restart corosync` on each: a "
+        "reload may keep what corosync does not know"
     ),
     read="corosync.conf(5)",
 )
@@ -366,13 +414,14 @@ def test_known_options(lab: Lab) -> None:
         sections = corosync.unknown_sections(file.stdout)
         return options + [f"section {name}" for name in sections]
 
-    require_on_every_node(
-        lab,
-        unknown,
-        [],
-        expected="no unknown option, no unknown section",
-        command="corosync-cmapctl; cat /etc/corosync/corosync.conf",
-    )
+    with hinted(lambda: invisible_character(lab, FILE)):
+        require_on_every_node(
+            lab,
+            unknown,
+            [],
+            expected="no unknown option, no unknown section",
+            command="corosync-cmapctl; cat /etc/corosync/corosync.conf",
+        )
 
 
 @pytest.mark.check(
@@ -391,8 +440,8 @@ def test_same_configuration(lab: Lab) -> None:
     points=2,
     needs=("service",),
     hint=(
-        "corosync runs with other values than it would after its next start: the file was changed, "
-        "a value was set at runtime, or a reload was not enough"
+        "corosync would not start again as it runs now: `observed` has the values that differ, or "
+        "the error that would end it"
     ),
     more=(
         "correct the file on every node, then `corosync-cfgtool -R`; if a difference remains, "
@@ -402,13 +451,14 @@ def test_same_configuration(lab: Lab) -> None:
 )
 def test_in_force(lab: Lab) -> None:
     """Every node runs with the configuration that corosync would have after its next start"""
-    require_on_every_node(
-        lab,
-        corosync.not_in_force,
-        {},
-        expected="corosync would start with the values that are in force",
-        command="corosync -t; corosync-cmapctl",
-    )
+    with hinted(lambda: invisible_character(lab, FILE)):
+        require_on_every_node(
+            lab,
+            corosync.not_in_force,
+            {},
+            expected="corosync would start with the values that are in force",
+            command="corosync -t; corosync-cmapctl",
+        )
 
 
 @pytest.mark.check(

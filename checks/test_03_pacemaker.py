@@ -1,6 +1,7 @@
 """Chapter 03: pacemaker on all nodes, one DC, a valid configuration."""
 
 import pytest
+from diagnosis import pacemaker_error, quoting
 
 from facts import boot_problem, service_state
 from halab.cluster import causes, effective, pacemaker, trial
@@ -63,6 +64,7 @@ def test_service(lab: Lab) -> None:
         within="daemon",
         expected="the service is active",
         command="systemctl is-active pacemaker",
+        must_answer=True,
     )
 
 
@@ -70,12 +72,13 @@ def test_service(lab: Lab) -> None:
     points=3,
     needs=("service",),
     hint=(
-        "`crm_mon -1` shows which node is in standby, in maintenance or offline; after a start, "
-        "wait for dc-deadtime first"
+        "if `observed` quotes a journal, begin with that error; otherwise `crm_mon -1` shows which "
+        "node is in standby, in maintenance or offline; after a start, wait for dc-deadtime first"
     ),
     more=(
-        "`crm node online NAME` or `crm node ready NAME`; a node that corosync does not see cannot "
-        "be online, see chapter 02"
+        "`crm node online NAME` ends standby, and `crm node ready NAME` ends maintenance; "
+        "`crm_node --force --remove NAME` removes a node that does not exist; for a node that is "
+        "offline, read `journalctl -u corosync -u pacemaker -p err` there"
     ),
     read="crm_mon(8)",
 )
@@ -90,22 +93,23 @@ def test_online(lab: Lab) -> None:
         strangers = [f"{name} (no member)" for name in status.known if name not in want]
         return (*status.ready, *strangers)
 
-    require_on_every_node(
-        lab,
-        online,
-        want,
-        within="election",
-        expected=f"online, no standby, no maintenance: {', '.join(want)}",
-        command="crm_mon -1",
-    )
+    with quoting(lab, pacemaker_error):
+        require_on_every_node(
+            lab,
+            online,
+            want,
+            within="election",
+            expected=f"online, no standby, no maintenance: {', '.join(want)}",
+            command="crm_mon -1",
+        )
 
 
 @pytest.mark.check(
     points=2,
     needs=("online",),
     hint=(
-        "the nodes have no common DC yet: a first start waits for dc-deadtime, then the election "
-        "takes seconds, two minutes at most"
+        "if the DC has no quorum, see chapter 02; if there is no common DC yet: a first start "
+        "waits for dc-deadtime, then the election takes seconds, two minutes at most"
     ),
     more=(
         "if `crm_mon` on one node disagrees with all others, pacemaker may hang on that node: "
@@ -116,13 +120,14 @@ def test_online(lab: Lab) -> None:
 def test_dc(lab: Lab) -> None:
     """All nodes agree on one DC, and it has quorum"""
     names = {node.name for node in lab}
-    require_soon(
-        lambda: lab.each(_dc),
-        lambda seen: all_equal(seen) and set(seen.values()) <= names,
-        within="election",
-        expected="every node names the same DC, with quorum",
-        command="crm_mon -1 --output-as=xml",
-    )
+    with quoting(lab, pacemaker_error):
+        require_soon(
+            lambda: lab.each(_dc),
+            lambda seen: all_equal(seen) and set(seen.values()) <= names,
+            within="election",
+            expected="every node names the same DC, with quorum",
+            command="crm_mon -1 --output-as=xml",
+        )
 
 
 @pytest.mark.check(

@@ -2,6 +2,7 @@
 
 import re
 
+import agents
 import pytest
 from recovery import require_recovery
 
@@ -19,6 +20,7 @@ from halab.grading.expect import (
     require_steady,
 )
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 from invariants import (  # noqa: F401
     test_agreement,
     test_all_ready,
@@ -28,10 +30,15 @@ from invariants import (  # noqa: F401
     test_one_holder_each,
 )
 
-#: What adds an address: ip-address(8) with its short forms, and ifconfig(8).
+#: Unlike `crm configure primitive`, this also replaces a resource, and keeps its constraints.
+DEFINE = (
+    "echo primitive ClusterIP ocf:heartbeat:IPaddr2 params ip=$VIP cidr_netmask=24 "
+    "op monitor interval=30s | crm configure load update -"
+)
+#: What adds an address: ip-address(8) with its short forms, ifconfig(8), and keepalived.conf(5).
 ADDS_ADDRESS = (
     r"\bip\s+(-f(amily)?\s+\S+\s+|-\S+\s+)*a(d|dd|ddr|ddress)?\s+(a|add|r|replace|c|change)\s"
-    r"|\bifconfig\s"
+    r"|\bifconfig\s|\bvirtual_ipaddress\b"
 )
 #: The same in an interface as ifquery(8) prints it, and in a file of systemd.network(5).
 HAS_ADDRESS = r"^address:\s*|^Address\s*=\s*"
@@ -46,28 +53,23 @@ RESTS_ON = {
 @pytest.mark.check(
     points=2,
     hint=(
-        "one value is wrong: compare agent, ip, watched and managed with what is expected; "
-        "`findif` means a wrong `nic` or `cidr_netmask`; if the resource is missing, `crm` refused "
-        "the command, and its first line says why"
+        "compare agent, ip, watched and managed with what is expected; the agent's own error is in "
+        "brackets, where `findif` means a wrong `nic` or `cidr_netmask`"
     ),
-    more=(
-        "`crm configure primitive ClusterIP ocf:heartbeat:IPaddr2 params ip=$VIP cidr_netmask=24 "
-        "op monitor interval=30s`; `crm resource manage ClusterIP` if it is unmanaged"
-    ),
+    more=f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`",
     read="ocf_heartbeat_IPaddr2(7)",
 )
 def test_resource(lab: Lab) -> None:
     """The cluster manages the virtual IP with IPaddr2 and monitors it"""
     want = {"agent": "ocf:heartbeat:IPaddr2", "ip": str(lab.virtual_ip)}
-    require_managed(lab, "ClusterIP", want, validate=True)
+    require_managed(lab, "ClusterIP", want, validate=True, define=DEFINE)
 
 
 @pytest.mark.check(
     points=3,
     hint=(
-        "if no node holds it, the cluster could not start it: `crm_mon -1rf` says why, and "
-        "`cidr_netmask` or `nic` may be wrong; if several nodes hold it, someone added it by hand, "
-        "and `ip addr del` removes it"
+        "if no node holds it, `crm_mon -1rf` says why; if several nodes hold it, `crm_mon -1` on "
+        "each of them shows whether the cluster started it there"
     ),
     more=(
         "`crm_mon -1` names the node that may have it; on other nodes `ip addr del` it, with the "
@@ -102,7 +104,10 @@ def test_one_holder(lab: Lab) -> None:
 @pytest.mark.check(
     points=2,
     needs=("resource", "one_holder"),
-    hint="the address is not where the cluster started it: did you move it by hand?",
+    hint=(
+        "a node's pacemaker does not name the real holder: compare `crm_mon -1` on that node with "
+        "the others"
+    ),
     more=(
         "`crm resource refresh ClusterIP` makes the cluster probe again; if crm_mon on a node "
         "disagrees with its addresses, do not trust crm_mon"
@@ -130,7 +135,10 @@ def test_holder_is_the_clusters(lab: Lab) -> None:
 @pytest.mark.check(
     points=2,
     needs=("one_holder",),
-    hint="another machine on the bridge has this address as well",
+    hint=(
+        "if a card other than the holder's answers, another machine claims this address; if none "
+        "answers, look at the holder's cable and interface"
+    ),
     more=(
         "`arping -r -c 2 -i $BRIDGE $VIP` on the host prints the cards that answer; find their "
         "machines with `ip neigh`"
@@ -163,10 +171,7 @@ def test_arp(lab: Lab) -> None:
         "`cidr_netmask` must be the network's, and `nic` is best left out; if someone added the "
         "address a second time by hand, `ip addr del` it"
     ),
-    more=(
-        "`crm resource stop ClusterIP`, `crm resource param ClusterIP set cidr_netmask 24`, then "
-        "start it"
-    ),
+    more=f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`",
     read="ocf_heartbeat_IPaddr2(7)",
 )
 def test_well_placed(lab: Lab) -> None:
@@ -254,8 +259,8 @@ def test_not_at_boot(lab: Lab) -> None:
     points=1,
     needs=("resource", "one_holder"),
     hint=(
-        "several settings together keep the cluster from starting it: look at `on-fail` of its "
-        "monitors, at the cluster's options and at the attributes of the nodes"
+        "no single setting explains this: look at `on-fail` of its monitors, at the cluster's "
+        "options and at the attributes of the nodes"
     ),
     more=(
         "`crm configure show` and `crm_mon -1A` show them; if nothing starts at all, ask "
@@ -265,7 +270,48 @@ def test_not_at_boot(lab: Lab) -> None:
 )
 def test_recovers(lab: Lab, cib: Element) -> None:
     """If the address is lost, the cluster restores it, according to pacemaker's scheduler"""
+    _require_one_instance(lab, cib)
     require_recovery(lab, cib, "ClusterIP")
+    _require_clean_stop(lab, cib)
+
+
+def _require_one_instance(lab: Lab, cib: Element) -> None:
+    """The cluster would start the address only once, whatever holds a second one back today."""
+    node = lab.nodes[0]
+    known = effective.resources(node, cib, node.name)
+    names = [name for name, one in known.items() if one.params.get("ip") == str(lab.virtual_ip)]
+    fresh = scheduler.simulate(node, scheduler.all_restarted(scheduler.unplaced(cib)))
+    starts = [op.resource for op in fresh.operations if op.task == "start" and op.resource in names]
+    with hinted(lambda: same_address(lab)):
+        require(
+            len(starts) <= 1,
+            expected=f"the cluster starts {lab.virtual_ip} only once, also after a failover",
+            observed=f"it can start {len(starts)} instances: {', '.join(sorted(starts))}",
+            command="crm configure show",
+        )
+
+
+def _require_clean_stop(lab: Lab, cib: Element) -> None:
+    """The agent's stop removes the address. Otherwise the next failover leaves two holders."""
+
+    def left(node: Node) -> list[str]:
+        parameters = effective.resources(node, cib, node.name)["ClusterIP"].params
+        return [f"it stays on {device}" for device in agents.left_after_stop(node, parameters)]
+
+    hint = (
+        "the agent reports a stop but leaves the address, so a failover would give it two holders\n"
+        f"if ClusterIP has lvs_support: `rm /run/resource-agents/{lab.virtual_ip}` on that node; "
+        "otherwise compare its IPaddr2 with that of another node"
+    )
+    with hinted(lambda: hint):
+        require_on_every_node(
+            lab,
+            left,
+            [],
+            within="now",
+            expected="after a trial start and stop of ClusterIP, the address is gone",
+            command="crm configure show ClusterIP",
+        )
 
 
 @pytest.mark.check(
@@ -284,6 +330,9 @@ def test_recovers(lab: Lab, cib: Element) -> None:
 def test_no_leftovers(lab: Lab, cib: Element) -> None:
     """No constraint ties the address to a node"""
     ties = effective.locations(lab.nodes[0], cib, "ClusterIP")
+    # In a group, Apache's preferences count for the address too. Chapter 05 judges them.
+    apaches = [one["id"] for one in pacemaker.constraints(cib) if one.get("rsc") == "WebSite"]
+    ties = [name for name in ties if name not in apaches]
     require(
         not ties,
         expected="no location constraint on ClusterIP",

@@ -1,20 +1,21 @@
 """Chapter 05: Apache where the address is, after the address, managed by the cluster alone."""
 
+import copy
 import re
-import shlex
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 
+import agents
 import pytest
 from recovery import failure_of, require_recovery
 
 from facts import require_managed, service_state, starts_at_boot
 from halab.access.http import ask, drops
-from halab.cluster import causes, effective, pacemaker, scheduler
+from halab.cluster import causes, effective, pacemaker, scheduler, trial
+from halab.cluster.errors import Unobserved
 from halab.cluster.pacemaker import Element
-from halab.core.command import Result
 from halab.core.errors import HalabError
 from halab.grading.expect import (
     describe,
@@ -36,33 +37,16 @@ from invariants import (  # noqa: F401
     test_runs_with_the_address,
 )
 
-#: Starts a second Apache on a node as the agent would, and prints the status and the page that it
-#: gives at the virtual IP. It runs in its own namespaces (unshare(1)): nothing else reaches it, and
-#: it ends with the shell. OCF_RESKEY_* are the parameters of the resource, as for its agent.
-TEST_APACHE = """export OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=WebSite
-export OWN="$(hostname --all-ip-addresses)"
-for file in ${OCF_RESKEY_envfiles-/etc/apache2/envvars}; do . $file; done
-client=${OCF_RESKEY_client:-curl}
-command -v $client wget > /dev/null || { echo "the agent needs $client or wget" >&2; exit; }
-$OCF_ROOT/resource.d/heartbeat/apache validate-all &&
-unshare --net --pid --fork --kill-child sh -c '
-ip link set lo up; folder=$(mktemp -d)
-for address in $VIP $GATEWAY $OWN; do ip addr replace $address/32 dev lo; done
-export APACHE_RUN_DIR=$folder APACHE_LOCK_DIR=$folder
-${OCF_RESKEY_httpd:-apache2} -DSTATUS $OCF_RESKEY_options \
-    -f ${OCF_RESKEY_configfile:-/etc/apache2/apache2.conf} -c "PidFile $folder/pid" &&
-    python3 -c "$FETCH" $VIP $GATEWAY
-rm -r $folder'"""
-#: Asks for the page at an address, from another address, and tells an error in one line. A node may
-#: have only one of curl and wget.
-FETCH = """import http.client, sys
-sys.tracebacklimit = 0
-server, client = sys.argv[1:]
-connection = http.client.HTTPConnection(server, timeout=5, source_address=(client, 0))
-connection.request('GET', '/')
-answer = connection.getresponse()
-print(answer.status)
-print(answer.read().decode(errors='replace'))"""
+#: Unlike `crm configure primitive`, this also replaces a resource, and keeps its constraints.
+DEFINE = (
+    "echo primitive WebSite ocf:heartbeat:apache params configfile=/etc/apache2/apache2.conf "
+    "statusurl=http://127.0.0.1/server-status op monitor interval=1min "
+    "| crm configure load update -"
+)
+#: What precedes an error of the agent: its time and level, and Apache's remark about ServerName.
+BEFORE_ERROR = re.compile(r"^.*?(ERROR: |ocf-exit-reason:)|AH00558: .*? suppress this message ")
+#: The agents with which the cluster lets systemd run Apache.
+THROUGH_SYSTEMD = re.compile(r"(systemd|service|lsb):apache2(\.service)?")
 #: Prints the programs that listen on port 80, except an Apache that the agent would find running.
 LISTENERS = """. /etc/apache2/envvars
 ss -Hltnp "sport = :80" | grep -v "pid=$(cat $APACHE_PID_FILE 2>/dev/null || echo none)," |
@@ -84,32 +68,29 @@ RESTS_ON = {
 @pytest.mark.check(
     points=2,
     hint=(
-        "one value is wrong: compare agent, watched and managed with what is expected; if only "
-        "managed is wrong, a stop may have failed: correct the default `timeout`, then `crm "
-        "resource cleanup`; if the resource is missing, `crm` refused the command, and its first "
-        "line says why"
+        "compare watched and managed with what is expected; if only managed is wrong, `crm_mon "
+        "-1rf` shows whether a stop failed: then correct its `timeout`, and run `crm resource "
+        "cleanup`"
     ),
-    more=(
-        "`crm configure primitive WebSite ocf:heartbeat:apache params "
-        "configfile=/etc/apache2/apache2.conf op monitor interval=1min`; `crm resource manage "
-        "WebSite` if it is unmanaged"
-    ),
+    more=f"`{DEFINE}` replaces the definition",
     read="ocf_heartbeat_apache(7)",
 )
 def test_resource(lab: Lab) -> None:
     """The cluster manages Apache and monitors it"""
-    require_managed(lab, "WebSite", {"agent": "ocf:heartbeat:apache"})
+    require_managed(lab, "WebSite", {"agent": "ocf:heartbeat:apache"}, define=DEFINE)
 
 
 @pytest.mark.check(
     points=2,
     hint=(
-        "something other than the cluster starts Apache at boot, or systemd runs it now: only the "
-        "cluster may do this"
+        "every node needs Apache, but only the cluster may start it: `observed` says what is wrong "
+        "on which node"
     ),
     more=(
-        "`systemctl disable --now apache2` on that node; `systemctl list-dependencies --reverse "
-        "apache2` names other units that want it; then `crm resource cleanup WebSite`"
+        "on that node, `systemctl disable --now UNIT` for each unit under `observed`, such as "
+        "apache2, or remove the line from the script; `systemctl list-dependencies --reverse "
+        "apache2` names other units that want it; if Apache is missing, `apt-get install apache2` "
+        "first"
     ),
     read="systemctl(1)",
 )
@@ -120,7 +101,7 @@ def test_systemd_lets_go(lab: Lab) -> None:
         """What starts Apache besides the cluster."""
         found = [f"{name} starts it at boot" for name in starts_at_boot(node, STARTS_APACHE)]
         state = service_state(node, "apache2")
-        if state not in ("inactive", "failed"):
+        if state not in ("inactive", "failed") and not _runs_the_unit(node):
             found.append(f"it is {state} in systemd")
         if not node.run("command -v apache2").ok:
             found.append("it is not installed")
@@ -135,10 +116,23 @@ def test_systemd_lets_go(lab: Lab) -> None:
     )
 
 
+def _runs_the_unit(node: Node) -> bool:
+    """Has the cluster itself asked systemd to run Apache on this node?"""
+    with suppress(Unobserved):
+        active = pacemaker.status(node).resources
+        for name, resource in effective.resources(node, pacemaker.cib(node), node.name).items():
+            if THROUGH_SYSTEMD.fullmatch(resource.agent) and node.name in active.get(name, ()):
+                return True
+    return False
+
+
 @pytest.mark.check(
     points=2,
     needs=("runs_with_the_address",),
-    hint="the page is missing or names another node: look at index.html on each node",
+    hint=(
+        "if the page names another node, look at index.html on the holder; if there is no page, "
+        "`curl -i http://$VIP/` on the host shows what a client gets"
+    ),
     more=(
         "try `curl http://127.0.0.1/` on the holder: if only that works, look at Listen in "
         "/etc/apache2/ports.conf"
@@ -178,7 +172,7 @@ def test_pages_differ(lab: Lab) -> None:
     parameters = _parameters(lab)
 
     def wrong(node: Node) -> str:
-        status, _, page = _test_apache(node, parameters).stdout.partition("\n")
+        status, _, page = agents.apache(node, parameters[node.name]).stdout.partition("\n")
         if status != "200":  # another check says why; the file is there all the same
             page = node.run("cat /var/www/html/index.html").stdout
         names = sorted(set(re.findall(rf"{lab.settings.node_name}\d+", page)))
@@ -211,6 +205,7 @@ def test_every_node_could_serve(lab: Lab) -> None:
     """Every node could serve: a test Apache, isolated on that node, answers at the virtual IP"""
     held = holder_names(lab)
     parameters = _parameters(lab)
+    unanswered: set[str] = set()
 
     def obstacle(node: Node) -> str:
         """The first thing that would keep the node from serving; empty if there is none."""
@@ -219,40 +214,48 @@ def test_every_node_could_serve(lab: Lab) -> None:
             return f"port 80 is taken by {listener}"
         if drops(node.address, 80):
             return "it drops requests to port 80"
-        answer = _test_apache(node, parameters)
+        answer = agents.apache(node, parameters[node.name])
         status = answer.stdout.partition("\n")[0]
-        if status == "200":
+        if status:
+            return "" if status == "200" else f"status {status}"
+        said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
+        if "status page" in said:
+            unanswered.add(node.name)
+        return f"the agent's start fails: {said}" if answer.status == agents.NOT_STARTED else said
+
+    def status_page() -> str:
+        """A hint for an Apache that starts, and that the agent would stop again."""
+        if not unanswered:
             return ""
-        # AH00558 is a remark about the missing ServerName.
-        said = [line for line in answer.stderr.splitlines() if "AH00558" not in line]
-        return f"status {status}" if status else "".join(said[:1]) or "no answer"
+        name = min(unanswered)
+        url = parameters[name].get("statusurl", "the default")
+        return (
+            f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}\n"
+            "Apache must answer there as well as at the virtual IP: with `Listen 80` in "
+            "/etc/apache2/ports.conf, it listens at every address"
+        )
 
-    require_on_every_node(
-        lab,
-        obstacle,
-        "",
-        expected=f"status 200 at {lab.virtual_ip}, port 80",
-        command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
-    )
-
-
-def _test_apache(node: Node, parameters: dict[str, str]) -> Result:
-    """Ask a test Apache on the node for its page: the status, and the page in the next lines."""
-    settings = node.lab.settings
-    variables = {"VIP": settings.virtual_ip, "GATEWAY": settings.host_address, "FETCH": FETCH}
-    for name, value in parameters.items():
-        variables[f"OCF_RESKEY_{name}"] = value
-    words = [f"{name}={shlex.quote(str(value))}" for name, value in variables.items()]
-    return node.run(f"export {' '.join(words)}; {TEST_APACHE}")
+    with hinted(status_page):
+        require_on_every_node(
+            lab,
+            obstacle,
+            "",
+            expected=f"status 200 at {lab.virtual_ip}, port 80",
+            command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
+        )
 
 
-def _parameters(lab: Lab) -> dict[str, str]:
-    """The parameters in force for WebSite, from the first node whose pacemaker answers."""
+def _parameters(lab: Lab) -> dict[str, dict[str, str]]:
+    """Node -> the parameters of WebSite there, according to the first pacemaker that answers."""
+    found: dict[str, dict[str, str]] = {node.name: {} for node in lab}
     for node in lab:
         with suppress(HalabError):
-            known = effective.resources(node, pacemaker.cib(node), node.name)
-            return known["WebSite"].params if "WebSite" in known else {}
-    return {}
+            cib = pacemaker.cib(node)
+            for name in found:
+                known = effective.resources(node, cib, name)
+                found[name] = known["WebSite"].params if "WebSite" in known else {}
+            break
+    return found
 
 
 #: The nodes of the address and of Apache; None: it does not run.
@@ -317,7 +320,12 @@ def _told(what_if: WhatIf, placement: Placement) -> str:
 )
 def test_colocation(lab: Lab, cib: Element) -> None:
     """Apache must run where the address is, according to pacemaker's scheduler"""
-    now = pacemaker.status(lab.nodes[0]).places
+    status = pacemaker.status(lab.nodes[0])
+    now = status.places
+    if not status.quorum:
+        raise Unobserved("the cluster may start resources", "no quorum")
+    if "ClusterIP" not in now:
+        raise Unobserved("the address of chapter 04", "no resource ClusterIP")
 
     def placed(what_if: WhatIf, cib: Element) -> Placement:
         changed = what_if.change(scheduler.unplaced(cib))
@@ -392,8 +400,8 @@ def test_order(lab: Lab, cib: Element) -> None:
     points=1,
     needs=("resource", "runs_with_the_address"),
     hint=(
-        "several settings together keep the cluster from starting it: look at `on-fail` of its "
-        "monitors, at the cluster's options and at the attributes of the nodes"
+        "no single setting explains this: look at `on-fail` of its monitors, at the cluster's "
+        "options and at the attributes of the nodes"
     ),
     more=(
         "`crm configure show` and `crm_mon -1A` show them; if nothing starts at all, ask "
@@ -437,26 +445,53 @@ def test_operation_defaults(lab: Lab) -> None:
 @pytest.mark.check(
     points=2,
     needs=("resource",),
-    hint=(
-        "`move` or `ban` left the constraint that is named under observed; it is no failure, so "
-        "`crm resource cleanup` does not remove it"
-    ),
-    more=(
-        "`crm resource clear WebSite`; `crm configure delete ID` for a constraint that is still "
-        "there"
-    ),
+    hint="the constraint under `observed` decides where Apache runs",
+    more="`crm configure delete ID` removes it",
     read="crm_resource(8), --clear",
 )
 def test_no_leftovers(lab: Lab, cib: Element) -> None:
     """No constraint ties Apache to a node, such as those that `move` and `ban` leave behind"""
-    from_cli = [c["id"] for c in pacemaker.constraints(cib) if c["id"].startswith("cli-")]
-    left = sorted({*effective.locations(lab.nodes[0], cib, "WebSite"), *from_cli})
-    require(
-        not left,
-        expected="no location constraint on WebSite, no cli-prefer or cli-ban",
-        observed=left,
-        command="crm configure show type:location",
-    )
+    constraints = {one["id"]: one for one in pacemaker.constraints(cib)}
+    from_cli = [name for name in constraints if name.startswith("cli-")]
+    own = [one for one in effective.locations(lab.nodes[0], cib, "WebSite") if one not in from_cli]
+    ties = [name for name in own if _outweigh_stickiness(lab, cib, [name])]
+    if not ties and len(own) > 1 and _outweigh_stickiness(lab, cib, own):
+        ties = own
+
+    def origin() -> str:
+        remedy = f"`crm configure delete {' '.join(from_cli + ties)}`"
+        if ties:
+            return f"{describe(ties)} would move Apache despite its stickiness\n{remedy}"
+        resources = sorted({constraints[name].get("rsc", "WebSite") for name in from_cli})
+        return (
+            f"`move` or `ban` left {describe(from_cli)}; it is no failure, so `crm resource "
+            "cleanup` does not remove it\n"
+        ) + " and ".join(f"`crm resource clear {name}`" for name in resources)
+
+    with hinted(origin):
+        require(
+            not from_cli and not ties,
+            expected="no cli-prefer or cli-ban, and no location that outweighs Apache's stickiness",
+            observed=sorted(from_cli + ties),
+            command="crm configure show type:location",
+        )
+
+
+def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
+    """Would these location constraints take Apache away from some node where it runs?"""
+    node = lab.nodes[0]
+    free = scheduler.managed(scheduler.unplaced(cib))
+    for option, value in trial.FREE.items():
+        scheduler.set_option(free, option, value)
+    for place in lab:
+        moved = scheduler.carried_out(node, scheduler.only_on(free, "WebSite", place.name))
+        tied = scheduler.unplaced(moved)
+        for location in cib.iter("rsc_location"):
+            if location.get("id") in locations:
+                next(tied.iter("constraints")).append(copy.deepcopy(location))
+        if ("WebSite", "stop", place.name) in scheduler.simulate(node, tied).operations:
+            return True
+    return False
 
 
 @pytest.mark.check(
@@ -468,8 +503,8 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
         "`configfile` exists"
     ),
     more=(
-        "`crm resource cleanup` or `crm resource start NAME`; for a leftover `crm resource stop "
-        "NAME`, `crm configure delete NAME`"
+        "`crm resource cleanup` or `crm resource start NAME`; for a leftover `crm --wait resource "
+        "stop NAME`, `crm configure delete NAME`"
     ),
     read="crm_resource(8), --cleanup",
 )

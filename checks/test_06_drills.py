@@ -287,8 +287,8 @@ def test_pause_forgiven(lab: Lab) -> None:
     points=2,
     needs=HEALTHY,
     hint=(
-        "most of a gap is token + consensus; if no other node ever serves the page, a constraint "
-        "forbids it"
+        "most of a gap is token + consensus; if no other node ever serves the page, look at the "
+        "constraints and at failed starts"
     ),
     more=(
         "`crm_simulate --live-check --simulate --node-down NODE` shows what would start where; "
@@ -319,8 +319,8 @@ def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
     points=2,
     needs=HEALTHY,
     hint=(
-        "something other than the cluster adds the address, at boot or when the holder does not "
-        "answer: only the cluster may add it"
+        "two nodes held the address: `observed` says when; only the cluster may add it, and its "
+        "stop must remove it"
     ),
     more=(
         "run `ip -4 addr` on that node after a reboot; look for scripts in /etc/rc.local, in your "

@@ -95,8 +95,8 @@ def test_agent(lab: Lab) -> None:
     partial=True,
     needs=("agent",),
     hint=(
-        "that node's key is missing or differs from the device's: both need the same "
-        "/etc/cluster/fence_xvm.key; if the node cannot read the CIB, pacemaker does not run there"
+        "if the device does not answer, check that it runs, and that it has the same key as "
+        "/etc/cluster/fence_xvm.key on that node; if it lists other machines, look at its `groups`"
     ),
     more=(
         "`sha256sum /etc/cluster/fence_xvm.key` on all nodes, then `FenceDevice(lab).start(key)` "
@@ -131,7 +131,9 @@ def test_key(lab: Lab) -> None:
     points=1,
     partial=True,
     needs=("agent",),
-    hint="others than root can read the key: anyone who has it can switch off every node",
+    hint=(
+        "the key must exist, and only root may read it: anyone who has it can switch off every node"
+    ),
     more="`chmod 600` and `chown root` it on that node",
     read="fence_virt.conf(5)",
 )
@@ -154,7 +156,8 @@ def test_key_is_secret(lab: Lab) -> None:
     ),
     more=(
         "`crm configure primitive Fencing stonith:fence_xvm params pcmk_host_map=… op monitor "
-        "interval=60s`; then `stonith_admin --list NAME` must name it for every node"
+        "interval=60s`, or `crm configure edit Fencing` if it exists; then `stonith_admin --list "
+        "NAME` must name it for every node"
     ),
     read="pacemaker-fenced(7), pcmk_host_map",
 )
@@ -279,7 +282,8 @@ def test_status(lab: Lab) -> None:
     ),
     more=(
         "`crm configure property stonith-enabled=true`; if two sets of properties disagree, "
-        "`cib-bootstrap-options` wins"
+        "`cib-bootstrap-options` wins; from pacemaker 3.0.2 on, `fencing-enabled` overrides this "
+        "name"
     ),
     read="Pacemaker Explained, cluster options",
 )

@@ -10,6 +10,7 @@ from __future__ import annotations
 import copy
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 
 from halab.cluster import scheduler
@@ -67,12 +68,29 @@ def advice(cib: Element, right: Callable[[Element], bool]) -> str:
     """
     found = causes(cib, right)
     if not found:
-        return ""
+        return _fencing_without_device(cib, right)
     if len(found) == 1:
         return f"{found[0].name} is the cause\n`{found[0].undo}`"
     names = "; ".join(cause.name for cause in found)
     commands = " or ".join(f"`{cause.undo}`" for cause in found)
     return f"these settings together are the cause: {names}\n{commands}: one of them is enough"
+
+
+def _fencing_without_device(cib: Element, right: Callable[[Element], bool]) -> str:
+    """Advice for a cluster that starts nothing because it could not fence; otherwise empty."""
+    if cib.find("./configuration/resources//*[@class='stonith']") is not None:
+        return ""
+    changed = copy.deepcopy(cib)
+    scheduler.set_option(changed, "stonith-enabled", "false")
+    with suppress(StudentError):
+        if right(changed):
+            newer = cib.find(".//crm_config//nvpair[@name='fencing-enabled']") is not None
+            option = "fencing-enabled" if newer else "stonith-enabled"
+            return (
+                "fencing is on without a fence device, so pacemaker starts nothing\n"
+                f"`crm configure property {option}=false`, until there is a device"
+            )
+    return ""
 
 
 def _settings(cib: Element) -> list[Cause]:
@@ -138,7 +156,8 @@ def _pair(pair: Element) -> tuple[str, str] | None:
     for tag, lifetime in (("node", "forever"), ("node_state", "reboot")):
         if tag in above:
             node = above[tag].get("uname")
-            undo = f"crm_attribute --node {node} --lifetime {lifetime} --name '{name}' --delete"
+            where = "--utilization" if "utilization" in above else f"--lifetime {lifetime}"
+            undo = f"crm_attribute --node {node} {where} --name '{name}' --delete"
             return f"{text} of the node {node}", undo
     if "op" in above:
         return f"{text} of an operation", f"crm configure edit {_resource(above['op'])}"

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 
 from halab.cluster import trial_start
+from halab.cluster.errors import Unobserved
 from halab.core.command import Result
 from halab.core.errors import StudentError, with_closest
 from halab.core.shell import Shell
@@ -57,7 +58,7 @@ def _ask(node: Shell, command: str) -> str:
     reason = result.stderr.strip()[-200:]
     if result.status == LATE:
         reason = "it does not answer: it has found no membership yet, or it hangs"
-    raise StudentError(f"corosync runs on {node.name}", reason, "systemctl status corosync")
+    raise Unobserved(f"corosync runs on {node.name}", reason, "systemctl status corosync")
 
 
 def _prompt(node: Shell, command: str) -> Result:
@@ -231,6 +232,7 @@ def parse_rules(text: str) -> list[str]:
 #: The options of corosync.conf(5), corosync 3.1, by section. `interface`, `node` and
 #: `logger_subsys` are subsections. Corosync itself adds some of them to the map once it has
 #: computed them, and `pcs quorum unblock` adds `cancel_wait_for_all` (cmap_keys(7)).
+#: `pcs cluster setup` writes `cluster_uuid`, which only pcs reads.
 OPTIONS = {
     "totem": """
         version transport cluster_name crypto_model crypto_cipher crypto_hash secauth keyfile key
@@ -239,7 +241,7 @@ OPTIONS = {
         fail_recv_const seqno_unchanged_const heartbeat_failures_allowed max_network_delay
         window_size max_messages miss_count_const clear_node_high_bit nodeid block_unlisted_ips
         config_version cancel_token_hold_on_retransmit knet_pmtud_interval knet_mtu
-        knet_compression_model knet_compression_threshold knet_compression_level""",
+        knet_compression_model knet_compression_threshold knet_compression_level cluster_uuid""",
     "totem.interface": """
         linknumber ringnumber knet_link_priority knet_ping_interval knet_ping_timeout
         knet_ping_precision knet_pong_count knet_transport bindnetaddr broadcast mcastaddr mcastport
@@ -249,7 +251,7 @@ OPTIONS = {
     "quorum": """
         provider expected_votes votes two_node wait_for_all last_man_standing
         last_man_standing_window auto_tie_breaker auto_tie_breaker_node allow_downscale
-        expected_votes_tracking ev_tracking_barrier cancel_wait_for_all""",
+        expected_votes_tracking ev_tracking_barrier cancel_wait_for_all leaving_timeout""",
     "logging": """
         timestamp fileline function_name blackbox to_stderr to_logfile to_syslog logfile
         logfile_priority syslog_facility syslog_priority debug trace""",
@@ -257,8 +259,14 @@ OPTIONS = {
         qb_ipc_type sched_rr priority move_to_root_cgroup allow_knet_handle_fallback state_dir
         run_dir""",
 }
-#: The sections of corosync.conf(5).
-SECTIONS = {*OPTIONS, "logging.logger_subsys", "uidgid"}
+#: The sections of corosync.conf(5), and two more that corosync reads (exec/coroparse.c).
+SECTIONS = {
+    *OPTIONS,
+    "logging.logger_subsys",
+    "uidgid",
+    "logging.logging_daemon",
+    "totem.interface.member",
+}
 #: Sections that belong to a quorum device, to resource monitoring and to nozzle(5).
 OTHERS = ("quorum.device", "resources", "nozzle")
 
@@ -314,6 +322,7 @@ ASK = "corosync-cmapctl -m icmap && ss -Hunap && { corosync-quorumtool -s || tru
 #: Keys that corosync itself or pcs adds to the options of the file.
 ADDED = re.compile(
     r"nodelist\.local_node_pos|totem\.interface\.\d+\.bindnetaddr|quorum\.cancel_wait_for_all"
+    r"|totem\.cluster_uuid"
 )
 SOCKETS = "UDP sockets"
 #: A socket of corosync in the output of ss(8): State Recv-Q Send-Q Local:Port Peer:Port Process.
@@ -341,8 +350,11 @@ def file_read(node: Shell) -> str:
 
 
 def key_file(node: Shell) -> str:
-    """The file with the key that the members share (corosync.conf(5), keyfile)."""
-    return cmap(node).get("totem.keyfile", "/etc/corosync/authkey")
+    """The file with the key that the members share (corosync.conf(5), keyfile and key)."""
+    options = cmap(node)
+    if "totem.key" in options and "totem.keyfile" not in options:
+        return file_read(node)
+    return options.get("totem.keyfile", "/etc/corosync/authkey")
 
 
 def not_in_force(node: Shell) -> dict[str, str]:

@@ -189,23 +189,37 @@ def unknown_names(node: Shell, cib: Element) -> list[str]:
     for daemon in DAEMONS:
         description = node.check_output("/usr/lib/pacemaker/pacemaker-%s metadata" % daemon)
         known |= _parameters(pacemaker.parse(description, "resource-agent"))
-    found = [with_closest(name, known) for name in _names(cib, "crm_config") - known]
+    found = []
+    further = set()
+    for values in cib.iterfind("./configuration/crm_config/*[@id]"):
+        if values.get("id") != "cib-bootstrap-options":
+            further |= {pair.get("name") for pair in values}
+    for name in _names(cib, "crm_config") - known:
+        described = with_closest(name, known)
+        # Agents and tools keep values of their own in further sets, such as `mysql_replication`.
+        if name not in further or described != name:
+            found.append(described)
 
     # Pacemaker 2.1.5 has no such list.
     answer = node.run("crm_resource --list-options=primitive --all --output-as=xml")
     if answer.ok:
-        known = _parameters(pacemaker.result(answer.stdout))
+        known = _parameters(pacemaker.result(answer.stdout)) | set(_ALSO_IN_DEFAULTS.split())
         found += [with_closest(name, known) for name in _names(cib, "rsc_defaults") - known]
     return sorted(found)
 
 
 #: crmsh and pcs write this name to make pacemaker look again; it has no meaning.
 ALSO_IN_CONFIG = ("last-lrm-refresh",)
+#: Meta attributes of clones, groups and fence devices: pacemaker lists only those of primitives.
+_ALSO_IN_DEFAULTS = """
+    clone-max clone-min clone-node-max globally-unique interleave notify ordered promotable
+    promoted-max promoted-node-max collocated provides"""
 
 
 def _names(cib: Element, section: str) -> set[str]:
     """The names of all values in a section of the configuration."""
-    return {pair.get("name", "") for pair in cib.iterfind(f"./configuration/{section}//nvpair")}
+    pairs = cib.iterfind(f"./configuration/{section}//nvpair[@name]")
+    return {pair.get("name", "") for pair in pairs}
 
 
 def _parameters(description: Element) -> set[str]:

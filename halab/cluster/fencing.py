@@ -13,6 +13,7 @@ from dataclasses import dataclass, fields
 from datetime import datetime
 
 from halab.cluster import pacemaker, scheduler
+from halab.cluster.errors import Unobserved
 from halab.core.errors import StudentError
 from halab.core.shell import Shell
 
@@ -91,7 +92,7 @@ def history(node: Shell, since: float = 0) -> tuple[Event, ...]:
         return tuple(event for event in parse_history(answer.stdout) if event.at >= since)
     except StudentError as error:
         seen = answer.stderr.strip() or error.seen
-        raise StudentError(f"the fencer answers on {node.name}", seen, pacemaker.SERVICE) from None
+        raise Unobserved(f"the fencer answers on {node.name}", seen, pacemaker.SERVICE) from None
 
 
 def told(nodes: Iterable[Shell], since: float = 0) -> tuple[Event, ...]:

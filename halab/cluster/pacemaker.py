@@ -13,7 +13,9 @@ from typing import Any
 
 from lxml import etree
 
-from halab.core.errors import StudentError
+from halab.cluster.errors import Unobserved
+from halab.core.command import Result
+from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.shell import Shell
 
 Element = etree._Element
@@ -136,6 +138,7 @@ def parse_status(text: str) -> Status:
     if not failures:
         failures = _fail_counts(root)
     unmanaged = "@managed='false' or @maintenance='true' or @blocked='true'"
+    removed = "@removed='true' or @orphaned='true'"  # pacemaker 3.0.2 deprecates the second name
     return Status(
         dc=dc.get("name") if dc is not None else None,
         quorum=dc is not None and dc.get("with_quorum") == "true",
@@ -144,7 +147,7 @@ def parse_status(text: str) -> Status:
         maintenance=_node_names(root, "[@maintenance='true']"),
         resources=_active(root),
         unmanaged=_values(root, f".//resource[{unmanaged}]/@id"),
-        orphans=_values(root, ".//resource[@orphaned='true']/@id"),
+        orphans=_values(root, f".//resource[{removed}]/@id"),
         failures=tuple(failures),
         devices=_values(root, ".//resource[starts-with(@resource_agent, 'stonith:')]/@id"),
         known=_node_names(root),
@@ -163,15 +166,27 @@ def _fail_counts(root: Element) -> list[str]:
 
 
 def _active(root: Element) -> dict[str, tuple[str, ...]]:
-    """resource id -> names of the nodes where it is active."""
+    """resource id -> names of the nodes where it is active.
+
+    The instances of an anonymous clone share one id. Those of a unique clone are `ID:0`, `ID:1`, …
+    """
     found: dict[str, tuple[str, ...]] = {}
     for resource in root.iterfind(".//resource"):
         name = resource.get("id", "")
-        found[name] = ()
+        found.setdefault(name, ())
         if resource.get("active") == "true":
-            nodes = resource.iterfind("node")
-            found[name] = tuple(node.get("name", "") for node in nodes)
+            nodes = [node.get("name", "") for node in resource.iterfind("node")]
+            found[name] += tuple(node for node in nodes if node not in found[name])
     return found
+
+
+def _ask(node: Shell, command: str) -> Result:
+    """Run a tool that asks pacemaker. Raises Unobserved if it hangs on a node that works."""
+    try:
+        return node.run(command, timeout=20)
+    except DeadlinePassed:
+        node.run("true", timeout=1)  # if the whole node is slow, the error remains the lab's
+        raise Unobserved(f"pacemaker answers on {node.name}", "it hangs", SERVICE) from None
 
 
 def status(node: Shell) -> Status:
@@ -180,12 +195,12 @@ def status(node: Shell) -> Status:
     Raises StudentError when pacemaker does not answer there.
     """
     # With the operations, crm_mon leaves out the fail counts of a node that has only been probed.
-    answer = node.run("crm_mon -1 --output-as=xml --exclude=operations", timeout=20)
+    answer = _ask(node, "crm_mon -1 --output-as=xml --exclude=operations")
     try:
         return parse_status(answer.stdout)
     except StudentError as error:
         seen = answer.stderr.strip() or error.seen
-        raise StudentError(f"pacemaker runs on {node.name}", seen, SERVICE) from None
+        raise Unobserved(f"pacemaker runs on {node.name}", seen, SERVICE) from None
 
 
 def controller(node: Shell, seen: Status | None = None) -> str:
@@ -214,12 +229,12 @@ def idle(node: Shell) -> bool:
 
 def cib(node: Shell) -> Element:
     """The cluster's configuration and state: the `cib` element of `cibadmin --query`."""
-    answer = node.run("cibadmin --query", timeout=20)
+    answer = _ask(node, "cibadmin --query")
     try:
         return parse(answer.stdout, "cib")
     except StudentError:
         reason = answer.stderr.strip()
-        raise StudentError(f"the CIB can be read on {node.name}", reason, SERVICE) from None
+        raise Unobserved(f"the CIB can be read on {node.name}", reason, SERVICE) from None
 
 
 def digest(node: Shell, *, saved: bool = False) -> str:
@@ -230,7 +245,7 @@ def digest(node: Shell, *, saved: bool = False) -> str:
     command = "set -o pipefail; cibadmin --query --scope configuration | sha256sum"
     if saved:
         command = f"export CIB_file={SAVED}; {command}"
-    answer = node.run(command, timeout=20)
+    answer = _ask(node, command)
     if not answer.ok:
         reason = answer.stderr.strip()
         raise StudentError(f"the CIB can be read on {node.name}", reason, SERVICE)

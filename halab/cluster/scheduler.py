@@ -341,11 +341,15 @@ def without_quorum(cib: Element) -> Element:
     return changed
 
 
+#: Option -> its name from pacemaker 3.0.2 on, which overrides the older name.
+_NEWER = {"stonith-enabled": "fencing-enabled"}
+
+
 def set_option(cib: Element, name: str, value: str) -> None:
     """Set a cluster option in this CIB, whatever other sets say of it."""
     config = _section(cib, "crm_config")
     for pair in config.findall(".//nvpair"):
-        if pair.get("name") == name:
+        if pair.get("name") in (name, _NEWER.get(name, name)):
             remove(pair)
     properties = etree.SubElement(config, "cluster_property_set", id=f"what-if-{name}")
     etree.SubElement(properties, "nvpair", id=f"what-if-{name}-value", name=name, value=value)
@@ -386,6 +390,9 @@ def _section(cib: Element, name: str) -> Element:
 
 
 def _add_location(cib: Element, id: str, resource: str, node: str, score: str) -> None:
+    for clone in cib.iter("clone"):  # a constraint must name the clone, not what is in it
+        if resource in [primitive.get("id") for primitive in clone.iter("primitive")]:
+            resource = clone.get("id", "")
     location = etree.SubElement(_section(cib, "constraints"), "rsc_location")
     location.set("id", id)
     location.set("rsc", resource)

@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass
 
 from halab.cluster import effective, pacemaker
+from halab.cluster.errors import Unobserved
 from halab.core.errors import StudentError
 from halab.core.shell import Shell
 
@@ -124,7 +125,7 @@ def _items(node: Shell, *words: str) -> tuple[str, ...]:
         return parse_items(answer.stdout)
     except StudentError as error:
         seen = answer.stderr.strip() or error.seen
-        raise StudentError(f"the fencer answers on {node.name}", seen, pacemaker.SERVICE) from None
+        raise Unobserved(f"the fencer answers on {node.name}", seen, pacemaker.SERVICE) from None
 
 
 def power(node: Shell, device: Device, target: str) -> str:

@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar
 
 from halab.access.addresses import Sight
+from halab.cluster.errors import Unobserved
 from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import eventually, stays
 from halab.grading import settled
@@ -35,11 +36,12 @@ class Mismatch(StudentError):
 
     `fix` is the command that shows what was observed; `share`, from 0 to 1, how much is right.
     `hint` names the cause and the remedy where the check has found them. It replaces the hint that
-    the check has for all its findings.
+    the check has for all its findings. `unobserved`: there was no wrong answer, only a missing one.
     """
 
     share = 0.0
     hint = ""
+    unobserved = False
 
     def __str__(self) -> str:
         lines = [f"expected: {self.expected}", f"observed: {self.seen}"]
@@ -59,8 +61,9 @@ def hinted(find: Callable[[], str]) -> Iterator[None]:
     try:
         yield
     except Mismatch as mismatch:
-        with suppress(HalabError):
-            mismatch.hint = find()
+        if not mismatch.unobserved:
+            with suppress(HalabError):
+                mismatch.hint = find()
         raise
 
 
@@ -85,14 +88,27 @@ def require_soon(
     and in a check as soon as the cluster has settled on a wrong answer (`halab.grading.settled`).
     Notebooks call this function `halab.eventually`.
     """
+    unobserved = False
+
+    def poll() -> T:
+        nonlocal unobserved
+        unobserved = False
+        try:
+            return ask()
+        except Unobserved:
+            unobserved = True
+            raise
+
     try:
         return eventually(
-            ask, holds, within=within, what=expected, retry=retry, give_up=settled.judge()
+            poll, holds, within=within, what=expected, retry=retry, give_up=settled.judge()
         )
     except DeadlinePassed as passed:
         # A DeadlinePassed from inside `ask` is about something else, and is the lab's.
         if passed.expected.startswith(expected):
-            raise Mismatch(expected, describe(passed.seen), command) from None
+            mismatch = Mismatch(expected, describe(passed.seen), command)
+            mismatch.unobserved = unobserved
+            raise mismatch from None
         raise
 
 
@@ -117,12 +133,16 @@ def require_on_every_node(
     expected: str,
     command: str,
     within: str | float = "fact",
+    must_answer: bool = False,
 ) -> None:
     """Ask all nodes until each answers `want` in the same round.
 
     A StudentError from `ask`, such as a daemon that does not answer, is that node's answer. So is a
     node without power, because it is the student's task to switch it on. Raises Mismatch with the
     answers that differ; its `share` is the share of the nodes that answered `want` in that round.
+
+    If these answers only say that a node or a daemon could not be asked, the check is skipped. With
+    `must_answer`, that is what the check is about, and it fails.
     """
     wrong: dict[str, T | StudentError] = {}
 
@@ -142,6 +162,8 @@ def require_on_every_node(
         )
     except Mismatch as mismatch:
         mismatch.share = 1 - len(wrong) / len(lab.nodes)
+        silent = all(isinstance(answer, Unobserved) for answer in wrong.values())
+        mismatch.unobserved = silent and not must_answer
         raise
 
 
@@ -157,7 +179,7 @@ def attempt(node: Node, ask: Callable[[Node], T]) -> T | StudentError:
     """`ask(node)`, or the StudentError that it raised; a node without power gives one too."""
     try:
         if node.state != "running":
-            return StudentError(f"{node.name} is powered on", node.state)
+            return Unobserved(f"{node.name} is powered on", node.state)
         return ask(node)
     except StudentError as error:
         return error

@@ -21,7 +21,8 @@ treated in the same way after its first failure. So are the checks of an exercis
 after the first that fails. `--halab-separately` switches this off.
 
 Verdicts: passed; failed (the student's cluster: a StudentError or an assertion of the check);
-skipped (a needed check did not pass); error (the lab failed, or the check has a defect); warning.
+skipped (a needed check did not pass, or the check could not observe its fact); error (the lab
+failed, or the check has a defect); warning.
 An exception is never a pass, and a check that never returns is an error.
 """
 
@@ -36,7 +37,7 @@ import pytest
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import answers
-from halab.core.errors import HalabError
+from halab.core.errors import HalabError, StudentError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
 from halab.grading import attempts, runner, settled, verdict
@@ -320,9 +321,10 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
 def _final_verdict(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
     """What `verdict.of` returns, with the check's level and an earlier failed check considered."""
     word, share, message = verdict.of(item, call)
-    if word != "failed":
+    error = call.excinfo.value if call.excinfo else None
+    if word != "failed" and not isinstance(error, StudentError):
         return word, share, message
-    if mark_of(item).get("level") == "warning":
+    if word == "failed" and mark_of(item).get("level") == "warning":
         return "warning", share, message
     cause = _cause(item)
     if not cause:

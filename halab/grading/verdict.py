@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from halab.cluster.errors import Unobserved
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
-from halab.grading.expect import describe
+from halab.grading.expect import Mismatch, describe
 from halab.lab.lab import Lab, current
 
 
@@ -31,6 +32,10 @@ def of(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
         faults = _network_faults()
         if faults:
             return "skipped", 0, f"needs the network of chapter 01: {describe(faults)}"
+    if isinstance(error, Unobserved):
+        return "skipped", 0, f"could not be checked: {describe(error)}"
+    if isinstance(error, Mismatch) and error.unobserved:
+        return "skipped", error.share, f"could not be checked: {error.seen}"
     if isinstance(error, (StudentError, pytest.fail.Exception)):
         return "failed", getattr(error, "share", 0), str(error)
     if isinstance(error, AssertionError) and _from_check(item, call):

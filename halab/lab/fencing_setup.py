@@ -43,7 +43,11 @@ PRIMITIVE = (
     "crm configure primitive %s stonith:fence_xvm params key_file=%s pcmk_host_map=%s "
     "op monitor interval=60s"
 )
-ENABLED = "crm_attribute --type crm_config --name stonith-enabled --update %s"
+#: From pacemaker 3.0.2 on, `fencing-enabled` would override the name that every version knows.
+ENABLED = (
+    "crm_attribute --type crm_config --name stonith-enabled --update %s && "
+    "crm_attribute --type crm_config --name fencing-enabled --delete"
+)
 
 
 def enable(lab: Lab) -> None:
@@ -77,7 +81,9 @@ def disable(lab: Lab) -> None:
     first = lab.nodes[0]
     first.check_output(ENABLED, "false")
     first.run("cibadmin --delete-all --force --xpath //fencing-topology", timeout=20)
-    pacemaker.forget(first, *pacemaker.status(first).devices)
+    clones = pacemaker.cib(first).iterfind(".//clone/primitive[@class='stonith']/..")
+    names = [clone.get("id", "") for clone in clones]
+    pacemaker.forget(first, *names, *pacemaker.status(first).devices)
     eventually(
         lambda: not pacemaker.status(first).devices,
         within="resource",

@@ -150,6 +150,13 @@ AFTER_WEB = "05/recovers 05/colocation 05/order 05/operation_defaults 05/no_left
 AFTER_APACHE = "05/page 05/recovers 05/order"
 #: Skipped unless 05/all_ready and 05/no_failures passed.
 AFTER_FAILURES = "05/colocation 05/order"
+#: Fail when pacemaker does not answer on a node.
+NO_PACEMAKER = "04/agreement 04/all_ready 05/agreement 05/all_ready"
+#: Skipped then, because they cannot observe that node.
+UNOBSERVED = (
+    f"04/resource {AFTER_IP} 04/no_failures 04/no_orphans "
+    f"05/resource {AFTER_WEB} 05/no_failures 05/no_orphans"
+)
 #: Skipped unless 06/watched passed: nobody would notice that Apache died.
 AFTER_WATCHED = "06/service_killed 06/threshold"
 #: Skipped when the cluster is not healthy before a fault is injected.
@@ -187,4 +194,4 @@ def everywhere(lab: Lab, command: str, *args: object) -> None:
 
 # Each module registers its own mutants.
 from tests.mutants import environment, corosync, pacemaker, virtual_ip, apache  # noqa: E402, F401, I001
-from tests.mutants import boot, spares, operations, drills, fencing  # noqa: E402, F401
+from tests.mutants import boot, spares, operations, reported, drills, fencing  # noqa: E402, F401

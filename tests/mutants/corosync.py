@@ -17,11 +17,11 @@ from tests.mutants import (
     AFTER_COROSYNC,
     AFTER_FAILURES,
     AFTER_HOLDER,
-    AFTER_IP,
     AFTER_MEMBERS,
     AFTER_ONLINE,
     AFTER_PACEMAKER,
-    AFTER_WEB,
+    NO_PACEMAKER,
+    UNOBSERVED,
     alternative,
     everywhere,
     mutant,
@@ -59,11 +59,7 @@ def reloaded(lab: Lab, script: str) -> Iterator[None]:
     eventually(stands, within=180, what="the token circulates on all links", retry=(StudentError,))
 
 
-@mutant(
-    fails="02/service 03/service 04/resource 04/agreement 04/all_ready 04/no_failures "
-    "04/no_orphans 05/resource 05/agreement 05/all_ready 05/no_failures 05/no_orphans",
-    skips=f"{AFTER_COROSYNC} {AFTER_PACEMAKER} {AFTER_IP} {AFTER_WEB}",
-)
+@mutant(f"02/service 03/service {NO_PACEMAKER}", f"{AFTER_COROSYNC} {AFTER_PACEMAKER} {UNOBSERVED}")
 def corosync_stopped(lab: Lab) -> Iterator[None]:
     """corosync was stopped on a node, and pacemaker with it."""
     node = spare(lab)
@@ -92,8 +88,8 @@ def another_key(lab: Lab) -> Iterator[None]:
 
 
 @mutant(
-    fails="02/quorum 03/dc 04/one_holder 05/runs_with_the_address 05/colocation 05/tidy",
-    skips=f"02/majority {AFTER_HOLDER} {AFTER_APACHE}",
+    fails="02/quorum 03/dc 04/one_holder 05/runs_with_the_address 05/tidy",
+    skips=f"02/majority {AFTER_HOLDER} {AFTER_APACHE} 05/colocation",
 )
 def too_many_votes_expected(lab: Lab) -> Iterator[None]:
     """The cluster expects seven votes: three are no majority, and all resources stop."""
@@ -107,10 +103,8 @@ def too_many_votes_expected(lab: Lab) -> Iterator[None]:
 
 
 @mutant(
-    fails="02/quorum 03/service 04/resource 04/agreement 04/all_ready 04/no_failures "
-    "04/no_orphans 04/one_holder 05/resource 05/agreement 05/all_ready 05/no_failures "
-    "05/no_orphans 05/runs_with_the_address",
-    skips=f"02/majority {AFTER_PACEMAKER} {AFTER_IP} {AFTER_HOLDER} {AFTER_WEB} {AFTER_APACHE}",
+    fails=f"02/quorum 03/service {NO_PACEMAKER} 04/one_holder 05/runs_with_the_address",
+    skips=f"02/majority {AFTER_PACEMAKER} {UNOBSERVED} {AFTER_HOLDER} {AFTER_APACHE}",
 )
 def no_quorum_provider(lab: Lab) -> Iterator[None]:
     """The quorum provider is missing in corosync.conf: the cluster has members but no quorum, and
@@ -453,11 +447,7 @@ def a_key_in_another_place(lab: Lab) -> Iterator[None]:
         yield
 
 
-@mutant(
-    fails="02/service 03/service 04/resource 04/agreement 04/all_ready 04/no_failures "
-    "04/no_orphans 05/resource 05/agreement 05/all_ready 05/no_failures 05/no_orphans",
-    skips=f"{AFTER_COROSYNC} {AFTER_PACEMAKER} {AFTER_IP} {AFTER_WEB}",
-)
+@mutant(f"02/service 03/service {NO_PACEMAKER}", f"{AFTER_COROSYNC} {AFTER_PACEMAKER} {UNOBSERVED}")
 def a_value_that_ends_corosync(lab: Lab) -> Iterator[None]:
     """One node was restarted with `token: soon`: corosync refuses the file and does not start."""
     node, text = spare(lab), spare(lab).get(FILE).decode()

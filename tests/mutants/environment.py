@@ -11,10 +11,10 @@ from tests.mutants import (
     AFTER_APACHE,
     AFTER_COROSYNC,
     AFTER_HOLDER,
-    AFTER_IP,
     AFTER_PACEMAKER,
-    AFTER_WEB,
     ASKING,
+    NO_PACEMAKER,
+    UNOBSERVED,
     alternative,
     mutant,
     spare,
@@ -62,12 +62,10 @@ def a_cable_pulled(lab: Lab) -> Iterator[None]:
 
 
 @mutant(
-    fails="01/running 02/service 03/service 04/resource 04/not_at_boot 04/agreement 04/all_ready "
-    "04/no_failures 04/no_orphans 04/no_cores 05/resource 05/agreement 05/all_ready "
-    "05/no_failures 05/no_orphans 05/no_cores 05/systemd_lets_go 05/pages_differ "
-    "05/every_node_could_serve",
+    fails=f"01/running 02/service 03/service {NO_PACEMAKER}",
     skips=f"01/plugged 01/addresses {AFTER_ADDRESSES} {AFTER_COROSYNC} {AFTER_PACEMAKER} "
-    f"{AFTER_IP} {AFTER_WEB}",
+    f"{UNOBSERVED} 04/not_at_boot 04/no_cores 05/no_cores 05/systemd_lets_go 05/pages_differ "
+    "05/every_node_could_serve",
 )
 def a_node_is_off(lab: Lab) -> Iterator[None]:
     """A node that holds nothing was switched off and forgotten."""

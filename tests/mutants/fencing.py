@@ -10,7 +10,7 @@ from halab.lab import fence_daemon, fencing_setup
 from halab.lab.fence_daemon import CONF, KEY, FenceDaemon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from tests.mutants import alternative, everywhere, holder, mutant
+from tests.mutants import alternative, everywhere, holder, mutant, virtual_ip
 from tests.mutants.corosync import reloaded
 from tests.mutants.pacemaker import configured, set_meta, set_parameter
 
@@ -466,9 +466,9 @@ def pacemaker_that_stays_down(lab: Lab) -> Iterator[None]:
 
 
 @mutant(
-    fails="07/agreement 07/all_ready 07/no_failures 07/no_orphans 07/key 07/key_is_secret "
-    "07/device",
-    skips=f"07/watched 07/enabled 07/cold_start {AFTER_KEY}",
+    fails="07/agreement 07/all_ready",
+    skips="07/no_failures 07/no_orphans 07/key 07/key_is_secret 07/device "
+    f"07/watched 07/enabled 07/cold_start {AFTER_KEY}",
 )
 def pacemaker_stopped_on_a_fenced_node(lab: Lab) -> Iterator[None]:
     """pacemaker was stopped cleanly on a node, which is no reason to fence it."""
@@ -476,6 +476,18 @@ def pacemaker_stopped_on_a_fenced_node(lab: Lab) -> Iterator[None]:
     node.check_output("systemctl stop pacemaker")
     yield
     node.check_output("systemctl start pacemaker")
+
+
+@mutant("07/no_failures", DRILL)
+def a_failure_with_fencing(lab: Lab) -> Iterator[None]:
+    """An operation failed, the cluster recovered, and nobody cleaned up."""
+    yield from virtual_ip.a_failure_not_cleaned_up(lab)
+
+
+@mutant("07/no_orphans", DRILL)
+def an_orphan_with_fencing(lab: Lab) -> Iterator[None]:
+    """A resource was deleted while it ran, and `stop-orphan-resources` is false."""
+    yield from virtual_ip.an_orphan(lab)
 
 
 @mutant("07/one_holder_each 07/runs_with_the_address", DRILL)

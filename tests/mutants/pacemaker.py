@@ -16,6 +16,8 @@ from tests.mutants import (
     AFTER_ONLINE,
     AFTER_PACEMAKER,
     AFTER_WEB,
+    NO_PACEMAKER,
+    UNOBSERVED,
     alternative,
     mutant,
     spare,
@@ -113,11 +115,7 @@ def lying(node: Node, tool: str, script: str) -> Iterator[None]:
     node.check_output("mv %s.real %s", path, path)
 
 
-@mutant(
-    fails="03/service 04/resource 04/agreement 04/all_ready 04/no_failures 04/no_orphans "
-    "05/resource 05/agreement 05/all_ready 05/no_failures 05/no_orphans",
-    skips=f"{AFTER_PACEMAKER} {AFTER_IP} {AFTER_WEB}",
-)
+@mutant(f"03/service {NO_PACEMAKER}", f"{AFTER_PACEMAKER} {UNOBSERVED}")
 def pacemaker_stopped(lab: Lab) -> Iterator[None]:
     """pacemaker was stopped on a node; corosync still runs."""
     node = spare(lab)

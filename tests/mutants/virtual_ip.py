@@ -38,7 +38,7 @@ def ignore_failures(interval: str) -> str:
     return edit_resources(f's/interval="{interval}"/& on-fail="ignore"/')
 
 
-@mutant("04/resource 05/order", AFTER_IP)
+@mutant("04/resource", f"{AFTER_IP} 05/order")
 def nobody_watches_the_address(lab: Lab) -> Iterator[None]:
     """ClusterIP has no monitor operation: a lost address would go unnoticed."""
     with configured(
@@ -173,7 +173,7 @@ def a_favourite_left_behind(lab: Lab) -> Iterator[None]:
         yield
 
 
-@mutant("04/no_leftovers 05/no_leftovers")
+@mutant("04/no_leftovers")
 def tied_by_a_pattern(lab: Lab) -> Iterator[None]:
     """A location constraint has a pattern that matches all resources."""
     tie = f"<rsc_location id='tied' rsc-pattern='.*' node='{holder(lab).name}' score='50'/>"
@@ -327,7 +327,7 @@ def a_monitor_while_stopped(lab: Lab) -> Iterator[None]:
     cancel_old_monitors(lab)
 
 
-@mutant("04/resource 05/order", AFTER_IP)
+@mutant("04/resource", f"{AFTER_IP} 05/order")
 def watched_only_while_stopped(lab: Lab) -> Iterator[None]:
     """The only monitor has `role=Stopped`: nobody looks at the address where it runs."""
     with configured(lab, monitors('interval="30s" role="Stopped"')):
@@ -335,7 +335,7 @@ def watched_only_while_stopped(lab: Lab) -> Iterator[None]:
     cancel_old_monitors(lab)
 
 
-@mutant("04/resource 05/order", AFTER_IP)
+@mutant("04/resource", f"{AFTER_IP} 05/order")
 def a_disabled_monitor(lab: Lab) -> Iterator[None]:
     """The monitor was disabled for a test."""
     with configured(lab, monitors('interval="30s" enabled="false"')):

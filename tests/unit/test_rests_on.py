@@ -36,11 +36,12 @@ def test_no_check_passes_with_a_mutant_that_fails_what_it_rests_on(pairs: list[P
         assert passed == [], pair
 
 
-def test_some_mutant_fails_both_checks_of_a_pair_that_is_graded_together(pairs: list[Pair]) -> None:
+def test_some_mutant_affects_both_checks_of_a_pair_graded_together(pairs: list[Pair]) -> None:
     together = [pair for pair in pairs if pair[1][:2] <= "05"]
     assert len(together) > 20
     for pair in together:
-        assert ("failed", "failed") in verdicts(pair).values(), pair
+        # The later check is skipped if the mistake keeps it from observing a node.
+        assert {("failed", "failed"), ("failed", "skipped")} & set(verdicts(pair).values()), pair
 
 
 def test_checks_rest_on_checks_of_earlier_chapters(pairs: list[Pair]) -> None:

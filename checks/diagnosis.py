@@ -1,0 +1,94 @@
+"""Causes that a check looks for after a finding. Each hint is empty unless its cause is there."""
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+
+from halab.cluster import corosync, pacemaker
+from halab.core.errors import HalabError, StudentError
+from halab.grading.expect import Mismatch
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+#: The messages of a unit since its last start, if it is still active.
+JOURNAL = (
+    "systemctl -q is-active %s && journalctl --quiet --output=cat "
+    "_SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID %s)"
+)
+#: What corosync logs only as a warning, although it keeps a node out of the membership.
+KEEPS_OUT = "rejected|unable to form|Invalid packet|bad magic|Unsupported version|MTU"
+
+
+def invisible_character(lab: Lab, path: str) -> str:
+    """A hint for a character in a file that looks like a space, or like nothing."""
+    for node in lab:
+        for number, line in enumerate(node.run("cat %s", path).stdout.split("\n"), start=1):
+            for character in line.partition("#")[0]:
+                if character.isascii() or character.isprintable():
+                    continue
+                name = unicodedata.name(character, "control character").lower()
+                old = "".join(f"\\x{byte:02x}" for byte in character.encode(errors="replace"))
+                new = " " if character.isspace() else ""
+                return (
+                    f"line {number} of {path} on {node.name} has an invisible character: a {name} "
+                    f"(U+{ord(character):04X})\n`sed -i 's/{old}/{new}/g' {path}` on each node "
+                    "that has it; then restart what reads the file"
+                )
+    return ""
+
+
+def cloned(lab: Lab, resource: str) -> str:
+    """A hint for a resource that is in a clone of more than one instance."""
+    for clone in pacemaker.cib(lab.nodes[0]).iter("clone"):
+        single = clone.find("./meta_attributes/nvpair[@name='clone-max'][@value='1']")
+        if single is None and clone.find(f".//primitive[@id='{resource}']") is not None:
+            name = clone.get("id")
+            return (
+                f"{resource} is in the clone {name}, and a clone runs on several nodes at once\n"
+                f"`crm resource meta {name} set clone-max 1` leaves one instance; then "
+                "`crm resource refresh`"
+            )
+    return ""
+
+
+def corosync_error(node: Node) -> str:
+    """What the running corosync complains about now. It repeats that for each packet or client."""
+    for options in ("--priority=err", f"--priority=warning --grep='{KEEPS_OUT}'"):
+        lines = _journal(node, "corosync", f"--since=-15s {options}")
+        if lines:
+            return min(lines)  # the same line, wherever these seconds begin
+    return ""
+
+
+def pacemaker_error(node: Node) -> str:
+    """The error of a running pacemaker that does not answer, or does not join."""
+    with suppress(StudentError):
+        status = pacemaker.status(node)
+        if status.dc and node.name in status.online:
+            return ""
+    # The first error is the cause of those that follow, unless it is an old one.
+    for options in ("--since=-2min", ""):
+        for line in _journal(node, "pacemaker", f"--priority=err {options}"):
+            if line.startswith(("error:", "crit:")):  # the agents write ERROR
+                return re.sub(r"qb-[\w-]+", "qb-…", line)
+    return "" if corosync.joined(node) else corosync_error(node)
+
+
+def _journal(node: Node, unit: str, options: str) -> list[str]:
+    lines = node.run(f"{JOURNAL} {options}", unit, unit).stdout.splitlines()
+    return [line.strip() for line in lines]
+
+
+@contextmanager
+def quoting(lab: Lab, error_of: Callable[[Node], str]) -> Iterator[None]:
+    """Add each different error in the nodes' journals to what a finding has observed."""
+    try:
+        yield
+    except Mismatch as mismatch:
+        for node in lab:
+            with suppress(HalabError):
+                error = error_of(node) if node.state == "running" else ""
+                if error and error not in str(mismatch.seen):
+                    mismatch.seen = f"{mismatch.seen}; journal of {node.name}: {error}"
+        raise
