@@ -229,6 +229,8 @@ def _pytest(
 def _environment() -> dict[str, str]:
     """The lab's settings, and no other variable of a student's shell or kernel."""
     settings = {name: value for name, value in os.environ.items() if name.startswith(PREFIX)}
+    if "SUDO_UID" in os.environ:  # without it, root does not trust this user's halab.toml
+        settings["SUDO_UID"] = os.environ["SUDO_UID"]
     return settings | {
         "HALAB_TIMEOUT_SCALE": str(seconds(CHECK_WAITS)),
         "PATH": PATH,

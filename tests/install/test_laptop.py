@@ -38,9 +38,10 @@ SESSION = """\
 cd ha-workbook
 stat --file-system --format=%T /sys/fs/cgroup > ../cgroups
 cat /sys/module/apparmor/parameters/enabled > ../apparmor
-export HALAB_TIMEOUT_SCALE=10
+echo 'timeout_scale = 10' > halab.toml
 make run TO=02
 cp runs/latest/report.json ..
+.venv/bin/halab check 01
 .venv/bin/halab down
 find . ! -user student > ../foreign
 ps -e -o comm= > ../processes
