@@ -256,3 +256,9 @@ def test_a_line_in_another_encoding_is_named() -> None:
     Path("halab.toml").write_bytes("nodes = 5\n# für Zoë\n".encode("cp1252"))
     with pytest.raises(UsageError, match="line 2 is not UTF-8"):
         load()
+
+
+def test_a_no_break_space_is_named() -> None:
+    Path("halab.toml").write_text("nodes\N{NO-BREAK SPACE}= 5\n")
+    with pytest.raises(UsageError, match=r"line 1.*no-break space"):
+        load()
