@@ -1,6 +1,7 @@
 """The engine ssh on existing machines. Here these machines are the three nodes of another lab."""
 
 import json
+import shlex
 import sys
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -31,7 +32,7 @@ def machines(live: Live) -> Machines:
             "address": str(node.address),
             "key": str(keys.user),
             "host_key": public(keys.host(node)).strip(),
-            "power": f"'{sys.executable}' '{POWER}' {live.name} {node.name}",
+            "power": shlex.join([sys.executable, str(POWER), live.name, node.name]),
         }
         for node in live.settings.identities
     ]

@@ -133,6 +133,8 @@ def test_a_running_lab_needs_no_more_memory(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_an_open_jupyterlab_is_found_by_its_socket(settings: Settings) -> None:
+    # The path of a socket has at most 107 bytes, and pytest's folder may be longer.
+    settings = settings.model_copy(update={"state": Path("state")})
     lab = Lab(settings)
     assert not lab_host_entry.jupyterlab_open(lab)
     (settings.paths.desk / "tmp1").mkdir(parents=True)

@@ -1,6 +1,7 @@
 """Rules that redirect packets are found, and those that the chapters make are not."""
 
 import json
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -59,6 +60,12 @@ ROUTES = [
     {"type": "local", "dst": "192.168.100.1", "dev": "ubuntu_br", "table": "local"},
     {"type": "broadcast", "dst": "192.168.100.255", "dev": "ubuntu_br", "table": "local"},
 ]
+
+
+@pytest.fixture(autouse=True)
+def no_legacy_tables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Ignore this machine's own tables, which only root may list."""
+    monkeypatch.setattr(redirection, "LEGACY", tmp_path / "none")
 
 
 class Network:
