@@ -27,6 +27,7 @@ def host(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(Host, "remove", lambda self: shutil.rmtree(self.folder, ignore_errors=True))
     if ME.pw_uid != 0:  # only root can give a folder away, and only root runs the tests of that
         monkeypatch.setattr(os, "chown", lambda *args, **kwargs: None)
+        monkeypatch.setattr(os, "fchown", lambda *args: None)
     settings.state.mkdir(parents=True, exist_ok=True)
     return Host(settings)
 
