@@ -25,7 +25,7 @@ lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in 
 	$(COURSE) lab $(if $(PORT),--port $(PORT))
 
 test: ## the tests of this project (the live ones need root or sudo; the tests of JupyterLab need Chromium)
-	@sh .ci/setup chromium openvswitch-switch slirp4netns sudo
+	@sh .ci/setup chromium node-configurable-http-proxy openvswitch-switch slirp4netns sudo
 	@$(MAKE) lint test-unit
 	$(PY) -m pytest $(ALONE)
 	@$(MAKE) test-live

@@ -476,7 +476,7 @@ def reset(chapter: str) -> int:
 )
 @click.option(
     "--github",
-    metavar="OWNER/NAME",
+    metavar="OWNER/NAME[@REF]",
     help="for teachers: a GitHub repository that contains this course, so that GitHub can grade "
     "what students push; by default the repository that you cloned",
 )
