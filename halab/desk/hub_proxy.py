@@ -9,7 +9,7 @@ but lets every WebSocket pass. `halab.desk.hub_server` starts it with the hub's 
 
 import sys
 
-from jupyter_server_proxy.standalone.app import StandaloneProxyServer  # type: ignore[import-untyped]
+from jupyter_server_proxy.standalone.app import StandaloneProxyServer
 
 
 class HubProxy(StandaloneProxyServer):
