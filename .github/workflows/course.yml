@@ -53,7 +53,7 @@ jobs:
           # GitHub's own token reads no private repository but the one that calls.
           token: ${{ secrets.workbook_token || github.token }}
           persist-credentials: false
-      - run: make setup
+      - run: make setup-student
 
       - name: Run the complete chapters
         if: ${{ !inputs.notebooks }}

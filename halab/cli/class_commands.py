@@ -16,6 +16,7 @@ from halab.cli.class_progress import Display
 from halab.cli.lab_host_entry import as_owner, as_root, screen
 from halab.core.errors import LabError, UsageError
 from halab.core.locks import only_one
+from halab.core.paths import IN_CHECKOUT
 from halab.host import student_mounts
 
 if TYPE_CHECKING:
@@ -168,7 +169,8 @@ def _labs(scheduler: str | None, labs: int | None, display: Display) -> Iterator
             yield submit
         return
     if not find_spec("distributed"):
-        raise UsageError("Dask is not installed", fix="pip install 'halab[cluster]'")
+        install = "make setup" if IN_CHECKOUT else "pip install 'halab[cluster]'"
+        raise UsageError("Dask is not installed", fix=install)
     from halab.classes import dask_cluster
 
     with dask_cluster.connected(scheduler) as client:

@@ -50,10 +50,14 @@ fi
 # sudo drops APT_CONFIG, by which `.ci/setup` names packages on disk (apt.conf(5)).
 apt="$as_root env DEBIAN_FRONTEND=noninteractive ${APT_CONFIG:+APT_CONFIG=$APT_CONFIG}"
 # A laptop may be installing its automatic updates; wait for them.
-apt="$apt apt-get -qq -o DPkg::Lock::Timeout=300"
-$apt update || fail "apt-get update failed"
+apt="$apt apt-get"
+wait="-o DPkg::Lock::Timeout=300"
+$apt -qq $wait update || fail "apt-get update failed"
+install="$wait install -y --no-install-recommends $missing"
+# A person sees apt's progress; a log stays short.
 # shellcheck disable=SC2086
-$apt install -y --no-install-recommends $missing >/dev/null || fail "apt-get install failed$otherwise"
+if [ -t 1 ]; then $apt $install; else $apt -qq $install >/dev/null; fi ||
+    fail "apt-get install failed$otherwise"
 # The lab host runs a fence device of its own; the machine's would start at the next boot.
 case $missing in
     *fence-virtd*) $as_root systemctl --quiet disable fence_virtd.service 2>/dev/null || true ;;

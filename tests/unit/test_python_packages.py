@@ -1,0 +1,80 @@
+"""`.ci/python_packages.py`: which packages it installs, and where uv looks for them."""
+
+import re
+import runpy
+import subprocess
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from tests.unit.test_environment import bounds, project
+
+ROOT = Path(__file__).parents[2]
+script = SimpleNamespace(**runpy.run_path(str(ROOT / ".ci" / "python_packages.py")))
+GROUPS = script.groups((ROOT / "requirements.lock").read_text())
+
+
+def names(group):
+    return set(re.findall(r"(?m)^([a-z][\w.-]*)", GROUPS[group]))
+
+
+def test_students_get_what_the_course_needs_and_no_large_tool():
+    assert set(bounds(project()["dependencies"])) <= names("student")
+    assert not {"dask", "jupyterhub", "mypy", "playwright", "sphinx"} & names("student")
+
+
+def test_each_group_has_its_extras():
+    extras = project()["optional-dependencies"]
+    assert set(bounds(extras["book"])) <= names("book")
+    assert set(bounds(extras["cluster"] + extras["dev"])) <= names("all")
+    assert names("installer") == {"uv"}
+
+
+@pytest.mark.parametrize(
+    ("asked", "stamp", "group"),
+    [
+        ("student", "", "student"),
+        ("all", "student 0123", "all"),
+        ("student", "all 0123", "all"),
+        ("student", "0123  requirements.lock\n4567  pyproject.toml", "all"),  # version 0.2
+    ],
+)
+def test_a_smaller_group_takes_nothing_away(asked, stamp, group):
+    assert script.wanted(asked, stamp, list(GROUPS)) == group
+
+
+def test_uv_gets_the_settings_that_pip_would_use(tmp_path):
+    config = tmp_path / "pip.conf"
+    config.write_text(
+        "[global]\nindex-url = https://global.example/simple\ncert = /global.pem\n"
+        "find-links =\n  /one\n  /two\n[install]\nindex-url = https://me:pw@install.example/simple\n"
+    )
+    env = {"PIP_CONFIG_FILE": str(config), "PIP_CERT": "/mine.pem", "PIP_NO_INDEX": "1"}
+    listed = subprocess.check_output([sys.executable, "-m", "pip", "config", "list"], env=env)
+    options, variables = script.for_uv(script.pip_settings(listed.decode()))
+    assert variables["UV_DEFAULT_INDEX"] == "https://me:pw@install.example/simple"
+    assert variables["UV_FIND_LINKS"] == "/one,/two"
+    assert variables["SSL_CERT_FILE"] == "/mine.pem"
+    assert "--no-index" in options
+    assert "pw" not in " ".join(options)
+
+
+def test_pip_installs_if_uv_fails(tmp_path, monkeypatch):
+    tools = []
+
+    def run(command, **options):
+        tools.append(command[2])
+        if command[2] == "uv":
+            raise subprocess.CalledProcessError(1, command)
+
+    monkeypatch.setattr(subprocess, "check_output", lambda *command, **options: "")
+    monkeypatch.setattr(subprocess, "run", run)
+    script.install(GROUPS, "student", tmp_path)
+    assert tools == ["pip", "uv", "pip", "pip"]
+
+
+def test_an_unknown_group_is_refused(capsys):
+    assert script.main("teacher") == 2
+    assert 'unknown group "teacher"' in capsys.readouterr().err
