@@ -9,14 +9,20 @@ ifeq ($(CONTAINER),1)
 SETUP :=
 COURSE := sh .ci/container
 else
-SETUP := setup
+SETUP := setup-student
 COURSE := $(HALAB)
 endif
 
-.PHONY: setup run lab test lint test-unit test-live test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-class bench-profile mutants exercises upstream pcs clean drills soak pictures
+.PHONY: setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-profile mutants exercises upstream pcs clean drills soak pictures
 
-setup: ## install what is missing: Debian packages and .venv
+setup: ## install what is missing: Debian packages, and .venv with the tools for teachers and developers
 	@sh .ci/setup
+
+setup-student: ## the same, with only the Python packages that the course needs
+	@PYTHON_GROUP=student sh .ci/setup
+
+lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
+	$(PY) .ci/lock.py $(OPTIONS)
 
 run: $(SETUP) ## everything without a person: image, lab, every chapter from start to grade (TO=05: up to chapter 05)
 	$(COURSE) run $(if $(TO),--to $(TO))
@@ -24,28 +30,40 @@ run: $(SETUP) ## everything without a person: image, lab, every chapter from sta
 lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
 	$(COURSE) lab $(if $(PORT),--port $(PORT))
 
-test: ## the tests of this project (the live ones need root or sudo; the tests of JupyterLab need Chromium)
-	@sh .ci/setup chromium node-configurable-http-proxy openvswitch-switch slirp4netns sudo
-	@$(MAKE) lint test-unit
-	$(PY) -m pytest $(ALONE)
-	@$(MAKE) test-live
+# If the machine refuses a lab's packages, the tests that need a lab say so.
+test: ## the quick proof: lint, unit tests, and chapters 01 to 05 on a real lab (that needs root)
+	@sh .ci/setup || test -x .venv/bin/ruff
+	-@sh halab/cli/install-packages.sh chromium
+	@$(MAKE) --no-print-directory --old-file=setup lint test-unit
+	$(PY) -m pytest --numprocesses 2 --dist loadfile -m quick tests/live tests/browser
 
-lint: ## style, types, and which package may import which
+test-all: test test-live test-install ## `make test`, and all other tests but the slow ones
+
+lint: setup ## style, types, and which package may import which
 	$(PY) -m ruff check . && $(PY) -m ruff format --check . && $(PY) -m mypy && $(dir $(PY))lint-imports
 
-test-unit: ## the tests that need no lab
-	$(PY) -m pytest --numprocesses 2 tests/unit tests/notebooks
+test-unit: setup ## the tests that need no lab
+	$(PY) -m pytest --numprocesses 2 --dist worksteal tests/unit tests/notebooks
 
 SLOWEST := --durations=20 --durations-min=10 # pytest prints how long the slowest tests took
-# These compare the machine before and after.
-ALONE := tests/live/test_machine.py tests/live/test_soak.py
-# The others run two at a time, the longest ones first: they mostly wait.
-LONGEST := tests/live/test_journey.py tests/live/test_nbval.py
-OTHERS := $(filter-out $(LONGEST) $(ALONE),$(wildcard tests/live/test_*.py tests/browser/test_*.py))
-test-live:
-	$(PY) -m pytest $(SLOWEST) --numprocesses 2 --dist loadfile --no-loadscope-reorder $(LONGEST) $(OTHERS)
+LIVE := chromium node-configurable-http-proxy openvswitch-switch slirp4netns sudo
+# Debian 13 has Docker's client in a package of its own.
+DOCKER := sh .ci/setup docker.io && { command -v docker >/dev/null || sh .ci/setup docker-cli; }
 
-test-install: setup ## the README's commands on a clean Debian 13 and 12, in containers; needs a Docker engine (TO=05: up to chapter 05 on both)
+test-live: ## the tests on real labs that `make test` leaves out
+	@sh .ci/setup $(LIVE)
+	$(PY) -m tests.parts --live
+
+test-part: ## one part of `make test-all`, chosen by the last commit (PART=faults: this part)
+	@sh .ci/setup $(LIVE) && $(DOCKER)
+	$(PY) -m tests.parts $(PART)
+
+test-first-run: ## `make run` on a clean Debian 13, in a container, up to the end of chapter 01
+	@$(DOCKER)
+	$(PY) -m pytest tests/install -m quick
+
+test-install: ## the README's commands on a clean Debian 13 and 12, in containers (TO=05: up to chapter 05 on both)
+	@sh .ci/setup chromium && $(DOCKER)
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 --dist loadfile tests/install $(if $(TO),--to $(TO))
 
 test-routes: setup ## install from a checkout, a wheel, git and environment.yml (needs micromamba), and run chapter 01 with each
@@ -83,6 +101,10 @@ wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, w
 bench: setup ## measure durations and memory beside the least that could do the same (IMAGE=1: also build the image)
 	$(PY) -m tests.bench --record $(if $(IMAGE),--image)
 
+bench-pairs: ## compare the speed of this checkout with that of another one (OTHER=FOLDER)
+	@$(DOCKER)
+	$(PY) -m tests.bench.pairs $(OTHER)
+
 bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 40 minutes)
 	$(PY) -m tests.bench.classes --labs 1 --students 12
 	$(PY) -m tests.bench.classes --labs 4 --students 12
@@ -101,7 +123,8 @@ nbval: setup ## run every chapter on a new lab, and compare its outputs with the
 record: setup run ## run every chapter, and store its outputs in notebooks/
 	$(PY) -P -m halab.course.record_outputs
 
-book: setup ## build a web site with the executed chapters, in build/book/html
+book: ## build a web site with the executed chapters, in build/book/html
+	@PYTHON_GROUP=book sh .ci/setup
 	$(PY) -P -m halab.course.book
 
 exercises: setup ## leave every exercise blank, one at a time, and verify that its checks notice

@@ -19,6 +19,7 @@ LONGEST = 180
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "slow: takes long; deselected unless asked for with -m")
+    config.addinivalue_line("markers", "quick: needs a lab or Docker, and CI runs it every time")
     # A script's `&` makes a command ignore SIGINT and SIGQUIT, and its children inherit that.
     if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)

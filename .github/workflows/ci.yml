@@ -22,7 +22,7 @@ jobs:
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v5
-      - run: make setup lint test-unit
+      - run: make lint test-unit
 
   live:
     runs-on: ubuntu-24.04
@@ -39,4 +39,4 @@ jobs:
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v5
-      - run: make test
+      - run: make test test-live

@@ -4,8 +4,8 @@ All tests share one lab and run in order, like a student. Every test leaves a sc
 `tests/browser/shots/`. They need root and Debian's chromium.
 """
 
-import os
 import re
+import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,13 +17,13 @@ from playwright.sync_api import Browser
 from tests.browser.desk import Desk
 from tests.chromium import chromium
 from tests.live.livelab import Live, labs
+from tests.needs import cannot_run, require_lab
 
 
 @pytest.fixture(scope="session")
 def live() -> Iterator[Live]:
     """A lab host without nodes; chapter 01 makes them."""
-    if os.geteuid() != 0:
-        pytest.skip("live labs need root")
+    require_lab()
     with labs() as make:
         yield make().with_kept_disks()
 
@@ -60,6 +60,8 @@ def url(live: Live, folder: Path) -> Iterator[str]:
 
 @pytest.fixture(scope="session")
 def browser() -> Iterator[Browser]:
+    if not shutil.which("chromium"):
+        cannot_run("chromium is not installed; `make test` installs it")
     with chromium() as browser:
         yield browser
 

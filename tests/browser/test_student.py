@@ -54,6 +54,7 @@ def run(desk: Desk, cell: Locator) -> Locator:
     return desk.ended(cell)
 
 
+@pytest.mark.quick
 def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     panel = desk.chapter("04-virtual-ip")
     desk.run_all(panel)  # to the first exercise, where it stops

@@ -8,6 +8,7 @@ import pytest
 
 from tests.install import docker
 from tests.install.course_image import ROOT
+from tests.needs import cannot_run
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -18,7 +19,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def engine() -> Iterator[docker.Engine]:
     """One engine for all tests of a process. Skips them where none can run."""
     if why := docker.missing():
-        pytest.skip(why)
+        cannot_run(why)
     with docker.engine() as running:
         yield running
 

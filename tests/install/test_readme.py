@@ -31,6 +31,18 @@ def test_the_readmes_commands_work_on_a_clean_debian(
     assert graded[-1].startswith(last), graded
 
 
+@pytest.mark.quick
+def test_the_first_run_installs_only_what_students_need(engine, project, tmp_path):
+    flags = ("--network", "host", "--volume", f"{project}:/project.git:ro")
+    with machine(engine, "trixie", f"first-{os.getpid()}", tmp_path / "log", *flags) as clean:
+        clean.type("git clone /project.git ha-workbook", minutes=1, folder="/root")
+        printed = clean.type("make run TO=01 && .venv/bin/halab down", minutes=30)
+        programs = set(clean.type("ls .venv/bin", minutes=1).split())
+    assert "01-environment: passed" in printed
+    assert {"papermill", "pytest", "jupyter-lab"} <= programs
+    assert not {"dask", "jupyterhub", "mypy", "playwright", "sphinx-build"} & programs
+
+
 #: What Ubuntu 24.04 has: another name, an apt that does not trust Debian's keys, and a keyring from
 #: before Debian 13.
 DERIVATIVE = """\

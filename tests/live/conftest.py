@@ -5,7 +5,6 @@ their labs, also after a failure. The body of a test marked `inside` runs in the
 notebooks run. All other tests run on the machine.
 """
 
-import os
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
@@ -18,6 +17,7 @@ from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.lab.images.root_file_system import Image
 from tests.live.livelab import Live, labs
+from tests.needs import require_lab
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -39,8 +39,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
 @pytest.fixture(scope="session", autouse=True)
 def image() -> Image:
     """The golden image, built if it is missing."""
-    if os.geteuid() != 0:
-        pytest.skip("live labs need root")
+    require_lab()
     made = Image(Settings())
     made.build(lambda text: None)
     return made

@@ -64,6 +64,7 @@ def green_cells(folder):
     return found
 
 
+@pytest.mark.quick
 def test_the_locked_cell_of_every_exercise_is_green(ran):
     known = {name for name, one in exercises.known().items() if one.chapter in CHAPTERS}
     assert green_cells(ran[2]) == known, ran[1].stdout
@@ -98,6 +99,7 @@ def verdicts(live: Live, tmp_path: Path, *chapters: str, **env: str) -> tuple[in
     return done.status, {check["id"]: check["verdict"] for check in all_checks(path)}
 
 
+@pytest.mark.quick
 def test_every_chapter_passes_with_full_points(ran: tuple[Live, Result, Path]) -> None:
     _, result, folder = ran
     assert result.ok, result.stdout + result.stderr
@@ -129,6 +131,7 @@ def test_the_checks_notice_a_blank_exercise_and_pass_its_solution(
     assert done.ok, done.stdout + done.stderr
 
 
+@pytest.mark.quick
 def test_the_report_names_its_lab(ran: tuple[Live, Result, Path]) -> None:
     live, _, folder = ran
     about = json.loads((folder / "report.json").read_text())["lab"]
@@ -136,6 +139,7 @@ def test_the_report_names_its_lab(ran: tuple[Live, Result, Path]) -> None:
     assert about["instance"] == live.lab.host.record.instance
 
 
+@pytest.mark.quick
 def test_the_run_has_one_executed_notebook_per_chapter_without_an_error(
     ran: tuple[Live, Result, Path],
 ) -> None:
@@ -146,6 +150,7 @@ def test_the_run_has_one_executed_notebook_per_chapter_without_an_error(
         assert not [o for c in cells for o in c.get("outputs", []) if o.output_type == "error"]
 
 
+@pytest.mark.quick
 def test_a_second_holder_of_the_address_fails_exactly_the_checks_about_it(
     live: Live, tmp_path: Path
 ) -> None:

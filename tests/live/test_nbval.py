@@ -41,6 +41,11 @@ def code_cells(path: Path) -> list[nbformat.NotebookNode]:
     return [c for c in nbformat.read(path, as_version=4).cells if c.cell_type == "code"]
 
 
+@pytest.mark.quick
+def test_chapter_01_prints_what_is_committed(live):
+    prints_what_is_committed(live, "01-environment")
+
+
 def test_chapters_01_to_05_print_what_is_committed(live: Live) -> None:
     prints_what_is_committed(live, *chapters.pick(None, "05"))
 

@@ -1,0 +1,24 @@
+"""Every test that needs a lab runs somewhere, or says why it cannot."""
+
+import pytest
+
+from halab.cli.doctor import Finding
+from tests import needs, parts
+
+
+def test_each_module_is_in_exactly_one_part():
+    listed = [module for part in parts.parts().values() for module in part]
+    found = [module for name in ("browser", "install", "live") for module in parts.modules(name)]
+    assert sorted(listed) == found
+
+
+@pytest.mark.parametrize(
+    ("ci", "outcome"), [("", pytest.skip.Exception), ("true", pytest.fail.Exception)]
+)
+def test_a_machine_without_a_lab_skips_with_the_reason_but_fails_in_ci(ci, outcome, monkeypatch):
+    findings = [Finding("overlayfs", False, "not in the kernel", "modprobe overlay")]
+    monkeypatch.setenv("CI", ci)
+    monkeypatch.setattr(needs.os, "geteuid", lambda: 0)
+    monkeypatch.setattr(needs.doctor, "examine", lambda settings: findings)
+    with pytest.raises(outcome, match=r"lacks overlayfs .*modprobe overlay"):
+        needs.require_lab()
