@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
+from halab.cli import _run_progress
 from halab.cli.lab_host_entry import (
     as_owner,
     as_root,
@@ -209,7 +209,7 @@ def _run_inside(
             if asked[0] in left_out:  # No chapter makes the nodes.
                 lab.up(printer())
         the_run = chain.Run(lab, names, folder=results, notebooks=notebooks)
-        code = _execute(the_run.execute, len(names))
+        code = _run_progress.execute(the_run)
     table = Table("chapter", "points", "verdict", title=str(the_run.folder))
     for row in summary(the_run.report.chapters):
         table.add_row(*row)
@@ -243,32 +243,6 @@ def _require_notebooks(folder: Path, names: list[str]) -> None:
                 f"{folder} has no {name}.ipynb",
                 fix=f"run `halab lab {folder}`, which puts your copies there, or choose --to",
             )
-
-
-def _execute(execute: Callable[[Callable[[str], None]], int], total: int) -> int:
-    """Call `execute` with a function that shows its progress: a bar on a terminal, else lines.
-
-    `total` is the number of chapters.
-    """
-    if not screen.is_interactive:
-        return execute(printer())
-    columns = (
-        TextColumn("{task.description}"),
-        BarColumn(),
-        MofNCompleteColumn(),
-        TimeElapsedColumn(),
-    )
-    with Progress(*columns, console=screen) as progress:
-        task = progress.add_task("chapters", total=total)
-
-        def show(text: str) -> None:
-            """Show a line of progress; one that ends with an ellipsis begins a chapter."""
-            progress.update(task, description=text[:60])
-            if not text.endswith("…"):
-                progress.console.print(text, markup=False)
-                progress.advance(task)
-
-        return execute(show)
 
 
 @click.command()

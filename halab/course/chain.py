@@ -63,6 +63,8 @@ class Run:
         self.notebooks = notebooks
         self.folder = folder.absolute() if folder else _new_folder()  # kernels run elsewhere
         self.path = self.folder / "report.json"
+        #: Called before each cell, with the chapter, the cells that are done, and all its cells.
+        self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
 
     @property
     def report(self) -> Report:
@@ -123,6 +125,7 @@ class Run:
                 execution_timeout=int(seconds(CELL_DEADLINE)),
                 interrupt_on_timeout=True,
                 halfway=halfway,
+                on_cell=partial(self.on_cell, name),
                 parameters={
                     "lab_name": settings.name,
                     "engine": settings.engine,

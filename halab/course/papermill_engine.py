@@ -4,7 +4,8 @@ Writing a chapter takes 5 ms, most of it validation. papermill's own engine writ
 each cell, also of prose, which takes 2 s of a complete run. If a run is killed, at most one second
 of outputs is lost.
 
-Halfway through the cells the engine calls `halfway`, which prepares the next chapter.
+Halfway through the cells the engine calls `halfway`, which prepares the next chapter. Before each
+cell it calls `on_cell`, with the number of the cells that are done and of all cells.
 """
 
 from __future__ import annotations
@@ -30,11 +31,13 @@ class ExecutionManager(NotebookExecutionManager):
     """papermill's record of an execution, written at most every `EVERY` seconds and at the end."""
 
     halfway: Callable[[], object] = staticmethod(lambda: None)
+    on_cell: Callable[[int, int], object] = staticmethod(lambda done, cells: None)
 
     def cell_start(self, cell: NotebookNode, cell_index: int | None = None, **kwargs: Any) -> None:
         """Note the start of a cell; at the middle one, call `halfway` first."""
         if cell_index == len(self.nb.cells) // 2:
             self.halfway()
+        self.on_cell(cell_index or 0, len(self.nb.cells))
         super().cell_start(cell, cell_index, **kwargs)
 
     def cell_complete(
@@ -66,6 +69,7 @@ class PapermillEngine(NBClientEngine):
         log_output: bool = False,
         autosave_cell_every: int = 30,
         halfway: Callable[[], object] = ExecutionManager.halfway,
+        on_cell: Callable[[int, int], object] = ExecutionManager.on_cell,
         **kwargs: Any,
     ) -> NotebookNode:
         """Execute a notebook and return it (papermill.engines.Engine).
@@ -73,7 +77,7 @@ class PapermillEngine(NBClientEngine):
         Raises what papermill's engine raises.
         """
         manager = ExecutionManager(nb, output_path, log_output, progress_bar, autosave_cell_every)
-        manager.halfway = halfway
+        manager.halfway, manager.on_cell = halfway, on_cell
         manager.notebook_start()
         try:
             cls.execute_managed_notebook(manager, kernel_name, log_output=log_output, **kwargs)

@@ -1,0 +1,35 @@
+"""What `halab run` shows while a chapter runs."""
+
+import io
+from types import SimpleNamespace
+
+from rich.console import Console
+
+from halab.cli import _run_progress
+
+
+def test_a_log_gets_a_line_for_each_half_minute_of_a_chapter(monkeypatch):
+    now = [0]
+    monkeypatch.setattr(_run_progress, "time", SimpleNamespace(monotonic=lambda: now[0]))
+    lines = []
+    on_cell = _run_progress.cell_lines(lines.append)
+    for done, at in enumerate([100, 110, 131, 140, 170]):
+        now[0] = at
+        on_cell("06-drills", done, 9)
+    assert lines == ["  06-drills: cell 3 of 9", "  06-drills: cell 5 of 9"]
+
+
+def test_a_terminal_shows_the_chapter_and_its_cell(monkeypatch):
+    terminal = io.StringIO()
+    monkeypatch.setattr(_run_progress, "screen", Console(file=terminal, force_interactive=True))
+    monkeypatch.setattr(Console, "is_terminal", True)
+
+    def execute(line):
+        run.on_cell("02-corosync", 4, 50)
+        line("02-corosync: passed")
+        return 0
+
+    run = SimpleNamespace(names=["01-environment", "02-corosync"], execute=execute)
+    assert _run_progress.execute(run) == 0
+    assert "02-corosync (2 of 2), cell 5 of 50" in terminal.getvalue()
+    assert "02-corosync: passed" in terminal.getvalue()
