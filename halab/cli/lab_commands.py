@@ -28,6 +28,7 @@ from halab.core.errors import UsageError
 from halab.core.files import full_path
 from halab.core.locks import held
 from halab.core.settings import load
+from halab.host import student_side
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
 
@@ -191,6 +192,9 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
     enter(machine=machine)
     _papermill_paths.check(command)
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
+    # pytest would warn that it cannot write its cache into the checkout.
+    if student_side.here():
+        os.environ.setdefault("PYTEST_ADDOPTS", "-o cache_dir=/tmp/pytest-cache")
     try:
         os.execvp(command[0], command)
     except OSError as error:
