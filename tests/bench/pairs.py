@@ -1,0 +1,110 @@
+"""`make bench-pairs`: measure this checkout and another one in turn, and print the ratios.
+
+    python -m tests.bench.pairs OTHER [SECTION…]
+
+OTHER is a checkout of another commit, in which `make setup` has run. Needs root and a quiet
+machine; the section `first` also needs Docker, and clones the last commit of each checkout.
+"""
+
+import argparse
+import os
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+from halab.core.paths import ROOT
+from halab.host import cgroups
+from tests.bench import table
+from tests.bench.classes import Watch
+from tests.bench.measuring import LAB, memory, processor_seconds, timed
+from tests.install import docker
+from tests.install.clean_machine import machine
+from tests.live.hand_ins import write_all
+
+Measured = Iterator[tuple[str, float]]
+#: Prints the seconds until chapter 01 begins, and ends the lab.
+FIRST = """start=$(date +%s); git clone --quiet /project.git ha-workbook; cd ha-workbook
+PYTHONUNBUFFERED=1 make run TO=01 2>&1 | while read -r line; do
+    echo "$(($(date +%s) - start)) $line"
+done; .venv/bin/halab down"""
+
+
+def halab(checkout: Path, *argv: str) -> None:
+    """Run the halab of a checkout. It must succeed."""
+    command = [checkout / ".venv/bin/halab", *argv]
+    env = os.environ | {"HALAB_NAME": LAB}
+    subprocess.run(command, cwd=checkout, env=env, stdout=subprocess.DEVNULL, check=True)
+
+
+def work(call: Callable[[], None]) -> float:
+    """The processor seconds that the whole machine uses during a call."""
+    before = processor_seconds()
+    call()
+    return processor_seconds() - before
+
+
+def first(checkout: Path) -> Measured:
+    """The README's `make run` on a clean Debian 13."""
+    with docker.engine() as engine, TemporaryDirectory() as folder:
+        bare = f"{folder}/project.git"
+        subprocess.run(["git", "clone", "--quiet", "--bare", checkout, bare], check=True)
+        flags = ("--network", "host", "--volume", f"{bare}:/project.git:ro")
+        with machine(engine, "trixie", LAB, Path(folder, "log"), *flags) as clean:
+            printed = clean.type(FIRST, minutes=30, folder="/root")
+    print(printed)
+    (begins,) = [line for line in printed.splitlines() if line.endswith(" 01-environment …")]
+    yield "fresh clone until chapter 01 begins, s", int(begins.split()[0])
+
+
+def course(checkout: Path) -> Measured:
+    """All chapters. After chapter 05, the checks run three times."""
+    try:
+        halab(checkout, "up", "--empty")
+        five = timed(lambda: halab(checkout, "run", "--to", "05"))
+        yield "lab after chapter 05, MiB", memory(cgroups.processes(LAB))
+        check = ("check", "01", "02", "03", "04", "05")
+        spent = median(work(lambda: halab(checkout, *check)) for _ in range(3))
+        yield "checks of 01 to 05, processor s", spent
+        rest = timed(lambda: halab(checkout, "run", "--from", "06", "--to", "07"))
+        yield "chapters 01 to 05, s", five
+        yield "chapters 01 to 07, s", five + rest
+    finally:
+        halab(checkout, "down")
+
+
+def hand_in(checkout: Path) -> Measured:
+    """One hand-in of chapters 01 to 05."""
+    with TemporaryDirectory(prefix="bench-") as folder:
+        write_all(Path(folder, "in"), ["everything-right"])
+        watch = Watch()
+        watch.start()
+        spent = work(lambda: halab(checkout, "grade", f"{folder}/in", f"--out={folder}/out"))
+        watch.over.set()
+    yield "one hand-in, processor s", spent
+    yield "one hand-in, most MiB", watch.memory
+
+
+SECTIONS = {"first": first, "course": course, "hand-in": hand_in}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m tests.bench.pairs")
+    parser.add_argument("other", type=Path)
+    parser.add_argument("sections", nargs="*", choices=[[], *SECTIONS])
+    asked = parser.parse_args()
+    rows = [["what", "other", "this", "ratio"]]
+    start = time.monotonic()
+    for name in asked.sections or SECTIONS:
+        other, this = (dict(SECTIONS[name](one)) for one in (asked.other.absolute(), ROOT))
+        for what in this:
+            figures = (other[what], this[what], this[what] / other[what])
+            rows.append([what, *map(table.number, figures)])
+        print(f"{name} is done after {time.monotonic() - start:.0f} s", flush=True)
+    print(table.grid(rows))
+
+
+if __name__ == "__main__":
+    main()
