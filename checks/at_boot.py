@@ -25,6 +25,8 @@ SCRIPTS = (
 )
 #: Directories of the unit files that people write (systemd.unit(5)).
 UNITS = ("/etc/systemd/system", "/usr/local/lib/systemd/system")
+#: The dependencies that `systemctl list-dependencies` follows (systemctl(1)).
+PULLS = ("Requires", "Requisite", "Wants", "ConsistsOf", "BindsTo", "Upholds")
 #: Files that a service reads when it starts: networkd, udev and cron.
 READ_BY = {
     "systemd-networkd.service": "/etc/systemd/network/*.net*",
@@ -38,41 +40,62 @@ def output(*command: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, errors="replace").stdout
 
 
-def units() -> set[str]:
-    """Return the names of the units that start at boot, with those that a timer or path starts."""
-    found = set(output("systemctl", "list-dependencies", "--plain", "--all").split())
+def show(names: set[str]) -> dict[str, dict[str, str]]:
+    """Return name -> properties of these units, from one call of systemctl."""
+    properties = ",".join(["Id", "FragmentPath", "DropInPaths", "Triggers", *PULLS])
+    found = {}
+    if names:
+        shown = output("systemctl", "show", f"--property={properties}", "--", *sorted(names))
+        for block in shown.split("\n\n"):
+            values = dict(line.partition("=")[::2] for line in block.splitlines())
+            if "Id" in values:
+                found[values["Id"]] = values
+    return found
+
+
+def units() -> dict[str, dict[str, str]]:
+    """Return the units that start at boot, also through a timer or path, with their properties.
+
+    systemd needs 2 ms for the properties of a unit, so each unit is asked for only once.
+    """
+    names = set(output("systemctl", "list-dependencies", "--plain").split())
+    # Without --all, that list has expanded only the targets.
+    found: dict[str, dict[str, str]] = {name: {} for name in names if name.endswith(".target")}
+    while new := names - found.keys():
+        shown = show(new)
+        found |= {name: {} for name in new} | shown
+        for values in shown.values():
+            for kind in PULLS:
+                names.update(values.get(kind, "").split())
     for folder in UNITS:  # links that systemd has not read yet
         for link in glob(f"{folder}/*.wants/*") + glob(f"{folder}/*.requires/*"):
             wanting = os.path.basename(os.path.dirname(link)).rpartition(".")[0]
-            if wanting in found:
-                found.add(os.path.basename(link))
-    starters = [name for name in found if name.endswith((".timer", ".path"))]
-    triggered = output("systemctl", "show", "--property=Triggers", "--value", "--", *starters)
-    return found | set(triggered.split())
+            if wanting in names:
+                names.add(os.path.basename(link))
+    found |= show(names - found.keys())
+    for name, values in found.items():
+        if name.endswith((".timer", ".path")):
+            names.update(values.get("Triggers", "").split())
+    return found | show(names - found.keys())
 
 
-def unit_files(names: set[str]) -> dict[str, list[str]]:
-    """Return the files of each service: its unit file, if it has one, and its drop-ins."""
-    services = sorted(name for name in names if name.endswith(".service"))
-    files: dict[str, list[str]] = {service: [] for service in services}
-    command = ("systemctl", "show", "--property=Id,FragmentPath,DropInPaths", "--", *services)
-    for block in output(*command).split("\n\n"):
-        values = dict(line.partition("=")[::2] for line in block.splitlines())
-        if "Id" in values:
-            files[values["Id"]] = f"{values['FragmentPath']} {values['DropInPaths']}".split()
-    return files
+def files(unit: dict[str, str]) -> list[str]:
+    """Return the files of a unit: its unit file, if it has one, and its drop-ins."""
+    return f"{unit.get('FragmentPath', '')} {unit.get('DropInPaths', '')}".split()
 
 
 def texts() -> Iterator[tuple[str, str]]:
     """Yield the name and the text of everything that starts at boot."""
     started = units()
-    for name, files in unit_files(started).items():
-        yield name, "\n".join(read(path) for path in files)
+    for name in sorted(started):
+        if name.endswith(".service"):
+            yield name, "\n".join(read(path) for path in files(started[name]))
     scripts = []
     # systemd starts a script of System V unless there is a unit of the same name.
     old = {os.path.basename(link)[3:] + ".service": link for link in glob("/etc/rc[S2345].d/S*")}
-    for name, files in unit_files(set(old)).items():
-        if not files and name in old:
+    known = started | show(old.keys() - started.keys())
+    for name in sorted(old):
+        if not files(known.get(name, {})):
             scripts.append(old[name])
     for pattern in SCRIPTS:
         scripts += [path for path in glob(pattern) if os.access(path, os.X_OK)]

@@ -17,8 +17,20 @@ from halab.lab.node import Node
 
 #: The program that a node runs to find what it does at boot.
 AT_BOOT = Path(__file__).with_name("at_boot.py").read_bytes()
+#: Prints the properties of a unit; after an empty line, the boot's target and what starts the unit.
+BOOT = """systemctl show -p LoadState,Requires,Requisite,BindsTo,RuntimeMaxUSec,ConflictedBy %s
+echo; systemctl get-default; systemctl list-dependencies --reverse --plain --all %s"""
 #: How a node joins after its start (pacemaker's file of defaults): `standby`, for example.
 START_STATE = "PCMK_node_start_state"
+#: Succeeds for a unit that runs as its package has it, and whose defaults name no start state.
+#: A trial start could show nothing else, and costs half a second.
+AS_PACKAGED = f"""unit=%s; package=${{unit%%.service}}; cd /
+eval "$(systemctl show -p ActiveState,NeedDaemonReload,FragmentPath $unit)"
+test "$ActiveState $NeedDaemonReload" = "active no" &&
+test -z "$(systemctl show -P DropInPaths $unit)" &&
+grep -F " ${{FragmentPath#/}}" /var/lib/dpkg/info/$package.md5sums | md5sum --check --status &&
+! systemctl show-environment |
+    grep -qs '^[^#]*{START_STATE}' - /etc/default/$package /etc/default/sbd"""
 #: A monitor must run at least so often, and end or fail so soon: five minutes and one hour, in ms.
 RAREST, SLOWEST = 300_000, 3_600_000
 
@@ -30,27 +42,25 @@ def service_state(node: Node, unit: str) -> str:
 
 def boot_problem(node: Node, unit: str) -> str:
     """What keeps systemd from starting a unit at the next boot; empty if nothing does."""
-    state, target, *starters = node.run(
-        "systemctl show -P LoadState %s; systemctl get-default; "
-        "systemctl list-dependencies --reverse --plain --all %s",
-        unit,
-        unit,
-    ).stdout.split()
-    if state == "masked":
+    shown, _, rest = node.run(BOOT, unit, unit).stdout.partition("\n\n")
+    known = dict(line.partition("=")[::2] for line in shown.splitlines())
+    target, *starters = rest.split()
+    if known["LoadState"] == "masked":
         return f"{unit} is masked"
     if target not in starters:
         return f"nothing starts {unit}"
-    if missing := _missing_unit(node, unit):
+    needed = f"{known['Requires']} {known['Requisite']} {known['BindsTo']}".split()
+    if missing := _missing_unit(node, needed):
         return f"{unit} requires {missing}"
-    limit = node.run("systemctl show -P RuntimeMaxUSec %s", unit).stdout.strip()
-    if limit != "infinity":
-        return f"systemd ends {unit} after {limit}"
-    rivals = set(node.run("systemctl show -P ConflictedBy %s", unit).stdout.split())
-    rivals.discard("shutdown.target")
+    if known["RuntimeMaxUSec"] != "infinity":
+        return f"systemd ends {unit} after {known['RuntimeMaxUSec']}"
+    rivals = set(known["ConflictedBy"].split()) - {"shutdown.target"}
     if rivals:
         at_boot = node.run("systemctl list-dependencies --plain --all %s", target).stdout.split()
         for rival in sorted(rivals.intersection(at_boot)):
             return f"{rival} starts too, and conflicts with {unit}"
+    if node.run(AS_PACKAGED, unit).ok:
+        return ""
     try:
         environment = trial_start.prepare(node, unit)
     except StudentError as error:
@@ -59,9 +69,8 @@ def boot_problem(node: Node, unit: str) -> str:
     return "" if state in ("default", "online") else f"{START_STATE}={state}"
 
 
-def _missing_unit(node: Node, unit: str) -> str:
-    """A unit that this unit requires and that systemd cannot start; empty if there is none."""
-    needed = node.run("systemctl show -P Requires -P Requisite -P BindsTo %s", unit).stdout.split()
+def _missing_unit(node: Node, needed: list[str]) -> str:
+    """The first of these units that systemd cannot start; empty if there is none."""
     show = "systemctl show -P LoadState --" + " %s" * len(needed)
     for name, state in zip(needed, node.run(show, *needed).stdout.split(), strict=True):
         if state != "loaded":

@@ -26,6 +26,8 @@ from halab.lab.node import Node
 FILE = "/etc/corosync/corosync.conf"
 #: A link must count as connected after so many milliseconds.
 SLOWEST_LINK = 30_000
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
 RESTS_ON = {"service": ("01-environment/running",)}
 
@@ -344,7 +346,7 @@ def test_links(lab: Lab) -> None:
     read="corosync.conf(5), consensus",
 )
 def test_consensus(lab: Lab) -> None:
-    """On every node the token is 0.3 to 30 s, and consensus 1.2 times the token, up to 36 s"""
+    """On every node the token is 0.3 to 30 s, and consensus from 1.2 times the token to 36 s"""
     longest = 30_000 * max(seconds(1), 1)  # a lab that is declared slow may have a longer token
 
     def wrong(node: Node) -> str:

@@ -19,6 +19,8 @@ from halab.lab.node import Node
 
 #: The cluster may wait so many milliseconds before it acts (Pacemaker Explained, transition-delay).
 LONGEST_DELAY = 5000
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
 RESTS_ON = {
     "service": ("02-corosync/service",),

@@ -42,6 +42,8 @@ ADDS_ADDRESS = (
 )
 #: The same in an interface as ifquery(8) prints it, and in a file of systemd.network(5).
 HAS_ADDRESS = r"^address:\s*|^Address\s*=\s*"
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
 RESTS_ON = {
     "resource": ("03-pacemaker/service",),

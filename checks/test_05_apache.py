@@ -57,6 +57,8 @@ STARTS_APACHE = (
     r"|\b(apache2|apache2?ctl|httpd)\b.*\b(re)?start\b"
     r"|\b(re)?start\b.*\bapache2\b"
 )
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
 RESTS_ON = {
     "resource": ("03-pacemaker/service",),

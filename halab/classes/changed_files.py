@@ -17,6 +17,7 @@ from pydantic import BaseModel
 
 from halab.core.command import run_here
 from halab.core.files import open_file
+from halab.core.records import read_record, write_record
 from halab.lab.engines.lxc_observer import first_process
 from halab.lab.lab import current
 
@@ -72,10 +73,11 @@ def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[st
 
 def _differs(path: str, original: str, md5: str) -> bool:
     """True if a file exists, and is neither the image's `original` nor has this checksum."""
-    if not os.path.lexists(path):
+    found = _lstat(path)
+    if found is None:
         return False
-    found = os.lstat(path)
-    if os.path.lexists(original) and _identity(found) == _identity(os.lstat(original)):
+    golden = _lstat(original)
+    if golden and _identity(found) == _identity(golden):
         return False
     if not stat.S_ISREG(found.st_mode) or found.st_size > LARGEST:
         return True
@@ -83,16 +85,32 @@ def _differs(path: str, original: str, md5: str) -> bool:
         return hashlib.md5(file.read(LARGEST)).hexdigest() != md5
 
 
+def _lstat(path: str) -> os.stat_result | None:
+    try:
+        return os.lstat(path)
+    except OSError:
+        return None
+
+
 def _identity(file: os.stat_result) -> tuple[int, int]:
     """Size and ctime: every write changes the ctime, and no node can set it (inode(7))."""
     return file.st_size, file.st_ctime_ns
+
+
+def _kept_checksums(image: Path, record: Path) -> dict[str, str]:
+    """The `checksums` of the image. They take a second, so the lab keeps them among its records."""
+    found = read_record(record, dict[str, str], fix="halab down")
+    if found is None:
+        found = checksums(image)
+        write_record(record, found)
+    return found
 
 
 def main() -> None:
     """Print the changes on all containers that run."""
     lab = current()
     image = Path(lab.host.record.image)
-    expected = checksums(image) | NO_PRELOAD
+    expected = _kept_checksums(image, lab.host.paths.records / "checksums.json") | NO_PRELOAD
     written, programs = {}, set()
     for node in lab.settings.identities:
         if first := first_process(node.name):

@@ -30,7 +30,6 @@ from halab.host import student_side, system_host
 from halab.host.lab_host import Host, readable
 from halab.host.startup import start
 from halab.lab.engines.selection import engine_for
-from halab.lab.engines.ssh_admission import admit
 from halab.lab.images.machine_disk import MachineImage
 from halab.lab.images.root_file_system import Image
 from halab.lab.lab import Lab, current
@@ -224,6 +223,8 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     elif golden:
         facts = _prepare(host, golden)
     else:
+        from halab.lab.engines.ssh_admission import admit  # slow to import
+
         facts = admit(settings, printer(), agreed=agreed)
     start(host, golden, caller(), facts)
 

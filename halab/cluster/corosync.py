@@ -13,7 +13,8 @@ from ipaddress import IPv4Address
 
 from halab.cluster import trial_start
 from halab.cluster.errors import Unobserved
-from halab.core.command import Result
+from halab.core import _facts
+from halab.core.command import Result, quote
 from halab.core.errors import StudentError, with_closest
 from halab.core.shell import Shell
 from halab.core.timeouts import seconds
@@ -63,7 +64,9 @@ def _ask(node: Shell, command: str) -> str:
 
 def _prompt(node: Shell, command: str) -> Result:
     """Run a command that asks corosync; its status is `LATE` when corosync does not answer soon."""
-    return node.run("timeout %s sh -c %s", seconds(PROMPT), command, timeout=4 * PROMPT)
+    line = ("timeout %s sh -c %s", seconds(PROMPT), command)
+    _facts.declare(quote(*line))
+    return node.run(*line, timeout=4 * PROMPT)
 
 
 def members(cmap: dict[str, str]) -> dict[int, str]:
@@ -344,7 +347,8 @@ def start_problem(node: Shell) -> str:
 
 def file_read(node: Shell) -> str:
     """The configuration file of the running corosync: `-c` on its command line (corosync(8))."""
-    words = node.run("xargs -0 -n 1 < /proc/$(pidof -s corosync)/cmdline", timeout=10).stdout
+    command = _facts.declare("xargs -0 -n 1 < /proc/$(pidof -s corosync)/cmdline")
+    words = node.run(command, timeout=10).stdout
     found = re.search(r"^-c\n?(.+)$", words, re.M)
     return found[1] if found else "/etc/corosync/corosync.conf"
 

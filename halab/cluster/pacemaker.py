@@ -14,6 +14,7 @@ from typing import Any
 from lxml import etree
 
 from halab.cluster.errors import Unobserved
+from halab.core import _facts
 from halab.core.command import Result
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.shell import Shell
@@ -183,7 +184,7 @@ def _active(root: Element) -> dict[str, tuple[str, ...]]:
 def _ask(node: Shell, command: str) -> Result:
     """Run a tool that asks pacemaker. Raises Unobserved if it hangs on a node that works."""
     try:
-        return node.run(command, timeout=20)
+        return node.run(_facts.declare(command), timeout=20)
     except DeadlinePassed:
         node.run("true", timeout=1)  # if the whole node is slow, the error remains the lab's
         raise Unobserved(f"pacemaker answers on {node.name}", "it hangs", SERVICE) from None

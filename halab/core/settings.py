@@ -328,7 +328,7 @@ def load(**given: object) -> Settings:
     An argument that is None counts as not given. Raises UsageError that names the setting, what it
     must be and what was given.
     """
-    environment = {name: value for name, value in os.environ.items() if name.startswith(PREFIX)}
+    environment = {name: os.environ[name] for name in os.environ if name.startswith(PREFIX)}
     arguments = {name: value for name, value in given.items() if value is not None}
     # Every wait calls this: while environment and file are the same, the answer comes from a cache.
     return _load(

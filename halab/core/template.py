@@ -1,17 +1,28 @@
 """Texts that halab writes from `templates/`: domain XML and the files of a node."""
 
-from jinja2 import Environment, PackageLoader, StrictUndefined, select_autoescape
+from __future__ import annotations
 
-_environment = Environment(
-    loader=PackageLoader("halab"),
-    undefined=StrictUndefined,
-    autoescape=select_autoescape(enabled_extensions=("html.j2",)),
-    trim_blocks=True,
-    lstrip_blocks=True,
-    keep_trailing_newline=True,
-)
+from functools import cache
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from jinja2 import Environment
+
+
+@cache
+def _environment() -> Environment:
+    import jinja2  # slow to import, and most commands render nothing
+
+    return jinja2.Environment(
+        loader=jinja2.PackageLoader("halab"),
+        undefined=jinja2.StrictUndefined,
+        autoescape=jinja2.select_autoescape(enabled_extensions=("html.j2",)),
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+    )
 
 
 def render(name: str, **values: object) -> str:
     """Render a template with these values. Raises jinja2.UndefinedError when one is missing."""
-    return _environment.get_template(name).render(**values)
+    return _environment().get_template(name).render(**values)

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from threading import Event
 from typing import TypeVar
 
-from halab.core import answers
+from halab.core import _facts, answers
 from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.settings import load
 
@@ -82,6 +82,7 @@ def eventually(
             last = value
         except retry as error:
             last = error
+        _facts.forget()
         if answers.recording.repeats:
             deadline = 0  # kept answers stand for the lab, and have nothing new
         now = time.monotonic()
@@ -92,6 +93,7 @@ def eventually(
             raise DeadlinePassed(f"{what} within {limit:g} s", seen)
         pause = min(now - begun, seconds(LONGEST_PAUSE), deadline - now)
         Event().wait(max(every, pause))
+        _facts.forget()  # `give_up` may have asked
 
 
 def stays(
@@ -113,6 +115,7 @@ def stays(
         if not holds(value):
             break
         Event().wait(every)
+        _facts.forget()
         value = poll()
     return value
 

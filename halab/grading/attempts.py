@@ -5,7 +5,7 @@ from pathlib import Path
 from halab.core.errors import LabError
 from halab.core.locks import lock
 from halab.core.records import read_record, write_record
-from halab.lab.lab import current
+from halab.core.settings import load
 
 
 def count(check: str, verdict: str) -> tuple[int, int]:
@@ -14,7 +14,7 @@ def count(check: str, verdict: str) -> tuple[int, int]:
     Both count on this instance of the lab. Only a check that passed, failed or warned is counted.
     Without a lab's folder, or on a full disk, nothing is recorded: that only costs hints.
     """
-    paths = current().settings.paths
+    paths = load().paths
     counted = verdict in ("passed", "failed", "warning")
     failed = verdict in ("failed", "warning")
     try:

@@ -12,9 +12,13 @@ directory, its parents and the folder above this package are not searched.
 import gc
 import os
 import sys
+from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
+
+#: What pytest and the checks import later. Imported early, these modules need not be compiled.
+PRELOADED = ("halab.access.ssh", "halab.cluster.effective", "unittest")
 
 
 class Helpers:
@@ -44,6 +48,8 @@ def main() -> int:
 
     from halab.grading import evidence, plugin
 
+    for name in PRELOADED:
+        import_module(name)
     gc.freeze()
     gc.enable()
     sys.meta_path.append(Helpers(folders))

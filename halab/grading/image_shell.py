@@ -11,7 +11,7 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 
-from halab.core import answers
+from halab.core import _facts, answers
 from halab.core.command import PATH, Result, quote, run_here
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
@@ -57,8 +57,12 @@ class ImageShell:
     ) -> Result:
         """Run a command; never raises for its exit status. Raises DeadlinePassed, LabError."""
         line = quote(command, *args)
+
+        def run() -> Result:
+            return self._run(line, seconds(timeout), input)
+
         return answers.ask(
-            lambda: self._run(line, seconds(timeout), input),
+            lambda: _facts.ask(self.name, _facts.declare(line), input, run),
             Result,
             *(self.name, line, answers.digest(input)),
         )

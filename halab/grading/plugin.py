@@ -20,6 +20,9 @@ If it fails, it counts as skipped and names `members`. A check that several chap
 treated in the same way after its first failure. So are the checks of an exercise (`--halab-only`)
 after the first that fails. `--halab-separately` switches this off.
 
+A module whose checks change nothing says `READ_ONLY = True`. Then they share the answers to common
+questions, such as the output of `crm_mon` (`halab.core._facts`).
+
 Verdicts: passed; failed (the student's cluster: a StudentError or an assertion of the check);
 skipped (a needed check did not pass, or the check could not observe its fact); error (the lab
 failed, or the check has a defect); warning.
@@ -30,13 +33,14 @@ import signal
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import nullcontext
+from functools import cache
 from pathlib import Path
 
 import pytest
 
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.core import answers
+from halab.core import _facts, answers
 from halab.core.errors import HalabError, StudentError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
@@ -238,6 +242,8 @@ def _image(host: Host) -> str:
 @pytest.fixture
 def cib(lab: Lab) -> Element:
     """The CIB of the first node. Whether all nodes have the same CIB is a check of its own."""
+    # What a check compares with the CIB must not be older than it. The image only computes.
+    _facts.forget(but=ImageShell.name)
     return require_soon(
         lambda: pacemaker.cib(lab.nodes[0]),
         lambda cib: True,
@@ -248,8 +254,12 @@ def cib(lab: Lab) -> Element:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
-    """Shorten the waits of a check that is unlikely to pass because an earlier one failed."""
-    with short_waits() if _cause(item) else nullcontext():
+    """Let a check share facts if its module allows that.
+
+    Shorten the waits of a check that is unlikely to pass because an earlier one failed.
+    """
+    read_only = getattr(getattr(item, "module", None), "READ_ONLY", False)
+    with _facts.shared(read_only), short_waits() if _cause(item) else nullcontext():
         yield
 
 
@@ -394,8 +404,13 @@ def _held_back(item: pytest.Item) -> bool:
 
 def _chapter(item: pytest.Item) -> str:
     """The chapter with the number of the check's module."""
-    stem = item.path.stem.removeprefix("test_").replace("_", "-")
-    for name in runner.chapters(item.config.rootpath):
+    return _chapter_of(item.path, item.config.rootpath)
+
+
+@cache
+def _chapter_of(module: Path, checks: Path) -> str:
+    stem = module.stem.removeprefix("test_").replace("_", "-")
+    for name in runner.chapters(checks):
         if name[:2] == stem[:2]:
             return name
     return stem

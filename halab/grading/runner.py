@@ -28,8 +28,6 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO
 
-import pytest
-
 from halab.core import _toml
 from halab.core.command import PATH
 from halab.core.errors import LabError, StudentError, UsageError, unknown
@@ -49,8 +47,9 @@ CHECKER = Path(__file__).parent / "checker.py"
 DEADLINE = 600
 #: Seconds that the checks have to repair what they broke when they are interrupted.
 REPAIR = 180
-#: pytest's exit status when no check has changed.
-NO_CHECKS = pytest.ExitCode.NO_TESTS_COLLECTED
+#: pytest's exit status when no check has changed, and when it cannot collect the checks
+#: (pytest.ExitCode). pytest itself is slow to import.
+NO_CHECKS, _USAGE_ERROR = 5, 4
 #: Chapters whose checks break the cluster and repair it: one run at a time may do so in a lab.
 BREAKING = ("06", "07")
 
@@ -104,7 +103,7 @@ def run(
         limit = seconds(DEADLINE * len(names))
         status, output = _pytest(argv, limit, verbose=verbose, held=held)
     fix = "halab check --verbose"
-    if status == pytest.ExitCode.USAGE_ERROR:
+    if status == _USAGE_ERROR:
         raise UsageError(f"pytest cannot collect the checks: {output}", fix=fix)
     if status not in (0, 1):  # the status of a process ended by a signal is negative
         raise LabError(f"the checks did not run to the end: {output}", fix=fix)
@@ -122,7 +121,7 @@ def again(names: list[str], path: Path, kept: Path, *, more: Path | None = None)
     argv = _command(_files(names, more), path, more, ())
     argv += [f"--halab-again={kept}", "--halab-separately"]
     status, output = _pytest(argv, DEADLINE, verbose=False)
-    if status not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, NO_CHECKS):
+    if status not in (0, 1, NO_CHECKS):
         raise LabError(f"the checks did not run to the end: {output}", fix="halab check --verbose")
     return Report.load(path)
 
@@ -181,6 +180,7 @@ def _command(files: list[Path], report: Path, more: Path | None, only: Iterable[
         "no:cacheprovider",
         "-p",
         "no:unraisableexception",  # it collects garbage five times, for warnings that nobody reads
+        *("-p", "no:debugging", "-p", "no:junitxml", "-p", "no:pastebin"),  # slow to import
         "--halab-report",
         report,
     ]

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 from halab.access import _guard
 from halab.access.addresses import Place
 from halab.access.console import Console
-from halab.access.ssh import Ssh
-from halab.core import answers
+from halab.core import _facts, answers
 from halab.core.capabilities import NodeState
 from halab.core.command import Result, quote
 from halab.core.errors import DeadlinePassed, HostKeyRefused, LabError, Unreachable
@@ -19,6 +18,7 @@ from halab.lab.disk_files import identity_files
 if TYPE_CHECKING:
     from IPython.display import Image
 
+    from halab.access.ssh import Ssh
     from halab.lab.lab import Lab
 
 
@@ -45,6 +45,8 @@ class Node:
     def ssh(self) -> Ssh:
         """The SSH connection, made when it is first used. Raises HostDown outside the lab host."""
         if self._ssh is None:
+            from halab.access.ssh import Ssh  # paramiko is slow to import, and few commands need it
+
             _guard.require_lab_host(self.lab.settings)
             keys = self.lab.keys
             known = keys.known_hosts(self.lab.settings.identities)
@@ -66,8 +68,12 @@ class Node:
         whole command, in seconds times HALAB_TIMEOUT_SCALE. Raises Unreachable, HostKeyRefused,
         DeadlinePassed."""
         line = quote(command, *args)
+
+        def run() -> Result:
+            return self.ssh.run(line, seconds(timeout), input, login=login)
+
         return answers.ask(
-            lambda: self.ssh.run(line, seconds(timeout), input, login=login),
+            lambda: _facts.ask(self.name, line, input, run),
             Result,
             *(self.name, line, answers.digest(input), "login" if login else ""),
         )

@@ -22,3 +22,10 @@ def test_a_small_program_of_the_lab_host_loads_no_large_library() -> None:
     code = "import sys, halab.host.package_server; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert not {"libvirt", "paramiko", "pydantic"}.intersection(loaded)
+
+
+@pytest.mark.parametrize("module", ["halab.cli.main", "halab.grading.service"])
+def test_a_program_that_only_starts_another_one_loads_no_large_library(module):
+    code = f"import sys, {module}; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert not {"jinja2", "matplotlib", "paramiko", "pytest"}.intersection(loaded)

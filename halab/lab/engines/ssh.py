@@ -18,7 +18,6 @@ from halab.access import arp
 from halab.access.addresses import Place, parse_addresses
 from halab.access.http import listens
 from halab.access.keys import Keys
-from halab.access.ssh import Ssh
 from halab.core.capabilities import NodeState
 from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
 from halab.core.timeouts import eventually, seconds
@@ -26,6 +25,7 @@ from halab.host.network import LabNetwork
 from halab.lab.engines.base import Engine
 
 if TYPE_CHECKING:
+    from halab.access.ssh import Ssh
     from halab.core.command import Result
     from halab.core.settings import Identity
     from halab.host.lab_host import Host
@@ -43,7 +43,7 @@ class ExistingMachines(Engine):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self._links = dict[str, Ssh]()
+        self._links: dict[str, Ssh] = {}
 
     # -- power ----------------------------------------------------------------------------------
 
@@ -122,6 +122,8 @@ class ExistingMachines(Engine):
     def _link(self, node: Identity) -> Ssh:
         """The connection for observations, kept until the machine is silent."""
         if node.name not in self._links:
+            from halab.access.ssh import Ssh  # slow to import
+
             keys = Keys(self.host.settings.paths.keys)
             known = keys.known_hosts(self.host.settings.identities)
             self._links[node.name] = Ssh(node, keys.private_key(node), known)

@@ -506,3 +506,25 @@ def test_output_of_a_check_changes_nothing(write: Write, path: Path, verbose: bo
     }
     assert verdicts(report)["fails"].message.startswith("it is not so")
     assert report.exit_code == 1
+
+
+SHARING = """
+from halab.core import _facts
+from halab.core.command import Result
+asked = []
+def ask():
+    def run():
+        asked.append(1)
+        return Result("node", "fact", 0, "", "")
+    _facts.ask("node", _facts.declare("fact"), None, run)
+def test_first(): ask()
+def test_second():
+    ask()
+    assert len(asked) == 1
+"""
+
+
+@pytest.mark.parametrize(("line", "verdict"), [("READ_ONLY = True", "passed"), ("", "failed")])
+def test_only_checks_that_say_that_they_change_nothing_share_facts(write, path, line, verdict):
+    write(SHARING + line)
+    assert runner.run(["02-corosync"], path).chapter("02-corosync").checks[1].verdict == verdict
