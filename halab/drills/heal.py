@@ -30,6 +30,13 @@ if TYPE_CHECKING:
     from halab.lab.lab import Lab
     from halab.lab.node import Node
 
+#: Prints a digest of all that a start of corosync reads; `%s` is its configuration file.
+_COROSYNC_FILES = """{ systemctl cat corosync
+find %s /etc/corosync /etc/default/corosync /etc/hosts -type f -exec sha256sum {} +
+} | sha256sum"""
+#: The states of nodes in which corosync was seen to run with what its file says.
+_in_force: set[tuple[str, str, str]] = set()
+
 
 @as_lab_errors()
 def heal(lab: Lab, *, settings: bool = True) -> None:
@@ -69,7 +76,7 @@ def _load_corosync_files(lab: Lab) -> bool:
     Raises StudentError if corosync would not start with the file."""
 
     def differing() -> tuple[Node, ...]:
-        found = lab.each(corosync.not_in_force)
+        found = lab.each(_differs_from_its_file)
         return tuple(node for node in lab if found[node.name])
 
     if not differing():
@@ -77,6 +84,21 @@ def _load_corosync_files(lab: Lab) -> bool:
     lab.nodes[0].check_output("corosync-cfgtool -R")
     lab.each(restart, differing())
     return True
+
+
+def _differs_from_its_file(node: Node) -> bool:
+    """Whether corosync would start with other values than it has. Raises as `not_in_force` does.
+
+    The trial start takes a second. It is not repeated while files and values stay the same.
+    """
+    files = node.run(_COROSYNC_FILES, corosync.file_read(node)).stdout
+    running = corosync.settings(node.run("timeout 5 sh -c %s", corosync.ASK).stdout)
+    state = (node.name, files, repr(running))
+    if state not in _in_force:
+        if corosync.not_in_force(node):
+            return True
+        _in_force.add(state)
+    return False
 
 
 def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
@@ -102,7 +124,7 @@ def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
             problems_left,
             lambda left: not left,
             within=within,
-            every=seconds(0.5),  # each poll is work for the nodes, more so for slow ones
+            every=seconds(0.2),  # each poll is work for the nodes, more so for slow ones
             what="the cluster is healthy again",
             retry=(HalabError,),
         )

@@ -111,15 +111,15 @@ def _ensure_daemons(node: Node) -> None:
     A node that boots gets the time to start them itself; daemons that run get the time to find a
     DC."""
     with suppress(DeadlinePassed):
-        eventually(lambda: not _boots(node), within=30, every=0.3)
+        eventually(lambda: not _boots(node), within=30)
 
-    def decided() -> bool:
+    def decided(problem: str) -> bool:
         """Whether waiting is over: the daemons are well, or nothing will start them."""
-        problem = daemon_problem(node)
         return not problem or _stays_down(problem)
 
     with suppress(DeadlinePassed):
-        eventually(decided, within=10, every=0.5)
+        if not eventually(lambda: daemon_problem(node), decided, within=10, every=0.2):
+            return
     if daemon_problem(node):
         restart(node)
 
@@ -169,7 +169,7 @@ def missing_daemons(node: Node) -> str:
     """Which of the cluster's daemons do not run on a node; empty if all run."""
     answer = node.run(
         "systemctl is-active corosync pacemaker; "
-        f"for name in {' '.join(DAEMONS)}; do pidof -s $name > /dev/null && echo $name; done"
+        """ps -e -o args= | awk '{ sub(".*/", "", $1); print $1 }'"""
     ).stdout.split()
     units, running = answer[:2], answer[2:]
     if len(units) < 2:
