@@ -298,7 +298,8 @@ def _keep(graded: Iterable[Graded], results: Results, display: Display) -> int:
 
 def _refuse_without_nbgrader() -> None:
     if not find_spec("nbgrader"):
-        raise UsageError("nbgrader is not installed", fix="pip install nbgrader")
+        install = "make setup" if IN_CHECKOUT else "pip install nbgrader"
+        raise UsageError("nbgrader is not installed", fix=install)
 
 
 def _enter(outcomes: Iterable[Outcome], path: Path) -> None:

@@ -4,7 +4,6 @@ python -m tests.bench.page      # write the page again, from RESULT.json
 """
 
 import json
-import re
 from pathlib import Path
 from typing import Any
 
@@ -50,10 +49,6 @@ Rounds: {rounds}, in {minutes} minutes.
 - *Processor time* is the sum over all cores.
 - *Memory*: a page that several processes share counts only once (PSS).
 
-## Our goals
-
-{goals}
-
 ## Where the time goes
 
 `make bench-profile` samples all cores with `perf` while one command runs. The table shows seconds.
@@ -62,20 +57,17 @@ Rounds: {rounds}, in {minutes} minutes.
 
 {profiles}
 
-This is why we miss our goals on two cores:
+Some waits cannot be shorter:
 
-- **`halab up`** starts libvirt and several Python programs, and each node boots systemd. Plain
-  nodes do none of this. systemd alone keeps both cores busy for about as long as the floor takes.
-- **The chapters** do more than the floor: they reboot nodes, break the cluster more often, show its
-  state, and check it. Kernels, checks and halab's own programs use less than a quarter of the
-  processor time. Even the floor uses about as much processor time as our goal allows.
-- **Checks that pass** spend half of their processor time in systemd and the cluster's programs,
-  which answer their questions. Some checks also wait, to see that a state lasts.
+- **Checks that pass** start a copy of corosync and of the resource agents on each node, to see
+  whether it would work. Some checks also wait, to see that a state lasts.
 - **A check that fails** waits one second, and then watches the cluster for at least three more. It
   must watch for as long as corosync needs to notice a lost member. Otherwise a correct cluster
   could fail while it is still changing.
 - **`halab reset`** boots the nodes, waits for a membership and a DC, and then checks the result.
   Each step needs the one before it, so the cores are often idle.
+- **Chapters 06 and 07** mostly wait for the cluster. Each lost node costs token and consensus, a
+  boot, and a join. With fencing, the node also waits before it starts corosync.
 
 ## Whole classes
 
@@ -101,20 +93,11 @@ and every verdict was right. We have not tested more labs, so we do not know whe
     make bench                                  # all but the image; writes this page
     .venv/bin/python -m tests.bench up chain    # only these sections; writes nothing
     .venv/bin/python -m tests.bench --help      # the other sections and options
+    make bench-pairs OTHER=../older             # ratios against another checkout; writes nothing
     make bench-profile                          # where the time goes
     make bench-class                            # twelve hand-ins: in one lab, then in four
     .venv/bin/python -m tests.bench.classes --students 60 --dask
 """
-RATIO = "times the floor"
-#: What we aim for: a title, an expression for the names of its figures, the limit, and its unit.
-GOALS = [
-    ("`halab up`", "up 1 x 3", 1.3, RATIO),
-    ("chapters 01 to 05", "chain", 1.7, RATIO),
-    ("their processor time", "chain work", 36, "s"),
-    ("checks of a chapter, all pass", "checks ..", 2, "s"),
-    ("checks of a chapter, one fails", "red verdict", 6, "s"),
-    ("`halab reset`", "reset ..", 15, "s"),
-]
 
 
 def text(result: dict[str, Any]) -> str:
@@ -128,23 +111,9 @@ def text(result: dict[str, Any]) -> str:
     return TEXT.format(
         **result["about"],
         result="\n\n".join(parts),
-        goals=goals(rows),
         profiles=profiles(json.loads(PROFILE.read_text())),
         classes=class_table.markdown(class_table.load()),
     )
-
-
-def goals(rows: list[table.Row]) -> str:
-    """A table of the goals. A goal for several figures is met only if all of them meet it."""
-    lines = [["what", "goal", "measured", "met"]]
-    for title, names, limit, unit in GOALS:
-        chosen = [row for row in rows if re.fullmatch(names, row.line.figure)]
-        values = [row.ratio if unit == RATIO else row.median for row in chosen]
-        if values:
-            measured = " to ".join(map(table.number, sorted({min(values), max(values)})))
-            met = "yes" if max(values) <= limit else "no"
-            lines.append([title, f"{limit} {unit}", f"{measured} {unit}", met])
-    return table.grid(lines)
 
 
 def profiles(recorded: dict[str, Any]) -> str:

@@ -89,7 +89,7 @@ def seconds_by_group(samples: str, pythons: dict[int, str]) -> dict[str, float]:
 
 
 def profiles() -> Iterator[tuple[str, dict[str, float]]]:
-    """Profile each command that has a goal. Yields the title of its column, and its rows."""
+    """Profile the commands that users wait for. Yields the title of its column, and its rows."""
     halab("down")
     yield "up", profile("up")
     halab("down")

@@ -13,7 +13,7 @@ from tests.browser.desk import SHOTS
 from tests.chromium import violations
 
 FIRST, LAST = "01-environment", "05-apache"
-#: `make test` skips these: they tell little more about JupyterLab.
+#: `make test-all` skips these: they tell little more about JupyterLab.
 BETWEEN = [
     pytest.param(name, marks=pytest.mark.slow)
     for name in ("02-corosync", "03-pacemaker", "04-virtual-ip")

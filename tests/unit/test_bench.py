@@ -226,11 +226,6 @@ def test_the_committed_page_shows_the_committed_result() -> None:
     assert page.PAGE.read_text() == page.text(json.loads(page.RESULT.read_text()))
 
 
-def test_a_goal_for_several_figures_is_met_only_if_the_slowest_meets_it() -> None:
-    assert "| 15 s | 14 s | yes |" in page.goals(table.rows(FIGURES))
-    assert "| 15 s | 14 to 16 s | no |" in page.goals(table.rows(FIGURES | {"reset 02": [16.0]}))
-
-
 def test_a_profile_knows_python_by_its_command_line_and_ignores_idle_cores() -> None:
     second = " swapper 0\n python -7\n Thread 2 -8\n crm -9\n crm_mon -10\n" * profiles.FREQUENCY
     pythons = {-7: "python -m ipykernel_launcher halab", -8: "python -P -m halab run"}
