@@ -74,3 +74,24 @@ def test_a_text_is_read_with_the_scripts_that_it_names_and_without_comments(
     whole = at_boot.complete(f"ExecStart={first}")
     assert "ip addr add" in whole
     assert "not this" not in whole
+
+
+def test_units_that_services_and_timers_pull_in_count_and_each_is_asked_for_once(
+    at_boot, monkeypatch
+):
+    pulls = {"a.service": "Wants=b.service", "b.service": "Requires=c.service a.service"}
+    pulls["t.timer"] = "Triggers=t.service"
+    asked = []
+
+    def output(*command):
+        if "list-dependencies" in command:
+            return "default.target\n  a.service\n  t.timer\n"
+        names = command[command.index("--") + 1 :]
+        asked.extend(names)
+        return "\n\n".join(f"Id={name}\n{pulls.get(name, '')}".strip() for name in names)
+
+    monkeypatch.setattr(at_boot, "output", output)
+    monkeypatch.setattr(at_boot, "UNITS", ())
+    found = set(at_boot.units()) - {"default.target"}
+    assert found == {"a.service", "b.service", "c.service", "t.timer", "t.service"}
+    assert sorted(asked) == sorted(found)
