@@ -423,9 +423,10 @@ def two_resources_for_one_address(lab: Lab) -> Iterator[None]:
     help: the cluster adds the address again.
     """
     # With another mask, the agent does not find the first address when it looks for the second.
+    # With stickiness, the second one would also keep ClusterIP off its node.
     second = (
         f"crm configure primitive Again ocf:heartbeat:IPaddr2 params ip={lab.virtual_ip} "
-        "cidr_netmask=32 op monitor interval=30s meta target-role=Stopped"
+        "cidr_netmask=32 op monitor interval=30s meta target-role=Stopped resource-stickiness=0"
     )
     apart = "crm configure colocation apart -inf: Again ClusterIP"
     with configured(lab, second, apart, "crm --wait resource start Again"):
