@@ -75,6 +75,8 @@ def install(locked: dict[str, str], group: str, folder: Path) -> None:
     project = ["--no-deps", "--editable", str(ROOT)]
     listed = subprocess.check_output([*PIP, "config", "list"], text=True)
     options, variables = for_uv(pip_settings(listed))
+    # Only libvirt-python is compiled. It just passes calls on, and optimising it takes seconds.
+    variables["CFLAGS"] = os.environ.get("CFLAGS", "-O0")
     uv = [sys.executable, "-m", "uv", "pip", "install", *options, f"--cache-dir={folder}/cache"]
     try:
         subprocess.run([*PIP, "install", "--quiet", *requirements("installer")], check=True)

@@ -8,7 +8,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 INSTALL = "halab/cli/install-packages.sh"
-TOOLS = "awk cat chown dirname dpkg env grep id ls make mkdir printenv sed sh sha256sum".split()
+TOOLS = "awk cat chown cmp cp dirname dpkg env grep id ls make mkdir nice printenv sed sh".split()
 UBUNTU = "ID=ubuntu\nID_LIKE=debian\nVERSION_ID=24.04"
 MINT = 'ID=linuxmint\nID_LIKE="ubuntu debian"\nVERSION_ID=22.1'
 FEDORA = "ID=fedora\nVERSION_ID=43"
