@@ -10,6 +10,7 @@ import re
 from typing import TYPE_CHECKING
 
 from halab.core.errors import UsageError
+from halab.core.timeouts import seconds
 from halab.drills import until
 from halab.drills.node_repair import CONF
 
@@ -20,6 +21,15 @@ if TYPE_CHECKING:
 #: A node of the node list, with its id.
 NODE = re.compile(r"^[ \t]*node\s*\{[^}]*?nodeid:\s*(\d+)[^}]*\}\n", re.M)
 PROVIDER = re.compile(r"^([ \t]*)(provider:\s*corosync_votequorum)", re.M)
+#: A cluster that starts waits dc-deadtime for late nodes. Here no node is late, so `part` shortens
+#: it, and keeps the student's value on the first node until `join` restores it.
+_DEADTIME = "crm_attribute --type crm_config --name dc-deadtime"
+_KEPT = "/var/lib/pacemaker/dc-deadtime.all"
+_SHORTEN = f"""if value=$({_DEADTIME} --query --quiet); then
+    test -e {_KEPT} || echo "$value" > {_KEPT}
+    {_DEADTIME} --update %s
+fi"""
+_RESTORE = f'test ! -e {_KEPT} || {{ {_DEADTIME} --update "$(cat {_KEPT})" && rm {_KEPT}; }}'
 
 
 def two_node(conf: str) -> str:
@@ -41,6 +51,7 @@ def part(lab: Lab) -> tuple[Node, Node]:
     Raises UsageError if they are a pair already."""
     one, two, *_ = lab.nodes
     conf = two_node(one.check_output("cat %s", CONF))
+    one.run(_SHORTEN, f"{max(seconds(2), 2):.0f}s")
     _stop(lab)
     for node in (one, two):
         node.check_output("cp -p %s %s.all", CONF, CONF)
@@ -58,6 +69,7 @@ def join(lab: Lab) -> None:
         until.members(node, *(other.number for other in lab))
     lab.each(lambda node: node.check_output("systemctl start pacemaker"))
     until.all_ready(lab)
+    lab.nodes[0].check_output(_RESTORE)
 
 
 def _stop(lab: Lab) -> None:
