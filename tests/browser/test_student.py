@@ -77,6 +77,7 @@ def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     desk.shot("student-passed")
 
 
+@pytest.mark.quick  # it needs the try of the test above
 def test_the_solution_is_shown_after_a_try_and_not_before(desk: Desk) -> None:
     desk.close_notebook()
     desk.new_notebook()
