@@ -194,7 +194,7 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
     # pytest would warn that it cannot write its cache into the checkout.
     if student_side.here():
-        os.environ.setdefault("PYTEST_ADDOPTS", "-o cache_dir=/tmp/pytest-cache")
+        os.environ.setdefault("PYTEST_ADDOPTS", "-W ignore::pytest.PytestCacheWarning")
     try:
         os.execvp(command[0], command)
     except OSError as error:
