@@ -20,15 +20,11 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
-from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
 
 import libvirt
 import psutil
-
-from halab.core.errors import DeadlinePassed
-from halab.core.timeouts import eventually
 
 LIBVIRTD = "/run/libvirt/libvirt-sock"
 PROGRAM, VERSION, KEEPALIVE = 0x20008086, 1, 0x6B656570
@@ -120,7 +116,7 @@ def freeze(uri: str, uuid: UUID) -> None:
     libvirt's LXC driver sends SIGTERM to all processes, and SIGKILL 1.6 s later
     (src/util/vircgroup.c, "painfully"). A power cut sends no signal: pacemaker would announce that
     its node shuts down, and after the fencing the DC would shut the node down again. A stopped
-    process takes SIGKILL only (signal(7)), so a thread sends that as soon as libvirt has begun.
+    process takes SIGKILL only (signal(7)).
     """
     with (
         closing(libvirt.open(uri)) as connection,
@@ -134,24 +130,6 @@ def freeze(uri: str, uuid: UUID) -> None:
             for process in controller.children(recursive=True):
                 with suppress(psutil.NoSuchProcess):
                     process.send_signal(signal.SIGSTOP)
-        for first in controller.children():
-            threading.Thread(target=_kill_after_sigterm, args=(first,), daemon=True).start()
-
-
-def _kill_after_sigterm(first: psutil.Process) -> None:
-    """Kill a container's stopped first process, and so all others, once SIGTERM waits for it.
-
-    An earlier kill could end the container before libvirt begins, and the destroy would fail.
-    """
-
-    def is_pending() -> bool:
-        status = Path(f"/proc/{first.pid}/status").read_text()
-        pending = status.partition("ShdPnd:")[2].split()[0]  # proc_pid_status(5)
-        return bool(int(pending, 16) & 1 << (signal.SIGTERM - 1))
-
-    with suppress(DeadlinePassed, OSError, psutil.NoSuchProcess):  # libvirt ends it anyway
-        eventually(is_pending, within=2, every=0.02)
-        first.kill()
 
 
 def refusal(message: Message) -> bytes:

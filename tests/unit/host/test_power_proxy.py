@@ -4,19 +4,15 @@ The messages are built as libvirt's client builds them (captured from fence_virt
 """
 
 import io
-import signal
 import struct
-import subprocess
 from contextlib import suppress
 from uuid import UUID
 
 import libvirt
-import psutil
 import pytest
 from hypothesis import given
 
 from halab.core.settings import Settings
-from halab.core.timeouts import eventually
 from halab.host import power_proxy
 from halab.host.power_proxy import Message, allowed, framed, messages, refusal
 from tests.damage import PROPERTY, damaged_bytes
@@ -142,22 +138,3 @@ def test_no_damaged_message_reaches_a_foreign_domain(data: bytes) -> None:
         message = Message.parse(data)
         if message.procedure in power_proxy.POWER and message.program == power_proxy.PROGRAM:
             assert not passes(message)
-
-
-@pytest.mark.parametrize("destroy_began", [True, False])
-def test_a_stopped_container_is_killed_only_after_libvirt_has_begun(destroy_began, monkeypatch):
-    monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.2")
-    with subprocess.Popen(["sleep", "60"]) as child:
-        try:
-            first = psutil.Process(child.pid)
-            first.suspend()
-            eventually(lambda: first.status() == psutil.STATUS_STOPPED, within=60)
-            if destroy_began:
-                first.terminate()
-            power_proxy._kill_after_sigterm(first)
-            if destroy_began:
-                assert child.wait(10) == -signal.SIGKILL
-            else:
-                assert first.status() == psutil.STATUS_STOPPED
-        finally:
-            child.kill()
