@@ -400,7 +400,7 @@ def test_ctrl_c_at_a_terminal_ends_a_run_in_the_lab_host_and_says_so(
         encoding="utf-8",
         codec_errors="replace",
     )
-    terminal.expect("01-environment …")
+    terminal.expect(r"01-environment \(1 of 1\), cell \d+ of \d+")
     terminal.sendintr()
     terminal.expect("interrupted")
     terminal.expect(pexpect.EOF)
