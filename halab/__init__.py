@@ -19,6 +19,8 @@ import signal
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from halab import _moved
+
 _PROGRAM = sys.orig_argv[-len(sys.argv) :][0].rpartition("/")[2]
 if _PROGRAM == "halab":
     # This process is the command `halab` or `python -m halab`. While it loads its modules, Ctrl-C
@@ -47,8 +49,8 @@ _IMPORTED_ON_USE = {
     "Report": ("halab.grading.report", "Report"),
     "Sight": ("halab.access.addresses", "Sight"),
     "StudentError": ("halab.core.errors", "StudentError"),
+    "UsageError": ("halab.core.errors", "UsageError"),
     "begin": ("halab.course.begin", "begin"),
-    "eventually": ("halab.grading.expect", "require_soon"),
     "lab": ("halab.lab.lab", "current"),
     "remove_nodes": ("halab.course.begin", "remove_nodes"),
     "reset": ("halab.course.begin", "reset"),
@@ -56,6 +58,7 @@ _IMPORTED_ON_USE = {
 # The first import of the package `halab.lab` sets a name here that would hide the function.
 import_module("halab.lab")
 globals().pop("lab", None)
+_moved.install()
 
 __all__ = [
     "Lab",
@@ -79,6 +82,10 @@ def __getattr__(name: str) -> Any:
     """Import a public name when it is used (PEP 562). pyproject.toml has the version."""
     if name == "__version__":
         return import_module("importlib.metadata").version("halab")
+    if name == "eventually":  # `require_soon`, which also takes the keywords of version 0.1
+        return _moved.successor("expect", "become")
+    if name in _moved.MODULES:
+        return import_module(f"halab.{name}")
     if name not in _IMPORTED_ON_USE:
         raise AttributeError(f"module 'halab' has no attribute {name!r}")
     module, defined_as = _IMPORTED_ON_USE[name]
