@@ -135,8 +135,8 @@ upstream: setup ## run the cluster tests of crmsh and pacemaker themselves again
 	export HALAB_NAME=upstream; $(HALAB) down && $(HALAB) run && \
 		$(HALAB) exec --root -- $(PY) -m tests.upstream --record; code=$$?; $(HALAB) down; exit $$code
 
-clean: ## end the lab, and remove .venv, build/ and caches (not the image, not runs/)
-	-test ! -x $(PY) || $(HALAB) down
+clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
+	-test ! -x $(PY) || $(HALAB) stop
 	rm -rf build .venv .mypy_cache .pytest_cache .ruff_cache halab.egg-info
 
 pictures: setup ## redraw the pictures of the README and the book

@@ -22,7 +22,7 @@ import nbformat
 from halab.core.files import caller, make_folder
 from halab.core.paths import CHECKS, IN_CHECKOUT, NOTEBOOKS, PACKAGE, ROOT, WRITABLE
 from halab.course import chapters, student_edition
-from halab.host import idmap, libc
+from halab.host import _saved, idmap, libc
 from halab.host.lab_host import Host
 
 T = TypeVar("T")
@@ -49,6 +49,7 @@ def confine(host: Host) -> None:
     LabError.
     """
     mounts = host.student_mounts
+    _saved.confined(host.paths).touch()
     for folder in (host.paths.keys, host.paths.progress, host.paths.locks):
         _move_to_memory(host, folder)
     _within(mounts, partial(_hide, [host.paths.desk, *_rest_of_checkout(host)]))

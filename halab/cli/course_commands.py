@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import sys
 from collections.abc import Callable
+from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,28 +15,34 @@ from typing import TYPE_CHECKING
 import click
 from rich.table import Table
 
-from halab.cli import _run_progress
+from halab.cli import _reference_lab, _run_progress
 from halab.cli.lab_host_entry import (
+    INTERRUPTED,
     as_owner,
     as_root,
     jupyterlab_open,
     only_run,
     printer,
     rerun_inside,
+    run_inside,
     screen,
     start_and_rerun_inside,
+    started_host,
+    touch,
 )
 from halab.core import container
 from halab.core.command import python
-from halab.core.errors import UsageError
+from halab.core.errors import LabError, UsageError
 from halab.core.files import caller, full_path, make_folder, refuse_untrusted, write_text
 from halab.core.locks import only_one
 from halab.core.paths import RUNS
 from halab.host import _ownership, student_side
+from halab.lab import _reference
 from halab.lab.lab import current
 
 if TYPE_CHECKING:
     from halab.grading.report import Report
+    from halab.host.lab_host import Host
     from halab.lab.lab import Lab
 
 # Imports that take long stand in the functions: `halab --help` must be quick.
@@ -65,8 +73,8 @@ FOLDER = click.Path(path_type=Path, file_okay=False)
 def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, solved: bool) -> int:
     """Open JupyterLab with your own copies of the chapters.
 
-    They are in FOLDER, by default `work`. Starts the lab host if it is not running. Ctrl-C closes
-    JupyterLab; the lab keeps running.
+    They are in FOLDER, by default `work`. Starts the lab host if it is not running, and resumes a
+    stopped lab. Ctrl-C closes JupyterLab; the lab keeps running.
 
     Example: halab lab --port 9000 my-work
     """
@@ -123,7 +131,8 @@ def run(
     """Execute the chapters in order, and grade each at its end.
 
     Stops at the first chapter that does not pass. The results are the executed notebooks and
-    `report.json`; they go to `runs/latest/`.
+    `report.json`; they go to `runs/latest/`. A run from chapter 01 replaces your cluster, and
+    `halab restore` brings it back.
 
     Example: halab run --from 03 --to 05
     """
@@ -164,12 +173,24 @@ def _run_outside(
         if folder:  # the lab host may not see our working directory
             folders.append(folder)
             options += [option, str(folder)]
-    code = start_and_rerun_inside(*folders, options=options)
+    host = started_host(*folders)
+    if notebooks:
+        touch(host)
+    code = _run_and_publish(host, *options)
     if markdown_file and (results or _newest_run() != before):
         path = results / "report.json" if results else _newest_run()
         report = _graded(lab, Report.load(path))
         with as_owner():
             _write(markdown_file, export.as_markdown(report))
+    return code
+
+
+def _run_and_publish(host: Host, *options: str) -> int:
+    """Run this command again inside the lab host; then offer its kept disks to the cache."""
+    code = run_inside(host, *sys.argv[1:], *options)
+    if code != INTERRUPTED:
+        with suppress(OSError, LabError):  # a cache that cannot be written changes no verdict
+            _reference.publish(host)
     return code
 
 
@@ -193,7 +214,7 @@ def _run_inside(
     as_json: bool,
 ) -> int:
     """Run the chapters `names`, and print the verdicts. This lab can run only those of `asked`."""
-    from halab.course import chain, chapters
+    from halab.course import _resume, chain, chapters
     from halab.grading import export
     from halab.grading.report import summary
 
@@ -204,11 +225,16 @@ def _run_inside(
             + ", ".join(left_out)
         )
     with only_run(lab):
-        if asked[0] == chapters.names()[0] and lab.settings.capabilities.makes_nodes:
+        anew = asked[0] == chapters.names()[0] and lab.settings.capabilities.makes_nodes
+        if anew:
+            _resume.set_aside(lab, "halab run", printer())
             lab.down()
             if asked[0] in left_out:  # No chapter makes the nodes.
                 lab.up(printer())
+        else:
+            _resume.resume(lab, printer())
         the_run = chain.Run(lab, names, folder=results, notebooks=notebooks)
+        the_run.keeps_disks = anew
         code = _run_progress.execute(the_run)
     table = Table("chapter", "points", "verdict", title=str(the_run.folder))
     for row in summary(the_run.report.chapters):
@@ -412,8 +438,8 @@ def _print_faults(*, as_json: bool) -> None:
 def reset(chapter: str) -> int:
     """Bring the lab to the start of a chapter.
 
-    You lose what you changed on the nodes. halab replays the chapters before it, or it uses disks
-    that an earlier run saved.
+    halab uses disks that an earlier run saved, or it replays the chapters before it. It keeps your
+    own cluster, and `halab restore` brings that back.
 
     Example: halab reset 03-pacemaker
     """
@@ -423,15 +449,46 @@ def reset(chapter: str) -> int:
     lab = current()
     chapters.refuse_strangers_folder()
     if not lab.host.inside:
-        return start_and_rerun_inside()
+        host = started_host()
+        _reference_lab.fill_cache(host, name)
+        return _run_and_publish(host)
+    from halab.course import _resume
     from halab.course.reset import reset_to
 
     with only_run(lab):
+        _resume.set_aside(lab, f"halab reset {name}", printer())
         reset_to(lab, chapter, printer())
     screen.print(f"the lab is at the start of {name}")
+    _mention_kernels(lab)
+    return 0
+
+
+@click.command()
+@click.argument("number", required=False, type=int)
+def restore(number: int | None) -> int:
+    """Bring back a cluster that a reset or a run has replaced.
+
+    Without NUMBER, this is the one that was replaced last. `halab status` lists all of them. halab
+    keeps the present cluster in the same way.
+
+    Example: halab restore
+    """
+    from halab.course import _resume
+
+    lab = current()
+    number = _resume.choose(lab, number)
+    if not lab.host.inside:
+        return start_and_rerun_inside()
+    with only_run(lab):
+        _resume.restore(lab, number, printer())
+    screen.print(f"cluster {number} is back")
+    _mention_kernels(lab)
+    return 0
+
+
+def _mention_kernels(lab: Lab) -> None:
     if jupyterlab_open(lab):
         screen.print("restart the kernels of your open notebooks: they still know the old nodes")
-    return 0
 
 
 @click.command()
@@ -494,4 +551,4 @@ def _write_editions(folder: Path, roster: Path, github: str | None) -> int:
     return len(students)
 
 
-COMMANDS = (desk, run, check, drill, reset, student)
+COMMANDS = (desk, run, check, drill, reset, restore, student)

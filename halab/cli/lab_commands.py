@@ -4,13 +4,14 @@ import json
 import os
 import shlex
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
 import click
 
 from halab.access import terminal
-from halab.cli import _papermill_paths
+from halab.cli import _papermill_paths, _reference_lab
 from halab.cli.lab_host_entry import (
     as_root,
     course_folders,
@@ -24,11 +25,13 @@ from halab.cli.lab_host_entry import (
     started_host,
     waiting,
 )
-from halab.core.errors import UsageError
+from halab.core.capabilities import NodeState
+from halab.core.errors import HalabError, UsageError
 from halab.core.files import full_path
 from halab.core.locks import held
 from halab.core.settings import load
-from halab.host import student_side
+from halab.host import _saved, student_side
+from halab.host.broker import Client
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
 
@@ -53,7 +56,8 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
     """Start the lab.
 
     Builds the image if it is missing, then starts the lab host, the network and the nodes.
-    Completes a lab that is incomplete, for example after a crash.
+    Resumes a lab that is stopped, also after a reboot or a crash, and completes one that is
+    incomplete.
 
     Example: HALAB_NODES=4 halab up
     """
@@ -64,9 +68,20 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         with host.locked(waiting):
             start_host(host, agreed=agreed)
             host.share(*course_folders(), *([full_path(work)] if work else []))
-            return 0 if empty else run_inside(host, "up")
-    lab.up(printer())
+            return _resume_inside(host) if empty else run_inside(host, "up")
+    whole = False
+    if _saved.stopped(lab.settings.paths).exists():
+        from halab.course import _resume  # slow to import
+
+        whole = _resume.resume(lab, printer())
+    if not whole and not empty:  # it would replace the student's own rule for NAT
+        lab.up(printer())
     return 0
+
+
+def _resume_inside(host: Host) -> int:
+    """Boot the nodes if the lab was stopped. Returns the exit code."""
+    return run_inside(host, "up", "--empty") if _saved.stopped(host.paths).exists() else 0
 
 
 @click.command()
@@ -74,7 +89,8 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 def status(as_json: bool) -> int:
     """Show the actual state of the lab and of each node.
 
-    The exit code is 0 if the lab runs, else 3.
+    Also shows the size of a stopped lab, and the clusters that `halab restore` can bring back. The
+    exit code is 0 if the lab runs, else 3.
 
     Example: halab status --json
     """
@@ -85,11 +101,23 @@ def status(as_json: bool) -> int:
             return run_inside(lab.host, *sys.argv[1:])
     seen = lab.status()
     seen["run"] = seen["running"] and held(lab.settings.paths.run_lock)
+    seen |= _on_disk(lab, running=seen["running"])
     if as_json:
         click.echo(json.dumps(seen, indent=1))
     else:
         _print_status(lab, seen)
     return 0 if seen["running"] else 3
+
+
+def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
+    """Is the lab stopped, with how many bytes, and which clusters has it replaced?"""
+    host, paths = lab.host, lab.settings.paths
+    stopped = not (running or host.process or host.survives) and _saved.resumable(paths)
+    return {
+        "stopped": stopped,
+        "size": _saved.size(paths.folder) if stopped else None,
+        "replaced": [one.model_dump() for one in _saved.replaced(paths)],
+    }
 
 
 def _print_status(lab: Lab, seen: dict) -> None:
@@ -100,6 +128,9 @@ def _print_status(lab: Lab, seen: dict) -> None:
         state = "does not answer (halab up says why)"
     elif lab.host.survives:
         state = "incomplete: its machines still run (halab up, or halab down)"
+    elif seen["stopped"]:
+        size = f"{seen['size'] / 10**6:.0f} MB"
+        state = f"not running; it is stopped, and takes {size} of disk (halab up resumes it)"
     else:
         state = "not running"
     screen.print(f"lab {seen['name']} ({seen['engine']}, {seen['release']}): {state}")
@@ -108,6 +139,9 @@ def _print_status(lab: Lab, seen: dict) -> None:
     for node in seen["nodes"]:
         answers = ", answers" if node["ssh"] else ""
         screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
+    for one in seen["replaced"]:
+        what = f"the cluster that {one['by']} replaced on {one['time']}"
+        screen.print(f"  `halab restore {one['number']}`: {what}")
 
 
 @click.command(context_settings=VERBATIM)
@@ -153,25 +187,99 @@ def console(node: str) -> None:
 
 
 @click.command()
-def down() -> int:
-    """End the lab.
+def stop() -> int:
+    """Stop the lab, and keep its cluster.
+
+    Frees the lab's memory. `halab up` and `halab lab` boot the same disks again.
+
+    Example: halab stop
+    """
+    lab = current()
+    host, name = lab.host, lab.settings.name
+    if host.inside:
+        raise UsageError(
+            "halab stop cannot run inside the lab host, which it ends",
+            fix="run it in a terminal of your machine",
+        )
+    as_root()
+    if host.survives or not lab.settings.capabilities.private_host:
+        raise UsageError(
+            f"the nodes of lab {name} do not run in its lab host, so halab does not stop them",
+            fix="shut them down yourself; `halab up` goes on when they are back",
+        )
+    desk = jupyterlab_open(lab)
+    with suppress(HalabError):  # it is stopped already, or its broker is gone
+        Client(host.paths.broker).ask("save_cluster")
+    _reference_lab.remove(host)
+    host.end()  # This also ends a command that runs in it and holds the lock.
+    with host.locked(waiting):
+        if _saved.resumable(host.paths):
+            host.stop()
+            screen.print(f"lab {name} is stopped; `halab up` or `halab lab` resumes it")
+        else:
+            host.remove()
+            screen.print(f"lab {name} is not running, and has no nodes to keep")
+    _mention_jupyterlab(desk)
+    return 0
+
+
+@click.command()
+@click.option("--yes", "agreed", is_flag=True, help="do not ask before removing your work")
+def down(agreed: bool = False) -> int:
+    """End the lab, and remove its cluster.
 
     Removes the nodes, with everything on them, and the lab host. Inside the lab host, it removes
-    only the nodes.
+    only the nodes. If you type this command and have worked in the lab, it asks first; in a script
+    it does not. `halab stop` keeps the cluster.
 
     Example: halab down
     """
     lab = current()
+    if not agreed and _typed() and _has_work(lab):
+        question = (
+            f"This removes the nodes of lab {lab.settings.name}, with your work on them. "
+            "`halab stop` would keep them. Remove them?"
+        )
+        if not click.confirm(question):
+            screen.print("nothing was removed")
+            return 0
     if lab.host.inside:
         lab.down(printer())
         return 0
+    sys.argv.append("--yes")  # behind sudo, a script looks like a person
     as_root()
     desk = jupyterlab_open(lab)
+    _reference_lab.remove(lab.host)
     end(lab.host)
     screen.print(f"lab {lab.settings.name} has ended")
-    if desk:
-        screen.print("this also ended JupyterLab; run `halab lab` to open it again")
+    _mention_jupyterlab(desk)
     return 0
+
+
+def _mention_jupyterlab(was_open: bool) -> None:
+    if was_open:
+        screen.print("this also ended JupyterLab; run `halab lab` to open it again")
+
+
+def _has_work(lab: Lab) -> bool:
+    if lab.host.inside:  # notebooks do not see the disks
+        return any(node.state is not NodeState.ABSENT for node in lab)
+    return _saved.has_work(lab.settings.paths)
+
+
+def _typed() -> bool:
+    """True if a person typed this command.
+
+    A script may have a terminal, too. But only an interactive shell starts each command in a
+    process group of its own (bash(1), "Job control").
+    """
+    if not (sys.stdin.isatty() and sys.stdout.isatty()):
+        return False
+    try:
+        os.tcgetpgrp(sys.stdin.fileno())
+    except OSError:  # no job control here
+        return True
+    return os.getpgrp() in (os.getpid(), os.getppid() if "SUDO_UID" in os.environ else None)
 
 
 @click.command(name="exec", context_settings=VERBATIM)
@@ -187,8 +295,8 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
 
     Example: halab exec -- ipython
     """
-    if start and not current().host.inside:
-        started_host()
+    if start and not current().host.inside and (code := _resume_inside(started_host())):
+        sys.exit(code)
     enter(machine=machine)
     _papermill_paths.check(command)
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
@@ -201,4 +309,4 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
         raise UsageError(f"cannot run {command[0]}: {error.strerror}") from None
 
 
-COMMANDS = (up, status, ssh, console, down, execute)
+COMMANDS = (up, status, ssh, console, stop, down, execute)

@@ -20,15 +20,15 @@ from rich.console import Console as Screen
 from halab.access import terminal
 from halab.cli import doctor
 from halab.core.command import python
-from halab.core.errors import HostDown, MachineLacks, UsageError
+from halab.core.errors import HostDown, ImageError, MachineLacks, UsageError
 from halab.core.files import caller
 from halab.core.locks import only_one
 from halab.core.paths import IN_CHECKOUT, WRITABLE
 from halab.core.settings import PREFIX, Settings, load
 from halab.desk import proxy
-from halab.host import student_side, system_host
+from halab.host import _saved, student_side, system_host
 from halab.host.lab_host import Host, readable
-from halab.host.startup import start
+from halab.host.startup import LOST_IMAGE, start
 from halab.lab.engines.selection import engine_for
 from halab.lab.images.machine_disk import MachineImage
 from halab.lab.images.root_file_system import Image
@@ -108,9 +108,15 @@ def enter(*, machine: bool = False) -> Lab:
     lab = current()
     if not lab.host.inside:
         as_root()
+        touch(lab.host)
         command = _command_inside(lab.host, *sys.argv[1:], machine=machine)
         os.execvp(command[0], command)
     return lab
+
+
+def touch(host: Host) -> None:
+    """Note that somebody works in this lab: `halab down` asks, and the cache takes no disks."""
+    _saved.untouched(host.paths).unlink(missing_ok=True)
 
 
 def rerun_inside(*, machine: bool = False) -> int:
@@ -220,6 +226,10 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
         same_settings(host, settings)
         if host.survives:
             system_host.admit_again(settings, port=not host.process)
+    elif _saved.resumable(host.paths):  # So does a lab that is stopped.
+        same_settings(host, settings)
+        _same_image(host)
+        doctor.require_memory(settings)
     elif golden:
         facts = _prepare(host, golden)
     else:
@@ -227,6 +237,21 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 
         facts = admit(settings, printer(), agreed=agreed)
     start(host, golden, caller(), facts)
+
+
+def _same_image(host: Host) -> None:
+    """Raise ImageError if the image of a stopped lab was built again, with other packages."""
+    record, golden = host.record, Image(host.settings)
+    if (
+        str(golden.folder) == record.image
+        and golden.built
+        and golden.contents != record.image_digest
+    ):
+        raise ImageError(
+            f"the disks of lab {host.settings.name} need the image {record.image_digest}, "
+            f"but {golden.folder} has newer packages",
+            fix=LOST_IMAGE.replace(", or build it with `halab image`", ""),
+        )
 
 
 def _prepare(host: Host, golden: Image) -> dict[str, object]:
@@ -281,7 +306,9 @@ def same_settings(host: Host, settings: Settings) -> None:
         if key != "timeout_scale" and before != value:
             started = f"lab {settings.name} was started with {key}={before}"
             raise UsageError(
-                f"{started}, but you ask for {key}={value}", fix="halab down, then halab up"
+                f"{started}, but you ask for {key}={value}",
+                fix="use its settings, or another HALAB_NAME; "
+                "to give up its nodes instead: halab down, then halab up",
             )
 
 

@@ -18,9 +18,10 @@ from halab.core.settings import Settings, load
 from halab.host.lab_host import Host
 
 RELEASES = get_args(Settings.model_fields["release"].annotation)
-#: What halab makes in `cache`: images, interrupted builds, and the result of the KVM probe.
+#: What halab makes in `cache`: images, interrupted builds, the KVM probe, the chapters' disks.
 OF_THE_CACHE = re.compile(
     rf"({'|'.join(RELEASES)})-(vm-)?[0-9a-f]{{12}}|\.building-\w+|accelerator\.json|\.lock"
+    "|chapters"
 )
 #: The lock that whoever builds an image holds (`halab.lab.images`).
 BUILDING = ".lock"

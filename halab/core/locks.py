@@ -39,7 +39,7 @@ def only_one(path: Path, what: str) -> Iterator[IO]:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             message = f"{what} is already in progress in this lab; only one can run at a time"
-            raise UsageError(message, fix="wait for it to end, or run `halab down`") from None
+            raise UsageError(message, fix="wait for it to end, or interrupt it") from None
         yield file
 
 

@@ -25,7 +25,7 @@ MARK = Path("/run/halab/lab")
 
 @dataclass(frozen=True)
 class LabPaths:
-    """Where one lab keeps what it has while it runs; `halab down` removes all of it.
+    """Where one lab keeps what it has, also while it is stopped; `halab down` removes all of it.
 
     The lab's owner writes to `keys`, `progress` and `locks`, which have mode 0700 and which nobody
     else can read. Everything else belongs to root.

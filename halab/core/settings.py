@@ -145,9 +145,11 @@ class Settings(BaseSettings):
         1.0, gt=0, le=100, description="Factor for every timeout: 2 if a machine is half as fast."
     )
     state: Path = Field(
-        Path("/var/lib/halab"), description="Folder in which running labs keep their state."
+        Path("/var/lib/halab"), description="Folder in which labs keep their disks and state."
     )
-    cache: Path = Field(Path("/var/cache/halab"), description="Folder of the built images.")
+    cache: Path = Field(
+        Path("/var/cache/halab"), description="Folder of the images, and of the chapters' disks."
+    )
 
     @classmethod
     def settings_customise_sources(

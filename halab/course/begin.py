@@ -8,7 +8,7 @@ from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
 from halab.core.timeouts import eventually, seconds
-from halab.course import chapters, prerequisites
+from halab.course import _resume, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
 from halab.lab.lab import Lab, current
@@ -57,7 +57,7 @@ def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
     except DeadlinePassed as passed:
         lab.close()
         ways = [
-            f'halab.reset("{chapter}") in a cell here (it takes a minute or two)',
+            f'halab.reset("{chapter}") in a cell here (it keeps your cluster for `halab restore`)',
             f"go back to chapter {number:02d}",
         ]
         if number == 1:
@@ -70,7 +70,7 @@ def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
 
 
 def remove_nodes(lab: Lab) -> None:
-    """Remove the nodes and the network of an earlier run.
+    """Remove the nodes and the network of an earlier run; `halab restore` brings them back.
 
     If there are nodes, ask first. A batch run cannot ask, so it only says what it removes. Raises
     UsageError when the student keeps the nodes.
@@ -90,6 +90,7 @@ def remove_nodes(lab: Lab) -> None:
             raise UsageError("your nodes are kept", fix="go on with the next cell")
     else:
         print("there are no nodes to remove")
+    _resume.set_aside(lab, "chapter 01", print)
     lab.down()
 
 

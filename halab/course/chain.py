@@ -63,6 +63,8 @@ class Run:
         self.notebooks = notebooks
         self.folder = folder.absolute() if folder else _new_folder()  # kernels run elsewhere
         self.path = self.folder / "report.json"
+        #: Keep the disks after each chapter? Only a run that began with an empty lab may do so.
+        self.keeps_disks = names[:1] == chapters.names()[:1]
         #: Called before each cell, with the chapter, the cells that are done, and all its cells.
         self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
 
@@ -88,14 +90,15 @@ class Run:
         self._forget_earlier_results()
         os.environ["HALAB_REPORT"] = str(self.path)
         with ExitStack() as stack:
-            kernels = Kernels(stack, len(self.names))
+            kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks)
             for k, name in enumerate(self.names):
                 line(f"{name} …")
                 code = self._chapter(name, kernels.get(k), halfway=partial(kernels.get, k + 1))
                 line(f"{name}: {self._verdict(name, code)}")
                 if code:
                     return code
-                if not self.notebooks:  # `halab reset` promises what the course's own chapters do
+                # `halab reset` promises what the course's own chapters do.
+                if self.keeps_disks and not self.notebooks:
                     checkpoints.keep(self.lab, chapters.up_to(name), line)
                 kernels.end(k)
         return 0
@@ -198,8 +201,9 @@ def _new_folder() -> Path:
 class Kernels:
     """The kernels of a run, one for each chapter, each started when it is first asked for."""
 
-    def __init__(self, stack: ExitStack, count: int) -> None:
+    def __init__(self, stack: ExitStack, count: int, *, safe_path: bool = False) -> None:
         """`stack` ends, when it is closed, the kernels that still run then."""
+        self._safe_path = safe_path
         self._ends = [stack.enter_context(ExitStack()) for _ in range(count)]
         self._started: dict[int, AsyncKernelManager] = {}
 
@@ -208,7 +212,7 @@ class Kernels:
         if number >= len(self._ends):
             return None
         if number not in self._started:
-            self._started[number] = start_kernel(self._ends[number])
+            self._started[number] = start_kernel(self._ends[number], safe_path=self._safe_path)
         return self._started[number]
 
     def end(self, number: int) -> None:
@@ -216,10 +220,11 @@ class Kernels:
         self._ends[number].close()
 
 
-def start_kernel(stack: ExitStack) -> AsyncKernelManager:
+def start_kernel(stack: ExitStack, *, safe_path: bool = False) -> AsyncKernelManager:
     """Start a kernel of this project that listens on no port; it ends when `stack` is closed.
 
     The kernels that are installed in the user's home are not considered (JUPYTER_PREFER_ENV_PATH).
+    With `safe_path`, it imports nothing from the working directory, which may be a student's.
     """
     os.environ["JUPYTER_PREFER_ENV_PATH"] = "1"
     sockets = stack.enter_context(TemporaryDirectory())
@@ -230,9 +235,12 @@ def start_kernel(stack: ExitStack) -> AsyncKernelManager:
     )
     # Of an installed package the notebooks' folder is no place to write to.
     folder = NOTEBOOKS if IN_CHECKOUT else Path.cwd()
-    run_sync(kernel.start_kernel)(
-        cwd=str(folder), extra_arguments=["--IPKernelApp.exec_lines=import halab.desk.figures"]
-    )
+    options = ["--IPKernelApp.exec_lines=import halab.desk.figures"]
+    env = dict(os.environ)
+    if safe_path:  # Python and IPython each add the working directory
+        env["PYTHONSAFEPATH"] = "1"
+        options.append("--IPKernelApp.ignore_cwd=True")
+    run_sync(kernel.start_kernel)(cwd=str(folder), extra_arguments=options, env=env)
     stack.callback(run_sync(kernel.shutdown_kernel), now=True)
     return kernel
 

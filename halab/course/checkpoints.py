@@ -1,25 +1,37 @@
 """Kept disks: copies of the nodes' disks from the end of a chapter, so that a reset is quick.
 
-They lie in the lab's folder, and `halab down` removes them with it. halab suspends virtual machines
-while it copies their disks. QEMU then writes its cached data to the disks, and the clocks of the
-nodes stand still, so no node misses another one. Containers keep running: their clocks would go on
-during a pause, and the members of the cluster would lose each other.
+They lie in the lab's folder. If nobody has entered the lab, they move on to the cache, where they
+serve other labs, too (`halab.lab._reference`).
+
+halab suspends virtual machines while it copies their disks. QEMU then writes its cached data to the
+disks, and the clocks of the nodes stand still, so no node misses another one. Containers keep
+running: their clocks would go on during a pause, and the members of the cluster would lose each
+other.
 """
 
 from __future__ import annotations
 
 import hashlib
+import secrets
+import shutil
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from halab.cluster import corosync, stonith
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
-from halab.course import prerequisites
+from halab.course import _resume, prerequisites
+from halab.host.broker import Client
+from halab.lab.fence_device import FenceDevice
 
 if TYPE_CHECKING:
+    from halab.host.lab_host import Host
     from halab.lab.lab import Lab
+
+#: A virtual machine without this file unpacks its keys again (`halab.lab.images.machine_disk`).
+UNPACKED = "/etc/.identity"
 
 
 def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
@@ -30,16 +42,24 @@ def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     if not lab.settings.capabilities.keeps_disks:
         return
     if not lab.settings.capabilities.boots_kernel:
-        _copy(lab, _name(done), line)
+        _copy(lab, name_of(done), line)
         return
-    lab.each(lambda node: node.check_output("sync"))
+    lab.each(lambda node: node.check_output("rm -f %s && sync", UNPACKED))
     try:
         lab.each(lambda node: node.suspend())
-        _copy(lab, _name(done), line)
+        _copy(lab, name_of(done), line)
     finally:
         lab.each(lambda node: node.resume())
     # The nodes' clocks stood still while they were suspended.
-    lab.each(lambda node: node.check_output("date --utc --set=@%s", f"{time.time():.3f}"))
+    go_on = "date --utc --set=@%s && touch %s"
+    lab.each(lambda node: node.check_output(go_on, f"{time.time():.3f}", UNPACKED))
+
+
+def has_room(host: Host) -> bool:
+    """True if the broker would keep disks in this lab."""
+    from halab.lab.verbs import ROOM  # a module of the machine's side, which notebooks do not need
+
+    return shutil.disk_usage(host.settings.state).free >= ROOM
 
 
 def _copy(lab: Lab, name: str, line: Callable[[str], None]) -> None:
@@ -53,9 +73,9 @@ def newest(lab: Lab, before: list[Path]) -> int:
     """Return how many of these chapters the newest kept disks hold; 0 for none."""
     if not lab.settings.capabilities.keeps_disks:
         return 0
-    kept = lab.engine.kept_disks()
+    kept = lab.engine.kept_disks() + _in_cache(lab)
     for count in range(len(before), 0, -1):
-        if _name(before[:count]) in kept:
+        if name_of(before[:count]) in kept:
             return count
     return 0
 
@@ -66,18 +86,50 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     The lab must have no nodes. Raises DeadlinePassed when the lab does not get the results of these
     chapters back.
     """
-    lab.engine.restore_disks(_name(done))
+    name = name_of(done)
+    if name in lab.engine.kept_disks():
+        lab.engine.restore_disks(name)
+    else:
+        _take_from_cache(lab, name)
     lab.each(lambda node: node.define())
     lab.up(line)
+    if key := _renew(lab, stonith.KEY):
+        FenceDevice(lab).start(key)
     eventually(
         lambda: prerequisites.reached(lab) >= len(done),
         within="election",
         retry=(HalabError,),
         what=f"the lab is at the end of {done[-1].stem} again",
     )
+    _resume.until_settled(lab)
+    if len(done) > 1 and _renew(lab, corosync.key_file(lab.nodes[0])):
+        lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
 
 
-def _name(done: list[Path]) -> str:
+def _in_cache(lab: Lab) -> list[str]:
+    return Client(lab.settings.paths.broker).ask("reference_disks", list[str])
+
+
+def _take_from_cache(lab: Lab, name: str) -> None:
+    """Give the nodes the disks of the cache, with the SSH keys of this lab."""
+    Client(lab.settings.paths.broker).ask(
+        "take_reference_disks",
+        name=name,
+        host_keys={node.name: lab.keys.host(node.identity) for node in lab},
+        user_key=lab.keys.user_public(),
+    )
+
+
+def _renew(lab: Lab, path: str) -> bytes:
+    """Replace a key that all nodes share, and that other labs know. Empty if there is none."""
+    length = lab.nodes[0].run("stat --format=%%s %s", path).stdout
+    key = secrets.token_bytes(int(length or 0))
+    if key:
+        lab.each(lambda node: node.check_output("cat > %s", path, input=key))
+    return key
+
+
+def name_of(done: list[Path]) -> str:
     """The name of the kept disks. An edit of these notebooks changes it, so none is found then."""
     text = b"".join(path.read_bytes() for path in done)
     return f"{done[-1].stem}-{hashlib.sha256(text).hexdigest()[:12]}"

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from halab.core.errors import LabError
+from halab.core.errors import HalabError, LabError
 from halab.core.files import write_text
 from halab.course import chain, chapters, checkpoints
-from halab.grading import client
+from halab.host.lab_host import RESTART
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
@@ -22,15 +21,15 @@ FORGET = (
     " 2> /dev/null; true"
 )
 #: What to do when a reset failed.
-ANEW = "halab down; halab up"
+ANEW = f"{RESTART}, then reset again; `halab restore` brings your own cluster back"
 
 
 def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     """Bring the lab to the start of a chapter; `line` is called with each line of progress.
 
     The newest kept disks are restored, and the chapters after them are run again. Nodes of an
-    inventory lose their cluster instead, and all chapters from 02 on are run again. Each chapter is
-    graded as always, so the checks of the chapter before verify the state.
+    inventory lose their cluster instead, and all chapters from 02 on are run again. Each chapter
+    that runs is graded as always, and only the disks of a chapter that passed are kept.
 
     Raises UsageError for an unknown chapter, LabError when a chapter on the way does not pass.
     """
@@ -46,13 +45,14 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     folder = lab.settings.paths.reset
     shutil.rmtree(folder, ignore_errors=True)
     done = checkpoints.newest(lab, chapters.up_to(before[-1])) if before else 0
-    if done:
-        _restore(lab, before[done - 1], folder, line)
-    elif before and lab.settings.capabilities.outlives_host:
+    if done and not _restore(lab, before[done - 1], line):
+        done = 0
+    if not done and before and lab.settings.capabilities.outlives_host:
         lab.up(line)  # instead of chapter 01, which switches the host's network off
         done = 1
-    left = before[done:]
-    if left and chain.Run(lab, left, folder=folder).execute(line):
+    run = chain.Run(lab, before[done:], folder=folder)
+    run.keeps_disks = True
+    if run.names and run.execute(line):
         raise LabError(
             f"the lab did not reach the start of {chapter}: a chapter before it does not pass; "
             f"see {folder}",
@@ -62,13 +62,13 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
 
 
-def _restore(lab: Lab, chapter: str, folder: Path, line: Callable[[str], None]) -> None:
-    """Restore the disks that were kept at the end of `chapter`, and grade it again."""
+def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
+    """Restore the disks that were kept at the end of `chapter`. False if they are of no use."""
     line(f"{chapter}, from kept disks …")
-    checkpoints.restore(lab, chapters.up_to(chapter), line)
-    folder.mkdir(parents=True)
-    report = folder / "kept.json"
-    if client.grade([chapter], report).exit_code:
-        raise LabError(
-            f"the kept disks of {chapter} do not pass its checks; see {report}", fix=ANEW
-        )
+    try:
+        checkpoints.restore(lab, chapters.up_to(chapter), line)
+    except HalabError as error:
+        line(f"the kept disks failed, so the chapters run again: {error.one_line}")
+        lab.down()
+        return False
+    return True

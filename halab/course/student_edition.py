@@ -18,6 +18,7 @@ from halab.core.errors import UsageError
 from halab.core.files import make_folder, write_text
 from halab.core.paths import NOTEBOOKS
 from halab.course import chapters, pcs
+from halab.course._merge import stamped
 from halab.course.callouts import add_boxes
 from halab.course.exercises import BEGIN, END, in_notebook
 from halab.course.variant import Variant, adapted, renamed
@@ -44,7 +45,7 @@ Begin with [01-environment](01-environment.ipynb), and do the chapters in order.
   expected and what we saw, and it gives a hint. Your next attempt gets a stronger hint.
 - After an attempt, `halab.solution("NAME")` in a new cell shows one solution.
 - If nothing helps, run `halab reset NN-chapter` in a terminal. It brings the lab to the start of
-  that chapter, with everything before it done.
+  that chapter, with everything before it done. `halab restore` brings your own cluster back.
 - Where a cell asks you to predict, write down your guess before you run the next cells. You learn
   the most when your guess is wrong.
 
@@ -73,7 +74,7 @@ def write_student(folder: Path, variant: Variant | None = None) -> list[Path]:
         made = student_chapter(read(name, node_name), name)
         if variant:
             made.metadata["halab"] |= variant.model_dump()
-        files[f"{name}.ipynb"] = made
+        files[f"{name}.ipynb"] = stamped(made)
     for page in NOTEBOOKS.glob("*.md"):
         files[page.name] = renamed(page.read_text(), node_name or "pacemaker")
     return _write(folder, files)

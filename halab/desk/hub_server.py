@@ -1,8 +1,8 @@
 """The server of one JupyterHub user: a lab, JupyterLab in it, and the proxy that asks the hub.
 
 `halab.desk.hub_spawner` starts this program as root. The proxy runs as the user. It asks the hub
-who has logged in with the browser, and admits only this user (`halab.desk.hub_proxy`). The lab ends
-with the server, so that unused labs do not fill the memory.
+who has logged in with the browser, and admits only this user (`halab.desk.hub_proxy`). The lab
+stops with the server, so that unused labs do not fill the memory. The next server resumes it.
 """
 
 from __future__ import annotations
@@ -55,7 +55,8 @@ def main() -> int:
             # The hub repeats its signal if the end takes long.
             for number in (signal.SIGINT, signal.SIGTERM):
                 signal.signal(number, signal.SIG_IGN)
-            subprocess.run(python("halab", "down"), check=False)
+            end = "stop" if current().settings.capabilities.private_host else "down"
+            subprocess.run(python("halab", end), check=False)
 
 
 def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.socket) -> int:

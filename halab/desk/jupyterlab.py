@@ -24,8 +24,6 @@ from pathlib import Path
 from typing import NoReturn
 from urllib.parse import urlsplit
 
-import nbformat
-
 from halab.core.command import python
 from halab.core.errors import HalabError, LabError, UsageError
 from halab.core.files import make_folder, refuse_untrusted
@@ -34,7 +32,7 @@ from halab.core.settings import Settings
 from halab.core.template import render
 from halab.core.timeouts import seconds
 from halab.course import chapters, student_edition
-from halab.course.upgrade import upgrade
+from halab.desk import _copies
 from halab.desk.cell_timer import DESK
 from halab.desk.proxy import LOG, OWN, PAGE, SOCKET
 from halab.grading.report import Report
@@ -126,31 +124,24 @@ def _only_one(path: Path, page: str) -> None:
 def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
     """Put copies of the chapters, and the pages beside them, into the student's folder.
 
-    A chapter that is there already belongs to the student and stays. One of an older halab is
-    replaced; its answers are carried over, and the old copy is kept (`halab.course.upgrade`).
+    A chapter that is there already gets our corrections, and keeps the student's work
+    (`halab.course.upgrade`). The first page says what happened.
     `base` is the address of the server in the browser, `edition` one of EDITIONS.
     """
     names = chapters.possible(chapters.names(), settings)
-    facts = []
+    facts, notes = [], []
     for name in names:
-        complete = student_edition.read(name, settings.node_name)
-        facts.append(chapters.facts(name, complete))
-        copy = folder / f"{name}.ipynb"
-        if edition == "solved":
-            fresh = student_edition.unexecuted(complete, solved=True)
-        else:
-            fresh = student_edition.student_chapter(complete, name)
-        if not copy.exists():
-            nbformat.write(fresh, copy)
-            continue
-        kept = upgrade(copy, fresh, complete)
-        if kept:
-            print(f"{name} is new, with your answers in it; your old copy is {kept}")
+        facts.append(chapters.facts(name, student_edition.read(name, settings.node_name)))
+        if note := _copies.provide(folder, name, settings.node_name, edition):
+            notes.append(note)
+            print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names
     for page in NOTEBOOKS.glob("*.md"):
         shutil.copy(page, folder)
     points = {name: _points(folder, name, settings.name) for name in names}
     prefix = urlsplit(base).path
-    text = render("welcome.md.j2", chapters=facts, points=points, base=prefix, edition=edition)
+    text = render(
+        "welcome.md.j2", chapters=facts, points=points, base=prefix, edition=edition, notes=notes
+    )
     (folder / WELCOME).write_text(text)
 
 

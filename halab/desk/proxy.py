@@ -107,7 +107,7 @@ def open_jupyterlab(
         )
     if code == 0 and not hub and host.process:
         if container.ends_with_us():
-            line("JupyterLab is closed; the container ends, and the lab in it")
+            line("JupyterLab is closed; the container ends, and its volume keeps the lab")
         else:
             line("JupyterLab is closed; the lab keeps running")
     return code
@@ -288,9 +288,9 @@ def _announce(page: str, line: Callable[[str], None], browser: bool) -> None:
         raise LabError("JupyterLab gives no address of its own", fix="halab lab")
     line(f"JupyterLab is open at\n    {page}")
     if container.ends_with_us():
-        line("Ctrl-C here closes it, and ends the container with the lab in it.")
+        line("Ctrl-C here closes it, and ends the container. Its volume keeps the lab.")
     else:
-        line("Ctrl-C here closes it; the lab keeps running. `halab down` ends the lab.")
+        line("Ctrl-C here closes it; the lab keeps running. `halab stop` stops it.")
     display = "DISPLAY" in os.environ or "WAYLAND_DISPLAY" in os.environ
     if browser and display and os.geteuid() != 0:  # browsers refuse to run as root
         webbrowser.open(page)

@@ -7,6 +7,7 @@ verdicts. A notebook cannot reach this process, nor the report that it keeps amo
 records. When stdin ends, the client is gone: the checks repair what they broke, and end.
 """
 
+import os
 import signal
 import sys
 import threading
@@ -42,7 +43,8 @@ def grade(arguments: list[str]) -> Answer:
 
 def _interrupt_without_client() -> None:
     """Interrupt the main thread when stdin ends."""
-    sys.stdin.buffer.read()
+    while os.read(sys.stdin.fileno(), 4096):  # Python aborts at its end if we hold stdin's buffer
+        pass
     signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
 

@@ -24,7 +24,7 @@ class HostRecord(BaseModel):
     #: The owner's user id, and the name of the owner's group.
     uid: int
     group: str
-    #: Random, new for each start: tells two labs of the same name apart.
+    #: Random, and tells two labs of the same name apart. A lab that resumes keeps it.
     instance: str
     #: When it was started, in UTC (ISO 8601).
     start: str

@@ -1,8 +1,8 @@
 """The lab host: private namespaces with their own libvirtd, where the nodes live and notebooks run.
 
 Its life is apart from that of the nodes: `halab up` on the machine starts it, chapter 01 makes the
-nodes in it, and `halab down` on the machine ends it. When its first process dies, everything in it
-dies with it.
+nodes in it, and `halab stop` or `halab down` on the machine ends it. When its first process dies,
+every process in it dies with it. The lab's folder stays until `halab down`.
 """
 
 import base64
@@ -28,7 +28,7 @@ from halab.core.process import Process
 from halab.core.records import read_record
 from halab.core.settings import PREFIX, Settings
 from halab.core.timeouts import eventually, seconds
-from halab.host import cgroups, student_side
+from halab.host import _saved, cgroups, student_side
 from halab.host.broker import Client
 from halab.host.host_record import HostRecord
 from halab.host.student_side import MARK
@@ -50,6 +50,8 @@ LIBVIRT_READ_ONLY = "/run/libvirt/libvirt-sock-ro"
 IN_FOLDER = 'cd "$0" 2> /dev/null || cd /; exec "$@"'
 #: What always works on a lab that is damaged.
 START_AFRESH = "halab down, then halab up"
+#: What repairs a lab whose files are whole, and loses nothing.
+RESTART = "halab stop, then halab up"
 
 
 @contextmanager
@@ -123,8 +125,9 @@ class Host:
         Raises LabError when there is.
         """
         name = self.settings.name
+        fix = RESTART if kind is Process and self._can_stop else START_AFRESH
         try:
-            record = read_record(path, kind, fix=START_AFRESH)
+            record = read_record(path, kind, fix=fix)
         except LabError:
             if needs_an_end():
                 raise
@@ -134,8 +137,12 @@ class Host:
                 problem = f"lab {name} was started by an older version of halab"
             else:
                 problem = f"lab {name} has lost its record {path}"
-            raise LabError(problem, fix=START_AFRESH)
+            raise LabError(problem, fix=fix)
         return record
+
+    @property
+    def _can_stop(self) -> bool:
+        return self.settings.capabilities.private_host and self.paths.host_record.exists()
 
     def _needs_an_end(self) -> bool:
         """Is there something that only `halab down` ends, whatever the records say?"""
@@ -143,6 +150,7 @@ class Host:
             os.environ.get(INSIDE) == self.settings.name
             or self.find_holder() is not None
             or self.survives
+            or _saved.resumable(self.paths)
         )
 
     # -- what it is ----------------------------------------------------------------------------
@@ -334,13 +342,17 @@ class Host:
                 f"{self.folder} is not the folder of a lab, so it is not removed",
                 fix="choose another `state` or another `name`",
             )
+        self.stop()
+        remove_tree(self.folder)
+
+    def stop(self) -> None:
+        """End the lab host, and remove all of it but its folder. Needs root; safe to repeat."""
         self.end()
         eventually(
             self._no_cgroups,
             within=15,
             what=f"the cgroup folders of lab {self.settings.name} removed",
         )
-        remove_tree(self.folder)
 
     def _no_cgroups(self) -> bool:
         try:

@@ -1,4 +1,4 @@
-"""How a lab host starts or is repaired: its record, its first process, its daemons. Needs root."""
+"""How a lab host starts, also again, or is repaired: its record, its processes. Needs root."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pwd
 import secrets
 import shutil
 import subprocess
+from contextlib import suppress
 from datetime import UTC, datetime
 from importlib import metadata
 from pathlib import Path
@@ -19,9 +20,10 @@ from halab.core.errors import DeadlinePassed, ImageError, LabError, UsageError
 from halab.core.files import private_group
 from halab.core.records import write_record
 from halab.core.timeouts import eventually, seconds
+from halab.host import _saved
 from halab.host.host_record import HostRecord
 from halab.host.idmap import STUDENTS
-from halab.host.lab_host import START_AFRESH
+from halab.host.lab_host import RESTART, START_AFRESH
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -32,6 +34,10 @@ if TYPE_CHECKING:
 ROOM = 64
 #: The longest path of a Unix socket, in bytes (unix(7)).
 LONGEST_SOCKET = 107
+LOST_IMAGE = (
+    "put the image back, or build it with `halab image`; "
+    "to give up the nodes' disks instead: halab down, then halab up"
+)
 NO_ROOM = "free some disk space, or set HALAB_STATE to a folder on another one"
 
 
@@ -57,7 +63,7 @@ def start(
     owner: pwd.struct_passwd,
     facts: dict[str, Any],
 ) -> None:
-    """Start the lab host, or repair one that is half there.
+    """Start the lab host, or repair one that is half there. The disks of a stopped lab stay.
 
     `facts` of the engine are recorded; those of existing machines stand for an image's. Raises
     LabError; UsageError when the lab belongs to another user, or when its path is too long.
@@ -79,9 +85,13 @@ def start(
         _until_ready(host, remaining, lambda: host.process is not None)
         _repair(host, owner)
         return
+    if _saved.resumable(host.paths):
+        _start_again(host, owner)
+        return
     host.remove()
     try:
         _make_folders(host, owner)
+        _saved.untouched(host.paths).touch()
         _save(host, _new_record(host, image, owner, facts), owner)
         _launch(host)
     except BaseException as error:
@@ -92,6 +102,20 @@ def start(
                 fix=NO_ROOM,
             ) from None
         raise
+
+
+def _start_again(host: Host, owner: pwd.struct_passwd) -> None:
+    """Start the lab host of a stopped lab, with its image. Its broker can then boot the nodes."""
+    _require_keys_and_image(host)
+    host.stop()
+    _make_folders(host, owner)
+    record = host.record
+    versions = record.versions | {"kernel": platform.release()}
+    group = grp.getgrgid(owner.pw_gid).gr_name
+    news = {"versions": versions, "uid": owner.pw_uid, "group": group}
+    _save(host, record.model_copy(update=news), owner)
+    _saved.stopped(host.paths).touch()
+    _launch(host)
 
 
 def _refuse_long_path(host: Host) -> None:
@@ -105,12 +129,14 @@ def _refuse_long_path(host: Host) -> None:
 
 def _refuse_other_owners(host: Host, owner: pwd.struct_passwd) -> None:
     record = host.readable_record
-    if record and record.uid != owner.pw_uid and host.running:
-        name = pwd.getpwuid(record.uid).pw_name
-        raise UsageError(
-            f"lab {host.settings.name} belongs to {name}",
-            fix="start your own: HALAB_NAME=another halab up",
-        )
+    if not record or record.uid == owner.pw_uid:
+        return
+    if host.running or (record.two_sides and _saved.resumable(host.paths)):
+        with suppress(KeyError):  # in a new container, the same student may have another id
+            raise UsageError(
+                f"lab {host.settings.name} belongs to {pwd.getpwuid(record.uid).pw_name}",
+                fix="start your own: HALAB_NAME=another halab up",
+            )
 
 
 def _refuse_full_disk(host: Host) -> None:
@@ -203,24 +229,29 @@ def _until_ready(host: Host, within: str | float, lives: Callable[[], bool]) -> 
         eventually(lambda: not lives() or broker.exists(), within=within, every=0.02)
     except DeadlinePassed:
         problem = f"lab {name} runs and does not answer: its socket {broker} is missing"
-        raise LabError(f"{problem}\n{_tail(_log(host))}".rstrip(), fix=START_AFRESH) from None
+        fix = RESTART if host.settings.capabilities.private_host else START_AFRESH
+        raise LabError(f"{problem}\n{_tail(_log(host))}".rstrip(), fix=fix) from None
     if not lives():
         problem = f"the lab host of {name} ended while it started"
         raise LabError(f"{problem}\n{_tail(_log(host))}", fix="halab doctor")
 
 
 def _repair(host: Host, owner: pwd.struct_passwd) -> None:
-    """Start the daemons that are gone again: nodes survive them. Make missing folders anew.
+    """Start the daemons that are gone again: nodes survive them. Make missing folders anew."""
+    _require_keys_and_image(host)
+    _make_folders(host, owner)
+    command = python("halab.host.supervisor", str(host.folder), "repair")
+    run_here(*command, timeout=seconds("boot"), where="host").check(LabError)
 
-    Raises LabError when the owner's keys are gone and nodes were made with them; ImageError.
-    """
+
+def _require_keys_and_image(host: Host) -> None:
+    """Raise LabError when the owner's keys are gone and nodes were made with them; ImageError."""
     name = host.settings.name
     if key := _lost_key(host):
         raise LabError(
             f"lab {name} has lost its SSH key: {key} is missing, and the nodes accept no other",
             fix=START_AFRESH,
         )
-    _make_folders(host, owner)
     record, parts = host.record, []
     if host.settings.capabilities.makes_nodes:
         parts.append(Path(record.image, "rootfs", "sbin"))
@@ -228,9 +259,7 @@ def _repair(host: Host, owner: pwd.struct_passwd) -> None:
         parts.append(Path(record.machine_image, "disk.qcow2"))
     for part in parts:
         if not part.exists():
-            raise ImageError(f"lab {name} has lost its image: {part} is gone", fix=START_AFRESH)
-    command = python("halab.host.supervisor", str(host.folder), "repair")
-    run_here(*command, timeout=seconds("boot"), where="host").check(LabError)
+            raise ImageError(f"lab {name} has lost its image: {part} is gone", fix=LOST_IMAGE)
 
 
 def _lost_key(host: Host) -> Path | None:

@@ -20,6 +20,8 @@ from halab.cluster import pacemaker
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, UsageError, unknown
 from halab.core.settings import Settings, load
+from halab.host import _saved
+from halab.host.broker import Client
 from halab.host.lab_host import Host
 from halab.host.network import LabNetwork, Network
 from halab.lab.engines.base import Engine
@@ -101,6 +103,8 @@ class Lab:
         step. Raises DeadlinePassed, LabError."""
         _guard.require_lab_host(self.settings)
         if self.settings.capabilities.makes_nodes:
+            if _saved.stopped(self.settings.paths).exists():  # or it would make new disks
+                Client(self.settings.paths.broker).ask("resume_cluster", dict)
             line("network")
             self.network.up()
             self.keys.user  # noqa: B018  (made here once, before the threads)

@@ -21,14 +21,16 @@ from pydantic import Base64Bytes, Field
 from halab.access.addresses import Place
 from halab.core.capabilities import NodeState
 from halab.core.command import python
-from halab.core.errors import LabError, unknown
+from halab.core.errors import LabError, UsageError, unknown
 from halab.core.paths import LabPaths
 from halab.core.settings import PREFIX, Identity
 from halab.core.timeouts import SCALE
 from halab.host.broker import Broker, Program
 from halab.host.lab_host import INSIDE, Host
 from halab.host.supervisor import recorded
-from halab.lab import predictions
+from halab.lab import _reference, predictions
+from halab.lab._keeper import Keeper, Resumed
+from halab.lab.disk_files import disk_files
 from halab.lab.engines.selection import engine_for
 from halab.lab.fence_daemon import FenceDaemon
 from halab.lab.lab import Lab
@@ -56,6 +58,8 @@ MOST_KEPT, ROOM = 10, 10 * 10**9
 ProgramName = Annotated[str, Field(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")]
 #: The fence device's key, in base64 (fence_xvm(8): at most 4096 bytes).
 FenceKey = Annotated[Base64Bytes, Field(max_length=4096)]
+#: What replaces a cluster, for the list in `halab status`.
+Reason = Annotated[str, Field(max_length=60, pattern=r"^[a-z0-9 -]+$")]
 #: Seconds that somebody predicts.
 Bound = Annotated[float, Field(gt=0, le=86400)]
 #: Seconds between two observations.
@@ -66,12 +70,13 @@ class Verbs:
     """Every public method is a verb. `Engine` has a method of the same name for most of them."""
 
     def __init__(self, host: Host) -> None:
-        self._settings = host.settings
+        self._host, self._settings = host, host.settings
         self._engine = engine_for(host)
         self._fence = FenceDaemon(host)
         self._nodes = {node.name: node for node in host.settings.identities}
+        self.keeper = Keeper(self._engine, self._fence)
         # A node that starts while its disk is made could lead root's files elsewhere.
-        self._disks = threading.Lock()
+        self._disks = self.keeper.lock
 
     def _node(self, name: str) -> Identity:
         """The node of that name. Raises UsageError for any other text."""
@@ -116,6 +121,7 @@ class Verbs:
     def define(self, node: str) -> None:
         """Let libvirt know the machine."""
         self._engine.define(self._node(node))
+        self.keeper.save()
 
     def console(self, node: str) -> Program:
         """Open the machine's console."""
@@ -124,6 +130,7 @@ class Verbs:
     def undefine(self, node: str) -> None:
         """Let libvirt forget the machine."""
         self._engine.undefine(self._node(node))
+        self.keeper.save()
 
     def remove_others(self) -> None:
         """Remove every domain that is no node."""
@@ -146,6 +153,46 @@ class Verbs:
     def resume(self, node: str) -> None:
         """Let a paused node run on."""
         self._engine.resume(self._node(node))
+
+    # -- whole clusters (`Keeper`, `halab.lab._reference`) --------------------------------------
+
+    def save_cluster(self) -> None:
+        """Write out all that the end of the lab host would lose."""
+        for node in self._nodes.values():
+            self._engine.sync_disk(node)
+        self.keeper.save()
+
+    def resume_cluster(self) -> Resumed:
+        """Boot the nodes of a stopped lab."""
+        return self.keeper.resume()
+
+    def set_cluster_aside(self, by: Reason) -> list[str]:
+        """Keep the cluster, and leave the lab without nodes."""
+        return self.keeper.set_aside(by)
+
+    def bring_cluster_back(self, number: int) -> list[str]:
+        """Exchange the cluster for one that was set aside."""
+        return self.keeper.bring_back(number)
+
+    def reference_disks(self) -> list[str]:
+        """Return the names of the disks that the cache has for this lab."""
+        return _reference.names(self._host)
+
+    def take_reference_disks(
+        self, name: KeptName, host_keys: dict[str, PrivateKey], user_key: PublicKey
+    ) -> None:
+        """Replace all nodes' disks by those of the cache, with these keys on them."""
+        if host_keys.keys() != self._nodes.keys():
+            raise UsageError("every node needs a host key, and no other machine gets one")
+        with self._disks:
+            for node in self._nodes.values():  # none may run while root writes to its disk
+                self._engine.power_off(node)
+            with _reference.using(self._host, name) as folder:
+                self._engine.restore_disks(str(folder))
+            for node in self._nodes.values():
+                key = host_keys[node.name]
+                files = disk_files(self._host, node, key, user_key, configured=False)
+                self._engine.replace_files(node, files)
 
     # -- observe --------------------------------------------------------------------------------
 
@@ -201,6 +248,7 @@ class Verbs:
     def fence_start(self, key: FenceKey | None) -> None:
         """Start the daemon, with a new key or the one that it had."""
         self._fence.start(key)
+        self.keeper.save()
 
     def fence_stop(self) -> None:
         """End the daemon."""
@@ -229,7 +277,10 @@ class Verbs:
 
 def table(host: Host) -> dict[str, Callable[..., object]]:
     """Return the verbs of a lab by name."""
-    verbs = Verbs(host)
+    return _by_name(Verbs(host))
+
+
+def _by_name(verbs: Verbs) -> dict[str, Callable[..., object]]:
     return {name: getattr(verbs, name) for name in vars(Verbs) if not name.startswith("_")}
 
 
@@ -244,10 +295,12 @@ def main() -> None:
         f"{PREFIX}STATE": str(settings.state),
     }
     host = Host(settings)
+    verbs = Verbs(host)
     if settings.capabilities.makes_nodes:
-        over = threading.Event()  # never set: the guard ends with this process
+        over = threading.Event()  # never set: both threads end with this process
+        threading.Thread(target=verbs.keeper.watch, args=(over,), daemon=True).start()
         threading.Thread(target=watch, args=(engine_for(host), over), daemon=True).start()
-    with Broker(paths.starting_broker, record.student, table(host)) as broker:
+    with Broker(paths.starting_broker, record.student, _by_name(verbs)) as broker:
         broker.serve_forever()
 
 

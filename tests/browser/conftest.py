@@ -25,7 +25,7 @@ def live() -> Iterator[Live]:
     """A lab host without nodes; chapter 01 makes them."""
     require_lab()
     with labs() as make:
-        yield make().with_kept_disks()
+        yield make().up("--empty")
 
 
 @pytest.fixture(scope="session")

@@ -24,7 +24,6 @@ from halab.core.settings import PREFIX, Settings
 from halab.course import chapters
 from halab.host.lab_host import INSIDE
 from halab.lab.lab import Lab
-from tests.live import kept
 
 REPOSITORY = Path(__file__).parents[2]
 NUMBER = count(1)
@@ -87,28 +86,18 @@ class Live:
         assert done.ok, done.stderr
         return self
 
-    def with_kept_disks(self) -> "Live":
-        """Start this new lab without nodes; `halab reset` is quick. Returns this lab.
-
-        The lab must have the default settings, because it gets copies of disks of another lab.
-        """
-        self.up("--empty")
-        with kept.store() as shared:
-            kept.take(shared, self.settings.paths)
-        return self
-
     def after(self, chapter: str) -> "Live":
         """Bring this new lab to the end of a chapter, given by its number. Returns this lab.
 
-        As for `with_kept_disks`, the lab must have the default settings.
+        The first lab that needs a chapter runs it, and puts its disks into halab's cache.
         """
-        self.up("--empty")
-        with kept.store() as shared:
-            kept.take(shared, self.settings.paths)
-            done = self.halab("reset", chapters.names()[int(chapter)], timeout=900)
-            assert done.ok, done.stdout + done.stderr
-            kept.share(self.settings.paths, shared)
+        done = self.halab("reset", chapters.names()[int(chapter)], timeout=900)
+        assert done.ok, done.stdout + done.stderr
         return self
+
+    def kill(self) -> None:
+        """Kill the lab's first process, as a reboot of the machine does."""
+        self.lab.host.end()
 
     def within(self, work: Callable[[], Any], timeout: float = 120) -> Any:
         """Call `work()` in a process inside the lab host.

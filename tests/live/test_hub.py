@@ -1,5 +1,6 @@
 """One JupyterHub, two users, one machine: each user has a separate lab."""
 
+import pwd
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from tests.chromium import chromium
 from tests.install.remote_kernel import RemoteKernel
 from tests.live import hubs
 from tests.live.hubs import OTHER, OWNER, USERS
+from tests.live.livelab import Live
 
 pytestmark = [
     pytest.mark.slow,
@@ -25,6 +27,10 @@ pytestmark = [
 
 #: The hub that docs/teachers.md describes.
 CONFIG = 'c.JupyterHub.spawner_class = "halab.desk.hub_spawner.LabSpawner"'
+
+
+def lab_of(user: str) -> Live:
+    return Live({"HALAB_NAME": f"hub-{pwd.getpwnam(user).pw_uid}"})
 
 
 @pytest.fixture
@@ -38,6 +44,7 @@ def users() -> Iterator[None]:
         yield
     finally:
         for name in made:
+            lab_of(name).close()
             subprocess.run(["userdel", "--remove", name], check=False, capture_output=True)
 
 
@@ -102,5 +109,15 @@ def test_two_users_have_labs_of_their_own(hub: httpx.Client) -> None:
 
     for user in USERS:
         hubs.stop(hub, user)
-    labs = Path("/var/lib/halab")
-    eventually(lambda: not list(labs.glob("hub-*")), within="boot", what="both labs have ended")
+    eventually(
+        lambda: not any(lab_of(user).lab.host.process for user in USERS),
+        within="boot",
+        what="both labs have stopped",
+    )
+
+
+def test_the_next_server_has_the_same_nodes(hub: httpx.Client) -> None:
+    start = "import halab; lab = halab.lab(); "
+    server_of(OWNER, hub).run(start + "lab.up(); lab[2].put('mine', '/root/notes')")
+    hubs.stop(hub, OWNER)
+    assert "mine" in server_of(OWNER, hub).run(start + "print(lab[2].get('/root/notes'))")

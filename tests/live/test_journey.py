@@ -124,7 +124,7 @@ def test_the_checks_notice_a_blank_exercise_and_pass_its_solution(
     new_lab: Callable[..., Live],
 ) -> None:
     """A part of `make exercises`, chosen by the commit."""
-    live = new_lab().with_kept_disks()
+    live = new_lab().up("--empty")
     known = [name for name, one in exercises.known().items() if one.chapter in CHAPTERS]
     command = [sys.executable, "-m", "tests.exercises", *sample(known, 1)]
     done = live.halab("exec", "--root", "--", *command, timeout=900)

@@ -148,7 +148,8 @@ def test_a_damaged_record_of_a_lab_is_named_with_the_way_out(live):
                 path.chmod(before.st_mode & 0o777)
                 os.chown(path, before.st_uid, before.st_gid)
             assert done.status == 3 and str(path) in done.stderr, (how, command, done.stderr)
-            assert "fix: halab down, then halab up" in done.stderr
+            end = "stop" if path == paths.process_record else "down"
+            assert f"fix: halab {end}, then halab up" in done.stderr
     assert live.answering() == ALL
 
 
@@ -190,17 +191,17 @@ def test_a_lab_of_version_0_1_is_named_and_down_ends_it(new_lab):
 def test_a_lost_socket_and_lost_keys_are_named_with_the_way_out(live, tmp_path):
     paths = live.settings.paths
     lost = (
-        (paths.broker, "broker.sock is missing"),
-        (paths.keys, "keys/id_ed25519 is missing"),
+        (paths.broker, "broker.sock is missing", "stop"),
+        (paths.keys, "keys/id_ed25519 is missing", "down"),
     )
-    for path, says in lost:
+    for path, says, end in lost:
         path.rename(tmp_path / path.name)
         try:
             done = live.halab("up")
         finally:
             (tmp_path / path.name).rename(path)
         assert done.status == 3 and says in done.stderr, done.stderr
-        assert "fix: halab down, then halab up" in done.stderr
+        assert f"fix: halab {end}, then halab up" in done.stderr
     paths.locks.rmdir()
     live.up()
     assert paths.locks.is_dir() and live.answering() == ALL

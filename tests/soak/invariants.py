@@ -1,6 +1,7 @@
 """What must hold after each operation, whatever it was."""
 
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
@@ -38,6 +39,18 @@ def the_next_commands_work(live: Live) -> None:
         assert live.halab("down").ok
         live.up()
     assert len(live.answering()) == 3
+
+
+@contextmanager
+def a_synced_file_survives(live: Live, number: int, text: str) -> Iterator[None]:
+    """A file that a node has synced before the block is there after it, and after `halab up`."""
+    the_next_commands_work(live)
+    name = live.settings.identity(number).name
+    assert live.halab("ssh", name, f"echo {text} > /root/witness && sync /root/witness").ok
+    yield
+    done = live.halab("up", timeout=200)
+    assert done.ok, done.stderr
+    assert live.halab("ssh", name, "cat /root/witness").stdout == f"{text}\n"
 
 
 def nothing_is_left(live: Live, before: set[str]) -> None:

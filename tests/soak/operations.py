@@ -24,6 +24,7 @@ from halab.core.errors import HalabError
 from halab.drills.faults.catalogue import FAULTS
 from tests.live.hand_ins import write_all
 from tests.live.livelab import Live, finish
+from tests.soak import invariants
 
 #: What halab may answer (docs/exit-codes.md).
 KNOWN = (0, 1, 2, 3)
@@ -34,6 +35,8 @@ COMMANDS = [
     *(["up"],) * 4,
     ["up", "--empty"],
     *(["down"],) * 2,
+    ["stop"],
+    ["restore"],
     ["status"],
     ["doctor"],
     ["check", "01"],
@@ -201,6 +204,29 @@ def a_process_of_the_lab_killed(world: World) -> str:
         victim.send_signal(how)
         return f"{how.name} to {name}"
     return "the process had ended"
+
+
+@operation(weight=5)
+def the_lab_lost_and_resumed(world: World) -> str:
+    """It is stopped, killed or reset. The command that brings it back may be killed, too."""
+    live, how = world.live, world.random.choice(["stop", "kill", "reset"])
+    node, text = world.random.randint(1, 3), world.random.randbytes(8).hex()
+    with invariants.a_synced_file_survives(live, node, text):
+        if how == "kill":
+            live.kill()
+        else:
+            done = live.halab(*(["reset", "01"] if how == "reset" else [how]), timeout=LONGEST)
+            assert done.ok, done.stderr
+        if how == "reset":
+            assert live.halab("restore", timeout=LONGEST).ok
+        elif world.random.random() < 0.5:
+            first = live.start("up")
+            with suppress(subprocess.TimeoutExpired):
+                first.wait(world.random.uniform(0, 6))
+            first.kill()
+            live.kill()
+            how += ", and a kill while it resumed"
+    return how
 
 
 @operation(weight=2)

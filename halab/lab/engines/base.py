@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from halab.access import console
 from halab.access.hypervisor import Hypervisor
 from halab.core.capabilities import Capabilities, NodeState, refused
-from halab.core.errors import UsageError
+from halab.core.errors import LabError, UsageError
 from halab.lab.disk_files import disk_files
 
 if TYPE_CHECKING:
@@ -139,6 +139,20 @@ class Engine(ABC):
         """Forget what the node wrote; safe when there is no disk."""
         raise self._refused("remove disks")
 
+    def attach_disk(self, node: Identity) -> None:
+        """Verify a disk after `detach_disk`, and make it ready to boot.
+
+        Raises LabError when it is damaged."""
+        raise self._refused("boot a stopped node")
+
+    def detach_disk(self, node: Identity) -> None:
+        """Release a node's disk, so that its files can be moved. All nodes must be off."""
+        return  # a disk that is not mounted needs nothing
+
+    def sync_disk(self, node: Identity) -> None:
+        """Ask a running node to write out what a power cut would lose."""
+        return  # a node on this machine's kernel has no cache of its own
+
     def disk(self, node: Identity) -> dict[str, str]:
         """Tell where the parts of the disk are, for people and for tests."""
         raise self._refused("tell where a node's disk is")
@@ -164,7 +178,13 @@ class Engine(ABC):
     def restore_disks(self, name: str) -> None:
         """Replace all nodes' disks by those kept under this name; no node may exist.
 
-        Raises LabError (`keeps_disks`)."""
+        `name` may also be the absolute path of kept disks. Raises LabError (`keeps_disks`)."""
+        raise self._refused("keep disks")
+
+    def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
+        """Replace files of `write_disk` on a restored disk, before it boots (`keeps_disks`).
+
+        Only for disks that no student could change: root may follow their links."""
         raise self._refused("keep disks")
 
     def screenshot(self, node: Identity) -> bytes:
@@ -198,6 +218,12 @@ class Engine(ABC):
 
         Empty where only the node itself can tell."""
         return ""
+
+    def _damaged(self, node: Identity, why: str) -> LabError:
+        return LabError(
+            f"the disk of {node.name} is damaged; halab has deleted nothing: {why.strip()[-400:]}",
+            fix="`halab reset CHAPTER` builds a new cluster, and keeps the disks of this one",
+        )
 
     def _refused(self, what: str) -> UsageError:
         return refused(self.host.settings.engine, what)

@@ -25,7 +25,7 @@ from halab.core.errors import DeadlinePassed, LabError
 from halab.core.template import render
 from halab.core.timeouts import eventually
 from halab.host import cgroups, idmap
-from halab.host.lab_host import START_AFRESH
+from halab.host.lab_host import RESTART, START_AFRESH
 from halab.lab.engines import lxc_observer
 from halab.lab.engines.base import Engine
 
@@ -36,15 +36,26 @@ if TYPE_CHECKING:
 END = "--- end of the file ---"
 #: What a node can write at most. The file takes only the space that is written.
 SIZE = "3G"
-#: Gives a node's disk, `$disk`, a file system of its own, where this machine has loop devices. It
-#: has no journal: no node outlives its lab host. Elsewhere `halab.lab.space_guard` alone limits.
+#: Gives a node's disk, `$disk`, a file system of its own, where this machine has loop devices.
+#: Elsewhere `halab.lab.space_guard` alone limits. The journal lets it survive a crash.
 OWN_FILE_SYSTEM = f"""
 truncate --size={SIZE} "$disk.ext4"
-mkfs.ext4 -q -O ^has_journal "$disk.ext4"
-mount -o loop,nobarrier "$disk.ext4" "$disk" 2>/dev/null || rm "$disk.ext4"
+mkfs.ext4 -q -J size=16 -E lazy_journal_init=1 "$disk.ext4"
+mount -o loop "$disk.ext4" "$disk" 2>/dev/null || rm "$disk.ext4"
+"""
+#: Mounts that file system again. Below status 4, e2fsck(8) has repaired all that it found.
+ATTACH = """
+if test -e "$disk.ext4"; then
+    e2fsck -p "$disk.ext4" >&2 || test $? -lt 4
+    mkdir -p "$disk"
+    mount -o loop "$disk.ext4" "$disk"
+fi
+test -d "$upper/etc" || { echo "its files are missing in $disk" >&2; exit 1; }
 """
 #: Mounts the disk that the node sees.
 MOUNT = 'mount -t overlay overlay -o "lowerdir=$lower,upperdir=$upper,workdir=$work" "$root"'
+#: Without this, a power cut of the machine would leave new files empty (ext4(5), delalloc).
+SYNC = 'test ! -e "$disk.ext4" || sync --file-system "$upper"'
 #: Copies what the node wrote from its disk `$disk` to the folder `$kept`. The node runs on, but at
 #: the end of a chapter it writes very little.
 KEEP = """
@@ -104,7 +115,7 @@ class Lxc(Engine):
             lines.append(f"cat > {target} <<'{END}'\n{text.rstrip()}\n{END}")
             lines.append(f"chmod {mode:o} {target}")
         lines.append(f'chown -R {idmap.BASE}:{idmap.BASE} "$disk"')
-        lines.append(MOUNT)
+        lines += [MOUNT, SYNC]
         self._script(f"make the disk of {node.name}", lines)
 
     def remove_disk(self, node: Identity) -> None:
@@ -135,6 +146,30 @@ class Lxc(Engine):
             raise LabError(
                 f"{mounted} is in the disk of {node.name}, which was not removed", fix=START_AFRESH
             )
+
+    def attach_disk(self, node: Identity) -> None:
+        """Check and mount the node's file system, and then the overlay."""
+        try:
+            self._script("mount it", [*self._names(node), ATTACH, MOUNT])
+        except LabError as error:
+            raise self._damaged(node, error.one_line) from None
+
+    def detach_disk(self, node: Identity) -> None:
+        """Unmount both, and wait for the kernel: it does so for a killed lab host, too."""
+        folder = PurePosixPath(self.disk(node)["root"]).parent
+        self.host.run("umount -l %s; umount -l %s", folder / "root", folder)
+        eventually(
+            lambda: not self.host.run("losetup --associated %s", f"{folder}.ext4").stdout,
+            within="boot",
+            what=f"the disk of {node.name} is not mounted any more",
+        )
+
+    def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
+        """Write through the overlay; each file keeps its owner and its mode."""
+        lines = self._names(node)
+        for path, (text, _) in files.items():
+            lines.append(f"cat > \"$root\"{shlex.quote(path)} <<'{END}'\n{text.rstrip()}\n{END}")
+        self._script(f"write the keys of {node.name}", lines)
 
     def own_files(self, node: Identity) -> list[str]:
         """List the files in the upper layer: those of `write_disk`, and those written since."""
@@ -169,7 +204,7 @@ class Lxc(Engine):
         for node in self.host.settings.identities:
             self.remove_disk(node)
             lines += [*self._names(node), RESTORE, 'rm -rf "$work"; mkdir -p "$work" "$root"']
-            lines += [f'chown {idmap.BASE}:{idmap.BASE} "$work" "$root"', MOUNT]
+            lines += [f'chown {idmap.BASE}:{idmap.BASE} "$work" "$root"', MOUNT, SYNC]
         self._script("restore the disks", lines)
 
     @property
@@ -208,7 +243,7 @@ class Lxc(Engine):
                 self.hypervisor.destroy(node.name)
         raise LabError(
             f"libvirtd does not see the container of {node.name}, after {STARTS} starts",
-            fix="halab down; halab up",
+            fix=RESTART,
         )
 
     def power_off(self, node: Identity) -> None:

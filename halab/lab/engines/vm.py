@@ -149,6 +149,23 @@ class Vm(Engine):
         """Remove overlay and archive; safe when there are none."""
         self.host.run("rm -rf %s", self.disks / node.name)
 
+    def attach_disk(self, node: Identity) -> None:
+        """Check the overlay. Status 3 means leaked clusters, which do no harm (qemu-img(1))."""
+        disk = self.disk(node)
+        command = "tar -tf %s > /dev/null && { qemu-img check -q -f qcow2 %s || test $? = 3; }"
+        result = self.host.run(command, disk["identity"], disk["overlay"], timeout=COPYING)
+        if not result.ok:
+            raise self._damaged(node, result.stderr)
+
+    def sync_disk(self, node: Identity) -> None:
+        """Ask the guest agent: the machine's own kernel holds its newest writes."""
+        if self.state(node) is NodeState.RUNNING:
+            _ask(self.hypervisor, node.name, "/usr/bin/sync")
+
+    def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
+        """Write a new archive. Kept disks lack the mark of a first boot, so they unpack it."""
+        self.host.check_output("cat > %s", self.disk(node)["identity"], input=archive(files))
+
     def own_files(self, node: Identity) -> list[str]:
         """List the files that the machine was given. What it writes goes into the overlay."""
         listed = self.host.check_output("tar -tf %s", self.disk(node)["identity"])

@@ -55,7 +55,7 @@ PACKED = Path("/usr/share/halab")
 #: (`halab.lab.disk_files`).
 #: ShowStatus=no: a container whose console nobody reads stops in the middle of its boot or shutdown
 #: when some 4 KB are waiting there.
-#: force-unsafe-io: a node's disk lives as long as the lab; dpkg need not wait for it (dpkg(1)).
+#: force-unsafe-io: dpkg does not wait for the disk, which makes an installation quick (dpkg(1)).
 #: DefaultTimeoutStopSec: on cgroup v1, systemd 252 sometimes misses that a service in a container
 #: has ended, and would wait 90 s for it at every reboot.
 CUSTOMIZE = """\

@@ -29,6 +29,9 @@ def test_status_for_a_program_is_json() -> None:
         "image_digest": None,
         "nodes": [],
         "run": False,
+        "stopped": False,
+        "size": None,
+        "replaced": [],
     }
 
 

@@ -20,7 +20,7 @@ from tests.unit.core.test_inventory import machine
 ESSENTIAL = {
     "coreutils": (
         "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout tr".split()
-        + ["chroot", "truncate"]
+        + ["chroot", "sync", "truncate"]
     ),
     "dash": ["sh"],
     "dpkg": ["dpkg", "dpkg-deb"],
@@ -59,8 +59,9 @@ BY_HAND: dict[str, tuple[str, str]] = {
     "cli.lab_host_entry.as_root": ("python", "behind variables for env(1)"),
     "cli.lab_host_entry.enter": ("nsenter", "host.door"),
     "cli.lab_host_entry.run_inside": ("nsenter", "host.door"),
+    "lab._keeper._connect": ("nft nsenter", "on the student's side"),
     "lab.engines.lxc._script": (
-        "cat chmod chown cp dirname mkdir mkfs.ext4 mount mv rm truncate",
+        "cat chmod chown cp dirname e2fsck mkdir mkfs.ext4 mount mv rm sync truncate",
         "made for each node",
     ),
     "lab.engines.ssh.agent": ("", "the fence agent that the user's halab.toml names"),

@@ -15,8 +15,10 @@ class OneNode(Lab):
     """A lab whose second node exists. It counts how often its nodes are removed."""
 
     removed = 0
+    kept = False
 
     def down(self, line: object = None) -> None:
+        assert self.kept
         self.removed += 1
 
 
@@ -26,6 +28,7 @@ def lab(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> OneNode:
         return NodeState.RUNNING if node.name == "pacemaker02" else NodeState.ABSENT
 
     monkeypatch.setattr(Node, "state", property(state))
+    monkeypatch.setattr(begin._resume, "set_aside", lambda lab, *_: setattr(lab, "kept", True))
     return OneNode(settings)
 
 

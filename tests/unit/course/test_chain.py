@@ -50,7 +50,7 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
     monkeypatch.setattr(
         chain,
         "start_kernel",
-        lambda end: it.life.append("starts") or end.callback(it.life.append, "ends"),  # type: ignore[attr-defined]
+        lambda end, safe_path: it.life.append("starts") or end.callback(it.life.append, "ends"),  # type: ignore[attr-defined]
     )
     it.life = []  # type: ignore[attr-defined]
     return it
@@ -59,6 +59,17 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
 def test_a_kernel_starts_during_the_chapter_before_and_ends_with_its_own(run: Any) -> None:
     run.execute(lambda line: None)
     assert run.life == ["starts", *["starts", "ends"] * (len(NAMES) - 1), "ends"]
+
+
+@pytest.mark.parametrize(("first", "kept"), [(0, 3), (1, 0)])
+def test_only_a_run_from_the_first_chapter_keeps_disks(run, monkeypatch, first, kept):
+    """A later chapter may run on a student's cluster, or on that of a chapter after it."""
+    seen = []
+    monkeypatch.setattr(chain.checkpoints, "keep", lambda lab, done, line: seen.append(done))
+    other = chain.Run(run.lab, NAMES[first:])
+    other.verdicts = {}
+    other.execute(lambda line: None)
+    assert len(seen) == kept
 
 
 def test_a_good_run_passes_every_chapter_and_is_the_latest(run: Any) -> None:

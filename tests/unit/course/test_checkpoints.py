@@ -77,6 +77,10 @@ def said() -> Iterator[list[str]]:
 @pytest.fixture(autouse=True)
 def reached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(checkpoints.prerequisites, "reached", lambda lab: 2)
+    monkeypatch.setattr(checkpoints._resume, "until_settled", lambda lab: None)
+    monkeypatch.setattr(checkpoints, "_in_cache", lambda lab: [])
+    monkeypatch.setattr(checkpoints, "_renew", lambda lab, path: b"")
+    monkeypatch.setattr(checkpoints.corosync, "key_file", lambda node: "authkey")
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.001")
 
 
@@ -86,8 +90,8 @@ def test_all_nodes_are_suspended_while_their_disks_are_copied(
     checkpoints.keep(lab, done[:1], said.append)
     verbs = [entry.partition(" --")[0] for entry in lab.diary]
     assert verbs == [
-        "check_output one sync",
-        "check_output two sync",
+        "check_output one rm -f %s && sync",
+        "check_output two rm -f %s && sync",
         "suspend one",
         "suspend two",
         "mkdir",

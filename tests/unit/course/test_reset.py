@@ -16,11 +16,11 @@ NAMES = ["01-environment", "02-corosync", "03-pacemaker"]
 
 @pytest.fixture
 def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """`done` is what was done to it; `there`, `graded` and `ends` are what its parts answer."""
+    """`done` is what was done to it; `there`, `damaged` and `ends` are what its parts answer."""
     lab: Any = SimpleNamespace(
         settings=Settings(state=tmp_path),
         there=0,
-        graded=0,
+        damaged=False,
         ends=0,
     )
     lab.done, lab.down = [], lambda: lab.done.append("down")
@@ -37,14 +37,13 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(reset.chapters, "names", lambda: NAMES)
     monkeypatch.setattr(chain, "Run", FakeRun)
     monkeypatch.setattr(reset.checkpoints, "newest", lambda lab, before: lab.there)
-    monkeypatch.setattr(
-        reset.checkpoints,
-        "restore",
-        lambda lab, done, line: lab.done.append(f"restore {done[-1].stem}"),
-    )
-    monkeypatch.setattr(
-        reset.client, "grade", lambda names, path: SimpleNamespace(exit_code=lab.graded)
-    )
+
+    def restore(lab, done, line):
+        lab.done.append(f"restore {done[-1].stem}")
+        if lab.damaged:
+            raise LabError("no node answers")
+
+    monkeypatch.setattr(reset.checkpoints, "restore", restore)
     return lab
 
 
@@ -73,10 +72,10 @@ def test_machines_of_an_inventory_lose_their_cluster_and_are_not_made_anew(lab: 
     assert lab.done == ["each", "run 02-corosync"]
 
 
-def test_kept_disks_are_graded(lab: Any) -> None:
-    lab.there, lab.graded = 2, 1
-    with pytest.raises(LabError, match="the kept disks of 02-corosync do not pass"):
-        reset.reset_to(lab, "03", print)
+def test_the_chapters_run_again_if_the_kept_disks_fail(lab: Any) -> None:
+    lab.there, lab.damaged = 2, True
+    reset.reset_to(lab, "03", print)
+    assert lab.done == ["down", "restore 02-corosync", "down", "run 01-environment 02-corosync"]
 
 
 def test_a_replay_that_falls_short_is_a_lab_error(lab: Any) -> None:

@@ -8,6 +8,7 @@ from hypothesis import given
 
 from halab.core.errors import UsageError
 from halab.course import student_edition
+from halab.course._merge import stamped
 from halab.course.student_edition import SERIES
 from halab.course.upgrade import upgrade
 from tests.damage import PROPERTY, damaged
@@ -63,7 +64,7 @@ def test_only_cells_for_answers_are_carried_over(tmp_path: Path, editions: Editi
 def test_a_copy_of_this_version_stays_as_it_is(tmp_path: Path, editions: Editions) -> None:
     fresh, complete = editions
     copy = tmp_path / f"{NAME}.ipynb"
-    mine = deepcopy(fresh)
+    mine = stamped(fresh)
     assert mine.metadata["halab"]["version"] == SERIES
     mine.cells[0].source = "my own words"
     nbformat.write(mine, copy)

@@ -199,11 +199,12 @@ def test_a_damaged_record_of_a_lab_host_that_runs_is_named_with_the_way_out(
     assert host.process == holder and host.record.uid == about["uid"]
     path = {"record": settings.paths.host_record, "process": settings.paths.process_record}[name]
     damage(path, text)
-    with pytest.raises(LabError, match=f"{path}(?s:.*)fix: halab down, then halab up") as told:
+    end = "stop" if name == "process" else "down"
+    with pytest.raises(LabError, match=f"{path}(?s:.*)fix: halab {end}, then halab up") as told:
         getattr(host, name)
     assert not isinstance(told.value, HostDown)
     if name == "process":
-        with pytest.raises(LabError, match="halab down"):
+        with pytest.raises(LabError, match="halab stop"):
             host.command_inside("true")
         assert repr(host) == "<lab host halab: damaged>"
 

@@ -207,7 +207,7 @@ def test_a_lab_host_that_is_not_ready_in_time_is_told_with_the_end_of_its_log(
     running.paths.broker.unlink()
     running.paths.logs.mkdir()
     (running.paths.logs / "supervisor.log").write_text("the end\n")
-    says = r"broker.sock is missing\nthe end\n  fix: halab down"
+    says = r"broker.sock is missing\nthe end\n  fix: halab stop"
     with pytest.raises(LabError, match=f"does not answer(?s:.*){says}"):
         startup.start(running, image, ME, {})
 

@@ -55,6 +55,8 @@ class Recorder:
 def engine(monkeypatch: pytest.MonkeyPatch) -> Recorder:
     engine = Recorder()
     monkeypatch.setattr(verbs, "engine_for", lambda host: engine)
+    keeper = SimpleNamespace(lock=threading.Lock(), save=lambda: None)
+    monkeypatch.setattr(verbs, "Keeper", lambda engine, fence: keeper)
     return engine
 
 
@@ -225,4 +227,6 @@ def test_the_student_side_has_a_method_of_its_own_for_each_verb() -> None:
     assert own - about_nodes == {"domain_xml", "disk", "hypervisor"}
     others = {name for name in named - own if "fence" not in name and "stranger" not in name}
     # `halab.grading.client` and `halab.drills.prediction` ask for these.
-    assert others == {"check", "predict"}
+    asked = {"check", "predict"}
+    # The commands about whole clusters, and `halab.course.checkpoints`, ask for the rest.
+    assert {name for name in others if "cluster" not in name and "reference" not in name} == asked

@@ -15,8 +15,8 @@ from tests.unit.core.test_inventory import machine
 
 #: Capability -> the methods that an engine with it has, and another one refuses.
 PROMISED = {
-    "makes_nodes": ("domain_xml", "write_disk", "remove_disk", "disk", "own_files"),
-    "keeps_disks": ("keep_disks", "kept_disks", "restore_disks"),
+    "makes_nodes": ("domain_xml", "write_disk", "attach_disk", "remove_disk", "disk", "own_files"),
+    "keeps_disks": ("keep_disks", "kept_disks", "restore_disks", "replace_files"),
     "has_screen": ("screenshot",),
     "can_pause": ("suspend", "resume"),
     "sees_inside": ("observer",),

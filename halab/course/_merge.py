@@ -1,0 +1,191 @@
+"""Merge a student's copy of a chapter with the chapter as it is now.
+
+Cells are matched by their ids. A copy's stamp says what halab wrote into each cell, so a change of
+ours differs from one of the student. Copies of halab 0.1 and 0.2 have no stamp: there, the answers
+and the added cells are the student's, and all other cells are ours.
+"""
+
+import ast
+import builtins
+import hashlib
+import re
+from collections.abc import Iterable
+from copy import deepcopy
+from dataclasses import dataclass, field
+
+from nbformat import NotebookNode
+from pydantic import BaseModel, ValidationError
+
+from halab._moved import MODULES
+from halab.course.chapters import MISSING
+
+#: The ids of our cells. Editors give a new cell hexadecimal digits.
+OURS = re.compile(r"[0-9]{2}-|check-|pcs-")
+STUB = re.compile(rf"(?m)^[ \t]*#.*\n[ \t]*{MISSING}$")
+
+
+class Stamp(BaseModel):
+    """What halab wrote: id -> digest of each cell, and id -> text of each cell with a stub."""
+
+    cells: dict[str, str]
+    stubs: dict[str, str]
+
+    @classmethod
+    def of(cls, fresh: NotebookNode) -> "Stamp":
+        """The stamp of a chapter in which nobody has written."""
+        cells = {cell.id: _digest(cell.source) for cell in fresh.cells}
+        stubs = {cell.id: cell.source for cell in fresh.cells if STUB.search(cell.source)}
+        return cls(cells=cells, stubs=stubs)
+
+    @classmethod
+    def on(cls, copy: NotebookNode) -> "Stamp | None":
+        """The stamp that a copy carries, if any."""
+        try:
+            return cls.model_validate(copy.metadata.get("halab", {}).get("stamp"))
+        except ValidationError:
+            return None
+
+
+def stamped(fresh: NotebookNode) -> NotebookNode:
+    """Return a new copy of a chapter with its stamp."""
+    made = deepcopy(fresh)
+    made.metadata.setdefault("halab", {})["stamp"] = Stamp.of(fresh).model_dump()
+    return made
+
+
+@dataclass
+class Merged:
+    """The new chapter with the student's work, and what of that work has no place in it."""
+
+    notebook: NotebookNode
+    carried: int = 0
+    problems: list[str] = field(default_factory=list)
+
+
+def merge(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> Merged:
+    """Put the work in `old` into `fresh`. `solutions`: id -> text of each exercise, solved."""
+    stamp = Stamp.on(old)
+    merged = Merged(stamped(fresh))
+    places = {cell.id: cell for cell in merged.notebook.cells}
+    added: dict[str | None, list[NotebookNode]] = {}
+    anchor, seen = None, set()
+    for number, cell in enumerate(deepcopy(old.cells)):
+        name = cell.get("id", "")
+        ours = name in stamp.cells if stamp else name in places or OURS.match(name)
+        if ours and name not in seen:
+            seen.add(name)
+            anchor = name if name in places else anchor
+            if _carry(cell, places.get(name), stamp, solutions, merged):
+                continue
+        if not name or name in places or name in seen:
+            cell["id"] = f"own-{_digest(f'{number} {cell.source}')}"
+        added.setdefault(anchor, []).append(cell)
+        merged.carried += 1
+    if not seen:
+        return Merged(stamped(fresh), problems=["its cells have lost their ids"])
+    merged.notebook.cells = added.get(None, [])
+    for name, cell in places.items():
+        merged.notebook.cells += [cell, *added.get(name, [])]
+    _find_lost_names(old, merged, solutions)
+    return merged
+
+
+def _carry(
+    cell: NotebookNode,
+    place: NotebookNode | None,
+    stamp: Stamp | None,
+    solutions: dict[str, str],
+    merged: Merged,
+) -> bool:
+    """Carry the work in one of our cells to its place. False: add the cell as the student's own."""
+    exercise = cell.id in solutions or cell.metadata.get("nbgrader", {}).get("solution")
+    if stamp:
+        worked = _digest(cell.source) != stamp.cells[cell.id]
+    else:
+        worked = bool(exercise) and _answered(cell, place)
+    if place is not None and place.source == cell.source:
+        _take(place, cell, cell.source)
+    elif not worked:
+        pass
+    elif place is not None and stamp and stamp.cells[cell.id] == _digest(place.source):
+        _take(place, cell, cell.source)  # we have not changed this cell
+        merged.carried += 1
+    elif cell.cell_type != "code":
+        return False
+    elif place is None or cell.id not in solutions:
+        what = "exercise is gone" if exercise else "cell has changed, too"
+        merged.problems.append(f"you wrote in cell {cell.id}, and that {what}")
+    elif _language(cell.source) != _language(place.source):
+        merged.problems.append(f"the exercise in cell {cell.id} needs another kind of answer now")
+    else:
+        before = stamp.stubs.get(cell.id, "") if stamp else ""
+        _take(place, cell, _reframed(cell.source, before, place.source))
+        merged.carried += 1
+    return True
+
+
+def _answered(cell: NotebookNode, place: NotebookNode | None) -> bool:
+    """Without a stamp: the stub is gone, or the student has only added lines."""
+    if MISSING not in cell.source:
+        return True
+    return place is not None and set(place.source.splitlines()) < set(cell.source.splitlines())
+
+
+def _take(place: NotebookNode, cell: NotebookNode, source: str) -> None:
+    """Give a new cell this text, and what the old one has printed."""
+    place.source = source
+    if place.cell_type == cell.cell_type == "code":
+        place.outputs, place.execution_count = cell.outputs, cell.execution_count
+
+
+def _reframed(answered: str, before: str, now: str) -> str:
+    """Put an answer between the lines that surround its stub now, if it is clear where it ends."""
+    old, new = STUB.split(before), STUB.split(now)
+    if len(old) == len(new) == 2 and answered.startswith(old[0]) and answered.endswith(old[1]):
+        return new[0] + answered.removeprefix(old[0]).removesuffix(old[1]) + new[1]
+    return answered
+
+
+def _language(source: str) -> str:
+    """The magic of a cell, such as `%%node`; empty for Python."""
+    return source.split()[0] if source.startswith("%%") else ""
+
+
+def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str]) -> None:
+    """Import the modules of 0.1 that the student's cells use. Report other names that are gone."""
+    code = [cell for cell in merged.notebook.cells if cell.cell_type == "code"]
+    solved = [solutions.get(c.id, "") if MISSING in c.source else c.source for c in code]
+    undefined = _undefined(solved)
+    for cell in code:
+        for name in sorted(undefined & _undefined([cell.source]) & MODULES):
+            cell.source = f"from halab import {name}\n{cell.source}"
+            undefined.remove(name)
+    # Names that the old copy lacked, too, are mistakes or open exercises.
+    if lost := undefined - _undefined(c.source for c in old.cells if c.cell_type == "code"):
+        merged.problems.append(f"with your cells, it would lack `{'`, `'.join(sorted(lost))}`")
+
+
+def _undefined(sources: Iterable[str]) -> set[str]:
+    """The names that these cells use, and that none of them defines."""
+    used, defined = set[str](), set(dir(builtins))
+    for source in sources:
+        try:
+            tree = ast.parse("" if _language(source) else re.sub(r"(?m)^[%!].*", "", source))
+        except (SyntaxError, ValueError, RecursionError):
+            continue
+        for node in ast.walk(tree):
+            if isinstance(node, ast.Name):
+                (used if isinstance(node.ctx, ast.Load) else defined).add(node.id)
+            elif isinstance(node, ast.alias):
+                defined.add((node.asname or node.name).partition(".")[0])
+            elif isinstance(node, ast.arg):
+                defined.add(node.arg)
+            elif name := getattr(node, "name", None):  # def, class, except
+                defined.add(name)
+    return used - defined
+
+
+def _digest(source: str) -> str:
+    """Editors differ in the white space at the ends of lines."""
+    text = "\n".join(line.rstrip() for line in source.strip().splitlines())
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:8]

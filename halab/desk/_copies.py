@@ -1,0 +1,40 @@
+"""Put the student's own copy of a chapter into a folder, or bring the one there up to date."""
+
+from pathlib import Path
+
+import nbformat
+from nbformat import NotebookNode
+
+from halab.course import student_edition
+from halab.course._merge import stamped
+from halab.course.upgrade import _read, _update
+from halab.course.variant import Variant
+
+
+def provide(folder: Path, name: str, node_name: str, edition: str) -> str:
+    """Write or update a chapter. Returns what the student should know, in Markdown, if anything.
+
+    An existing copy keeps its edition and the names of its nodes.
+    """
+    copy = folder / f"{name}.ipynb"
+    solved = edition == "solved"
+    if old := _read(copy):
+        solved = _is_solved(old)
+        if Variant.in_notebook(old) != Variant():
+            node_name = Variant.in_notebook(old).node_name
+    complete = student_edition.read(name, node_name)
+    if solved:
+        fresh = student_edition.unexecuted(complete, solved=True)
+    else:
+        fresh = student_edition.student_chapter(complete, name)
+    if copy.exists():
+        return _update(copy, fresh, complete).note
+    nbformat.write(stamped(fresh), copy)
+    return ""
+
+
+def _is_solved(copy: NotebookNode) -> bool:
+    """A student may paste a solution with its marks, but only students have cells that check."""
+    if any(cell.get("id", "").startswith("check-") for cell in copy.cells):
+        return False
+    return any(student_edition.SOLUTION.search(cell.source) for cell in copy.cells)

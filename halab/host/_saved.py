@@ -1,0 +1,108 @@
+"""What a lab's folder keeps of its cluster when no process of the lab is left.
+
+    nodes/                  the disks
+    records/cluster.json    the rest of the cluster: what the chapters made on the lab host
+    records/stopped         exists from a new start of the lab host until the cluster runs again
+    records/untouched       exists until somebody enters the lab, or runs notebooks of their own
+    records/confined        exists while a hand-in runs in the lab
+    replaced/N/             a cluster that a reset or a run replaced, in the same form
+
+Only root writes these files. `halab.lab._keeper` moves and boots the clusters.
+"""
+
+from contextlib import suppress
+from pathlib import Path
+
+from pydantic import BaseModel
+
+from halab.core.command import run_here
+from halab.core.errors import LabError
+from halab.core.paths import LabPaths
+from halab.core.records import read_record
+
+CLUSTER, ABOUT = "cluster.json", "about.json"
+
+
+class Cluster(BaseModel):
+    """All of a cluster but its disks."""
+
+    #: The nodes that libvirt knows.
+    nodes: list[str] = []
+    bridge: bool = False
+    forwarding: bool = False
+    #: The lab host's tables for IP, as nft(8) lists them.
+    rules: str = ""
+    #: In hexadecimal; None without a fence device.
+    fence_key: str | None = None
+
+
+class Replaced(BaseModel):
+    """A cluster that waits for `halab restore`: what replaced it, and when (ISO 8601)."""
+
+    number: int
+    by: str
+    time: str
+
+
+def cluster(folder: Path) -> Cluster | None:
+    """The record in this folder; None if it is damaged, or if halab 0.2 made the lab."""
+    with suppress(LabError):
+        return read_record(folder / CLUSTER, Cluster, fix="")
+    return None
+
+
+def stopped(paths: LabPaths) -> Path:
+    """The mark of disks that no node uses yet."""
+    return paths.records / "stopped"
+
+
+def untouched(paths: LabPaths) -> Path:
+    """The mark of a lab in which only halab and its own notebooks have worked."""
+    return paths.records / "untouched"
+
+
+def confined(paths: LabPaths) -> Path:
+    """The mark of a lab that grades a hand-in, which must not get our solutions."""
+    return paths.records / "confined"
+
+
+def replaced_folder(paths: LabPaths) -> Path:
+    """The folder of the replaced clusters."""
+    return paths.folder / "replaced"
+
+
+def replaced(paths: LabPaths) -> list[Replaced]:
+    """The replaced clusters, the oldest first. One with a damaged record has no description."""
+    found = []
+    for folder in replaced_folder(paths).glob("[0-9]*"):
+        about = None
+        with suppress(LabError):
+            about = read_record(folder / ABOUT, Replaced, fix="")
+        if folder.name.isdigit():
+            found.append(about or Replaced(number=int(folder.name), by="?", time="?"))
+    return sorted(found, key=lambda one: one.number)
+
+
+def has_disks(paths: LabPaths) -> bool:
+    """True if there is a disk of a node. The student's side sees none."""
+    return any(paths.nodes.glob("*"))
+
+
+def resumable(paths: LabPaths) -> bool:
+    """True if a new lab in this folder would destroy something."""
+    if has_disks(paths) or replaced(paths):
+        return True
+    record = cluster(paths.records)
+    return record is not None and record.bridge
+
+
+def has_work(paths: LabPaths) -> bool:
+    """True if the lab may hold something that our notebooks cannot make again."""
+    return not untouched(paths).exists() and (has_disks(paths) or bool(replaced(paths)))
+
+
+def size(folder: Path) -> int:
+    """The bytes of disk that a folder takes. What is mounted below it does not count."""
+    command = ("du", "--summarize", "--one-file-system", "--block-size=1", str(folder))
+    # du(1) fails for files that vanish while it counts, and prints the sum anyway.
+    return int(run_here(*command, timeout=60).stdout.partition("\t")[0] or 0)

@@ -1,0 +1,71 @@
+"""The cache of the chapters' disks: who fills it, whom it serves, and how large it gets."""
+
+import json
+import os
+
+import pytest
+
+from halab.core.errors import LabError
+from halab.host import _saved
+from halab.host.lab_host import Host
+from halab.lab import _reference
+
+ONE, TWO, THREE = (f"0{k}-chapter-{0:012x}" for k in (1, 2, 3))
+
+
+@pytest.fixture
+def host(settings, about):
+    settings.cache.mkdir(parents=True, exist_ok=True)
+    _saved.untouched(settings.paths).touch()
+    return Host(settings)
+
+
+def keep(host, name):
+    (host.paths.checkpoints / name).mkdir(parents=True)
+    (host.paths.checkpoints / name / "disk").write_bytes(os.urandom(100_000))
+    _reference.publish(host)
+
+
+def test_only_whole_disks_of_a_lab_that_nobody_entered_get_there(host):
+    keep(host, ONE)
+    keep(host, f"{TWO}.part")
+    _saved.untouched(host.paths).unlink()
+    keep(host, THREE)
+    assert _reference.names(host) == [ONE]
+    assert (host.settings.cache / _reference.FOLDER).stat().st_mode & 0o777 == 0o700
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "served"),
+    [("name", "other", True), ("nodes", 4, False), ("virtual_ip", "192.168.100.99", False)],
+)
+def test_they_serve_labs_with_the_same_settings(host, about, key, value, served):
+    keep(host, ONE)
+    about["settings"][key] = value
+    host.paths.host_record.write_text(json.dumps(about))
+    assert _reference.names(host) == [ONE] * served
+
+
+def test_they_serve_no_other_image(host, about):
+    keep(host, ONE)
+    host.paths.host_record.write_text(json.dumps(about | {"image_digest": "newer"}))
+    assert _reference.names(host) == []
+
+
+def test_they_serve_no_hand_in(host):
+    keep(host, ONE)
+    _saved.confined(host.paths).touch()
+    with pytest.raises(LabError), _reference.using(host, ONE):
+        pass
+
+
+def test_those_that_nobody_used_go_first(host, monkeypatch):
+    monkeypatch.setattr(_reference, "LARGEST", 250_000)
+    keep(host, ONE)
+    keep(host, TWO)
+    with _reference.using(host, TWO) as folder:
+        os.utime(folder, (0, 0))
+    with _reference.using(host, ONE):
+        pass
+    keep(host, THREE)
+    assert _reference.names(host) == [ONE, THREE]
