@@ -20,6 +20,7 @@ NAMED = {
     "chapters": ["live/test_nbval.py", "live/test_nbgrader.py", "live/test_plain_tools.py"],
     "grades": ["live/test_journey.py", "live/test_class.py"],
     "faults": ["live/test_faults.py", "live/test_fencing.py", "live/test_packet_filter.py"],
+    "kept": ["live/test_resume.py", "live/test_released.py"],
     "machine": ALONE,
     "readme": ["install/test_readme.py"],
     "container": ["install/test_container.py"],

@@ -64,8 +64,9 @@ Some waits cannot be shorter:
 - **A check that fails** waits one second, and then watches the cluster for at least three more. It
   must watch for as long as corosync needs to notice a lost member. Otherwise a correct cluster
   could fail while it is still changing.
-- **`halab reset`** boots the nodes, waits for a membership and a DC, and then checks the result.
-  Each step needs the one before it, so the cores are often idle.
+- **`halab reset`** and a lab that resumes boot the nodes, and wait for a membership, a DC and the
+  resources. Each step needs the one before it, so the cores are often idle. The table shows
+  resets from saved disks.
 - **Chapters 06 and 07** mostly wait for the cluster. Each lost node costs token and consensus, a
   boot, and a join. With fencing, the node also waits before it starts corosync.
 

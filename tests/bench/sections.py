@@ -41,7 +41,7 @@ def nodes() -> Iterator[tuple[str, float]]:
 
 def labs() -> Iterator[tuple[str, float]]:
     """Start labs side by side."""
-    for count in (2, 4, 8):
+    for count in (2, 3):
         yield from up_and_down(nodes=3, labs=count)
 
 
@@ -107,10 +107,12 @@ def finish_chapters() -> None:
 
 
 def reset() -> Iterator[tuple[str, float]]:
-    """Bring the lab to the start of each chapter."""
-    finish_chapters()
-    for number in ("02", "03", "04", "05", "06"):
+    """Bring the lab to the start of each chapter; then stop and resume it."""
+    halab("reset", "07")  # fills the cache
+    for number in ("07", "02", "03", "04", "05", "06"):
         yield f"reset {number}", timed(partial(halab, "reset", number))
+    halab("stop")
+    yield "resume", timed(partial(halab, "up"))
 
 
 def checks() -> Iterator[tuple[str, float]]:

@@ -51,8 +51,7 @@ LINES = [
     Line("`halab up`, 9 nodes", "up 1 x 9", PLAIN, "plain up 1 x 9"),
     Line("`halab up`, 16 nodes", "up 1 x 16", PLAIN, "plain up 1 x 16"),
     Line("`halab up`, 2 labs side by side", "up 2 x 3", PLAIN, "plain up 2 x 3"),
-    Line("`halab up`, 4 labs side by side", "up 4 x 3", PLAIN, "plain up 4 x 3"),
-    Line("`halab up`, 8 labs side by side", "up 8 x 3", PLAIN, "plain up 8 x 3"),
+    Line("`halab up`, 3 labs side by side", "up 3 x 3", PLAIN, "plain up 3 x 3"),
     Line("`halab down`", "down 1 x 3", "kill the plain nodes", "plain down 1 x 3"),
     Line("idle lab, memory", "idle memory", PLAIN, "plain memory", "MiB"),
     Line("idle lab, processor time a minute", "idle work", "no lab", "no lab work"),
@@ -79,6 +78,8 @@ LINES = [
     Line("`halab reset 04`", "reset 04", AGAIN, FORMED),
     Line("`halab reset 05`", "reset 05", AGAIN, FORMED),
     Line("`halab reset 06`", "reset 06", AGAIN, FORMED),
+    Line("`halab reset 07`", "reset 07", AGAIN, FORMED),
+    Line("resume a lab after chapter 05", "resume", "`halab reset 06`", "reset 06"),
     Line("`halab drill power-cut`", "drill", "the failover alone", "typed failover"),
     Line("`halab image`", "image", "mmdebstrap, same packages", "plain image"),
 ]

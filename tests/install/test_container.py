@@ -115,6 +115,13 @@ def test_a_first_start_needs_no_network_and_grades_a_chapter(course: Course, wor
     assert report.stat().st_uid == OWNER
 
 
+def test_the_next_container_on_the_volume_has_the_same_nodes(course):
+    done = course("bash", "-c", "halab up && halab ssh pacemaker02 'echo mine > /root/notes'")
+    assert done.returncode == 0, done.stdout + done.stderr
+    done = course("bash", "-c", "halab up && halab ssh pacemaker02 cat /root/notes")
+    assert done.stdout.endswith("mine\n"), done.stdout + done.stderr
+
+
 @pytest.mark.slow
 def test_all_chapters_pass_in_a_container(course: Course, work: Path) -> None:
     done = course("run", minutes=60)

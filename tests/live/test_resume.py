@@ -12,6 +12,7 @@ import pytest
 
 from halab.core.timeouts import eventually
 from halab.host import _saved
+from halab.lab.fence_device import FenceDevice
 from tests.live.livelab import labs
 
 OWN_RULE = 'oifname "eth0" snat to 203.0.113.1'
@@ -178,21 +179,16 @@ def test_other_settings_a_missing_image_and_a_full_disk_delete_nothing(small_dis
         shutil.rmtree(cache)
 
 
-def test_a_folder_of_halab_0_2_resumes(new_lab):
-    """It has disks without a journal, and no record of the cluster."""
+def test_without_its_record_the_fence_device_takes_the_key_of_a_node(new_lab):
     live = new_lab(nodes=2).up()
-    write_notes(live)
     ok(live, "ssh", "pacemaker01", "mkdir /etc/cluster; echo key > /etc/cluster/fence_xvm.key")
     ok(live, "stop")
-    paths = live.settings.paths
-    (paths.records / _saved.CLUSTER).unlink()
-    for disk in paths.nodes.glob("*.ext4"):
-        losetup = ["losetup", "--associated", disk]
-        eventually(lambda: not subprocess.check_output(losetup), within=15)  # noqa: B023
-        subprocess.run(["tune2fs", "-O", "^has_journal", disk], check=True)
-    assert notes(live.up("--empty")) == "mine"
-    ok(live, "ssh", "pacemaker02", "curl -s http://www.example.org/")
-    assert _saved.cluster(paths.records).fence_key == b"key\n".hex()
+    (live.settings.paths.records / _saved.CLUSTER).unlink()
+    live.up()
+    live.kill()  # now the record has it
+    live.up()
+    assert live.within(lambda: FenceDevice(live.lab).running)
+    assert _saved.cluster(live.settings.paths.records).fence_key == b"key\n".hex()
 
 
 def test_down_asks_a_person_but_no_script(new_lab):

@@ -1,0 +1,85 @@
+"""What 0.1 and 0.2 stored opens whole. tests/live/test_released.py has what needs a lab."""
+
+import json
+
+import nbformat
+import pytest
+
+from halab.classes import hand_ins, job
+from halab.classes.results import Results
+from halab.core.settings import load
+from halab.course import chapters, student_edition
+from halab.course.variant import Variant
+from halab.desk.jupyterlab import WELCOME, lay_out
+from halab.grading.report import Report
+from tests.released import DATA, unpack
+
+BASE = "http://127.0.0.1:8888"
+
+
+def cells(path):
+    return nbformat.read(path, as_version=4).cells
+
+
+@pytest.mark.parametrize("release", ["0.1", "0.2"])
+def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tmp_path):
+    work, before = (unpack(f"work-{release}", tmp_path / name) for name in ("work", "before"))
+    lay_out(settings, work, BASE, "student")
+    for old in sorted(before.glob("*.ipynb")):
+        now = "\n".join(cell.source for cell in cells(work / old.name))
+        answers = [c.source for c in cells(old) if c.metadata.get("nbgrader", {}).get("solution")]
+        assert answers and all(text in now for text in [*answers, "A note of my own."])
+        newest = work / f"{old.stem}-new.ipynb"
+        texts = {cell.source for cell in cells(newest if newest.exists() else work / old.name)}
+        for cell in student_edition.student_chapter(student_edition.read(old.stem), old.stem).cells:
+            assert cell.source in texts or chapters.MISSING in cell.source
+    welcome = (work / WELCOME).read_text()
+    for kept in work.glob(f"{release}/*.ipynb"):
+        assert kept.read_bytes() == (before / kept.name).read_bytes()
+        assert f"`{release}/{kept.name}`" in welcome
+    updated = {path: path.read_bytes() for path in work.rglob("*.ipynb")}
+    lay_out(settings, work, BASE, "student")
+    assert {path: path.read_bytes() for path in work.rglob("*.ipynb")} == updated
+
+
+def test_an_answer_of_0_1_gets_the_import_that_its_chapter_had(settings, tmp_path):
+    work = unpack("work-0.1", tmp_path / "work")
+    lay_out(settings, work, BASE, "student")
+    (answer,) = [c.source for c in cells(work / "06-drills.ipynb") if "totem.set_token" in c.source]
+    assert answer.startswith("from halab import totem\n")
+
+
+def settings_in(name, tmp_path):
+    (tmp_path / "halab.toml").write_bytes((DATA / name).read_bytes())
+    (tmp_path / "halab.toml").chmod(0o600)
+    return load()
+
+
+def test_the_settings_of_0_1(tmp_path):
+    found = settings_in("halab-0.1.toml", tmp_path)
+    assert [str(node.address) for node in found.identities] == [f"10.1.2.1{k}" for k in (1, 2, 3)]
+    assert found.machines[2].power.startswith("fence_ipmilan --ip 10.1.3.13")
+
+
+def test_the_settings_of_an_edition_are_still_those_of_its_student(tmp_path):
+    found = settings_in("halab-0.2.toml", tmp_path)
+    assert (found.node_name, found.token_timeout) == ("hadar", 1100)
+    assert (DATA / "halab-0.2.toml").read_text() == Variant.of("ada").toml
+
+
+def test_a_report_of_0_1_keeps_every_field():
+    before = json.loads((DATA / "report-0.1.json").read_text())
+    now = Report.load(DATA / "report-0.1.json").model_dump(mode="json", by_alias=True)
+    assert now["lab"] == before["lab"]
+    for old, new in zip(before["chapters"][0]["checks"], now["chapters"][0]["checks"], strict=True):
+        assert old.items() <= new.items()
+
+
+def test_a_hand_in_and_its_results_of_0_2(tmp_path):
+    unpack("class-0.2", tmp_path)
+    (ada,) = hand_ins.find([tmp_path / "hand-ins"])
+    prepared = job.prepare(ada, ["01-environment"], {})
+    assert prepared.variant == Variant.of("ada")
+    assert "masquerade" in prepared.notebooks["01-environment"]
+    assert chapters.MISSING not in prepared.notebooks["01-environment"]
+    assert Results(tmp_path / "results").known()["ada"].points == 16
