@@ -46,7 +46,7 @@ def draw(rows: Sequence[Row], width: int = WIDE) -> Figure:
         axes.tick_params(axis="y", length=0)
         least = min(row.low / row.floor for row in rows)
         most = max(row.high / row.floor for row in rows)
-        axes.set_xlim(min(least, 1) / 1.1, most * 1.6)
+        axes.set_xlim(min(least, 1) / 1.1, most * max(1.6, most**0.07))  # room for a label
         axes.xaxis.set_major_locator(FixedLocator(TICKS))
         axes.xaxis.set_minor_locator(NullLocator())
         axes.xaxis.set_major_formatter("{x:g}")

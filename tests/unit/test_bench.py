@@ -127,7 +127,7 @@ def test_the_sections_measure_every_line_of_the_table(monkeypatch: pytest.Monkey
             figures[name] = [1.0]
     assert [row.line for row in table.rows(figures)] == table.LINES
     assert {argv[0] for argv in commands} == {
-        *("up", "down", "run", "check", "reset", "drill", "image")
+        *("up", "down", "stop", "run", "check", "reset", "drill", "image")
     }
 
 
