@@ -19,7 +19,7 @@ from halab.access.hypervisor import Hypervisor
 from halab.cluster import fencing, pacemaker, stonith
 from halab.cluster.clock import ClockWatch
 from halab.cluster.fencing import Event
-from halab.core.errors import DeadlinePassed, HalabError, LabError
+from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
 from halab.core.timeouts import eventually, seconds
 from halab.drills import units
 from halab.drills.heal import heal, run_with_quorum
@@ -221,14 +221,12 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
             within="boot",
             what=f"{' and '.join(others)} answer SSH",
         )
-        events = eventually(
-            lambda: fencing.history(other, before),
-            lambda _: True,
+        events, attempts = eventually(
+            lambda: _ask_fencers(survivors, name, before),
             within="boot",
             retry=(HalabError,),
             what=f"{other.name} knows what was fenced",
         )
-        attempts = [line for node in survivors for line in stonith.attempts(node, name, before)]
         if missing:
             lab.each(_forget_requests, survivors)
     clock.check()
@@ -250,8 +248,17 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         doubles=tuple(doubles(observations)),
         late=late(machines.snapshots, name),
         missing=missing,
-        attempts=tuple(attempts),
+        attempts=attempts,
     )
+
+
+def _ask_fencers(
+    survivors: Sequence[Node], victim: str, since: float
+) -> tuple[tuple[Event, ...], tuple[str, ...]]:
+    """The history, and what the fencers tried. A minority may fence a survivor at any moment."""
+    events = fencing.history(survivors[0], since)
+    lines = [line for node in survivors for line in stonith.attempts(node, victim, since)]
+    return events, tuple(lines)
 
 
 def _cut_off(
@@ -314,7 +321,8 @@ def _confirm_off(lab: Lab, node: Node) -> None:
 def _forget_requests(node: Node) -> None:
     """Restart the node's fencer: a request that still waits for a device would hold up the DC, and
     fence the node when it is long back. pacemakerd starts the fencer again."""
-    node.run("kill -KILL $(pidof pacemaker-fenced)")
+    with suppress(Unreachable):  # it has just been fenced, which ends its requests, too
+        node.run("kill -KILL $(pidof pacemaker-fenced)")
 
 
 def _missing(what: str, happened: Callable[[], bool], within: str | float = STEP) -> str:
