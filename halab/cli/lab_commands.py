@@ -25,7 +25,6 @@ from halab.cli.lab_host_entry import (
     started_host,
     waiting,
 )
-from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import full_path
 from halab.core.locks import held
@@ -141,6 +140,8 @@ def _print_status(lab: Lab, seen: dict) -> None:
         screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
     for one in seen["replaced"]:
         what = f"the cluster that {one['by']} replaced on {one['time']}"
+        if one["chapters"]:
+            what += f", with the results of chapter {one['chapters']:02d}"
         screen.print(f"  `halab restore {one['number']}`: {what}")
 
 
@@ -228,24 +229,29 @@ def stop() -> int:
 def down(agreed: bool = False) -> int:
     """End the lab, and remove its cluster.
 
-    Removes the nodes, with everything on them, and the lab host. Inside the lab host, it removes
-    only the nodes. If you type this command and have worked in the lab, it asks first; in a script
-    it does not. `halab stop` keeps the cluster.
+    Removes the nodes, with everything on them, and the lab host. If you type this command and have
+    worked in the lab, it asks first; in a script it does not. `halab stop` keeps the cluster.
+
+    Inside the lab host, it removes only the nodes. Without --yes, `halab restore` brings them back.
 
     Example: halab down
     """
     lab = current()
-    if not agreed and _typed() and _has_work(lab):
+    if lab.host.inside:
+        from halab.course import _resume  # slow to import
+
+        if not agreed:  # here we cannot tell a person from a script
+            _resume.set_aside(lab, "halab down", printer())
+        lab.down(printer())
+        return 0
+    if not agreed and _typed() and _saved.has_work(lab.settings.paths):
         question = (
-            f"This removes the nodes of lab {lab.settings.name}, with your work on them. "
-            "`halab stop` would keep them. Remove them?"
+            f"This removes lab {lab.settings.name}: your work on its nodes, and all that `halab "
+            "restore` could bring back. `halab stop` would keep both. Remove them?"
         )
         if not click.confirm(question):
             screen.print("nothing was removed")
             return 0
-    if lab.host.inside:
-        lab.down(printer())
-        return 0
     sys.argv.append("--yes")  # behind sudo, a script looks like a person
     as_root()
     desk = jupyterlab_open(lab)
@@ -259,12 +265,6 @@ def down(agreed: bool = False) -> int:
 def _mention_jupyterlab(was_open: bool) -> None:
     if was_open:
         screen.print("this also ended JupyterLab; run `halab lab` to open it again")
-
-
-def _has_work(lab: Lab) -> bool:
-    if lab.host.inside:  # notebooks do not see the disks
-        return any(node.state is not NodeState.ABSENT for node in lab)
-    return _saved.has_work(lab.settings.paths)
 
 
 def _typed() -> bool:

@@ -54,6 +54,10 @@ class Commands(click.Group):
         """The command that the first argument names. Raises UsageError with similar names."""
         name = args[0]
         known = self.list_commands(ctx)
+        if name in ("resume", "start"):  # the most similar name, `reset`, would replace the cluster
+            raise UsageError(
+                f'unknown command "{name}"', fix="`halab up` starts or resumes the lab"
+            )
         if name not in known and not name.startswith("-"):
             raise unknown("command", name, known, see="halab --help")
         return super().resolve_command(ctx, args)

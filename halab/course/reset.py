@@ -64,7 +64,7 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
 
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
     """Restore the disks that were kept at the end of `chapter`. False if they are of no use."""
-    line(f"{chapter}, from kept disks …")
+    line(f"the end of {chapter}, from kept disks …")
     try:
         checkpoints.restore(lab, chapters.up_to(chapter), line)
     except HalabError as error:

@@ -78,7 +78,7 @@ def _update(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> _Update:
         return _Update(f"halab could not update `{copy.name}`: {error.strerror}.")
     work = ", with your answers and your own cells in it" if merged.carried else ""
     where = kept.relative_to(copy.parent)
-    return _Update(f"{_link(copy)} is new{work}. Your old copy is `{where}`.", kept)
+    return _Update(f"{_link(copy)} was updated{work}. Your old copy is `{where}`.", kept)
 
 
 def _offer(copy: Path, merged: Merged, fresh: NotebookNode, complete: NotebookNode) -> _Update:

@@ -42,6 +42,8 @@ class Replaced(BaseModel):
     number: int
     by: str
     time: str
+    #: How many chapters had left their result in it; 0 if that is unknown.
+    chapters: int = 0
 
 
 def cluster(folder: Path) -> Cluster | None:

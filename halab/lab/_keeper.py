@@ -143,16 +143,16 @@ class Keeper:
 
     # -- set aside, bring back ------------------------------------------------------------------
 
-    def set_aside(self, by: str) -> list[str]:
-        """Power the nodes off, and keep the cluster; `by` names what replaces it.
+    def set_aside(self, by: str, chapters: int = 0) -> list[str]:
+        """Power the nodes off, and keep the cluster. The arguments are those of `Replaced`.
 
         Returns sentences about what was kept and dropped. Raises LabError before it changes
         anything, if it cannot keep the cluster.
         """
         with self.lock:
-            return self._move_out(by) + self._drop_oldest()
+            return self._move_out(by, chapters) + self._drop_oldest()
 
-    def bring_back(self, number: int) -> list[str]:
+    def bring_back(self, number: int, chapters: int = 0) -> list[str]:
         """Exchange the cluster for a replaced one, which `resume` then boots.
 
         Raises UsageError for an unknown number, and as `set_aside` does.
@@ -161,7 +161,7 @@ class Keeper:
             known = [one.number for one in _saved.replaced(self._paths)]
             if number not in known:
                 raise unknown("cluster", str(number), [str(one) for one in known])
-            lines = self._move_out("halab restore")
+            lines = self._move_out("halab restore", chapters)
             folder = _saved.replaced_folder(self._paths) / str(number)
             _saved.stopped(self._paths).touch()
             (self._paths.records / CLUSTER).unlink(missing_ok=True)
@@ -171,25 +171,26 @@ class Keeper:
             remove_tree(folder)
             return lines
 
-    def _move_out(self, by: str) -> list[str]:
+    def _move_out(self, by: str, chapters: int) -> list[str]:
         """Leave the lab without nodes and without a fence device."""
         lines = []
         if _saved.has_disks(self._paths):
             self.save()
             number = max((one.number for one in _saved.replaced(self._paths)), default=0) + 1
-            new = self._new_folder(number, by)
+            now = datetime.now().astimezone().isoformat(sep=" ", timespec="minutes")
+            new = self._new_folder(Replaced(number=number, by=by, time=now, chapters=chapters))
             # From here on a crash leaves the record as it is, and the next start boots the disks.
             _saved.stopped(self._paths).touch()
             self._unplug()
             folder = new.rename(new.with_name(str(number)))
             _move_all(self._paths.nodes, folder / "nodes")
-            lines.append(f"your cluster is kept; `halab restore {folder.name}` brings it back")
+            lines.append(f"the old cluster is kept; `halab restore {folder.name}` brings it back")
         self._fence.remove()
         _saved.stopped(self._paths).unlink(missing_ok=True)
         self.save()
         return lines
 
-    def _new_folder(self, number: int, by: str) -> Path:
+    def _new_folder(self, about: Replaced) -> Path:
         """Make the folder for the present cluster, with its records. Raises LabError."""
         top = _saved.replaced_folder(self._paths)
         if top.exists() and _saved.size(top) > LARGEST:
@@ -197,11 +198,10 @@ class Keeper:
             raise LabError(problem, fix=f"as root, remove those that you do not need from {top}")
         folder = top / "new"  # it gets its number just before it gets the disks
         remove_tree(folder)
-        now = datetime.now().astimezone().isoformat(sep=" ", timespec="minutes")
         try:
             folder.mkdir(parents=True)
             (folder / "nodes").mkdir(mode=0o700)
-            write_record(folder / ABOUT, Replaced(number=number, by=by, time=now))
+            write_record(folder / ABOUT, about)
             if saved := _saved.cluster(self._paths.records):
                 write_record(folder / CLUSTER, saved, mode=0o600)
         except (OSError, LabError) as error:

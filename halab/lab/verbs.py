@@ -60,6 +60,8 @@ ProgramName = Annotated[str, Field(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0
 FenceKey = Annotated[Base64Bytes, Field(max_length=4096)]
 #: What replaces a cluster, for the list in `halab status`.
 Reason = Annotated[str, Field(max_length=60, pattern=r"^[a-z0-9 -]+$")]
+#: A number of chapters.
+Count = Annotated[int, Field(ge=0, le=99)]
 #: Seconds that somebody predicts.
 Bound = Annotated[float, Field(gt=0, le=86400)]
 #: Seconds between two observations.
@@ -166,13 +168,13 @@ class Verbs:
         """Boot the nodes of a stopped lab."""
         return self.keeper.resume()
 
-    def set_cluster_aside(self, by: Reason) -> list[str]:
+    def set_cluster_aside(self, by: Reason, chapters: Count) -> list[str]:
         """Keep the cluster, and leave the lab without nodes."""
-        return self.keeper.set_aside(by)
+        return self.keeper.set_aside(by, chapters)
 
-    def bring_cluster_back(self, number: int) -> list[str]:
+    def bring_cluster_back(self, number: int, chapters: Count) -> list[str]:
         """Exchange the cluster for one that was set aside."""
-        return self.keeper.bring_back(number)
+        return self.keeper.bring_back(number, chapters)
 
     def reference_disks(self) -> list[str]:
         """Return the names of the disks that the cache has for this lab."""

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -80,8 +81,8 @@ def test_stop_ends_every_process_and_jupyterlabs_start_resumes(cluster):
 def test_a_reset_keeps_the_cluster_and_takes_disks_with_new_keys(cluster):
     assert "halab restore 1" in ok(cluster, "reset", "06")
     assert notes(cluster) == ""
-    assert "halab reset 06-drills" in ok(cluster, "status")
-    ok(cluster, "reset", "01")
+    assert re.search("halab reset 06-drills .* of chapter 05", ok(cluster, "status"))
+    ok(cluster, "exec", "--", "halab", "down")
     ok(cluster, "restore", "1")
     assert_the_same_cluster(cluster)
     assert [one["number"] for one in status(cluster)["replaced"]] == [2]

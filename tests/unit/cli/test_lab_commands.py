@@ -95,3 +95,14 @@ def test_a_program_that_cannot_be_run_exits_2(monkeypatch: pytest.MonkeyPatch) -
     found = halab("exec", "no-such-program")
     assert found.exit_code == 2
     assert "cannot run no-such-program: No such file or directory" in found.output
+
+
+@pytest.mark.parametrize("name", ["resume", "start"])
+def test_a_student_who_wants_to_go_on_is_not_sent_to_reset(name):
+    found = halab(name)
+    assert found.exit_code == 2 and "`halab up`" in found.output and "reset" not in found.output
+
+
+@pytest.mark.usefixtures("inside")
+def test_stop_refuses_to_end_the_lab_host_that_it_runs_in():
+    assert halab("stop").exit_code == 2

@@ -68,7 +68,7 @@ def test_without_an_update_no_byte_changes(course):
 def test_an_untouched_chapter_is_replaced_and_every_old_copy_stays(course):
     for old, new in (("ip_forward=1", "one"), ("one", "two")):
         course.correct("01-09", old, new)
-        assert "is new. Your old copy is" in course.open()
+        assert "was updated. Your old copy is" in course.open()
         assert new in course.source("01-09")
     assert len(list(course.folder.glob("0.*/*.ipynb"))) == 2
     assert course.open() == ""
