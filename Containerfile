@@ -1,13 +1,14 @@
 # The whole course in one image. `make image` builds it; docs/container.md explains it.
 # Nothing here names an architecture: apt, pip and mmdebstrap choose the machine's own.
 
-# Wheels of the locked Python packages that students need. The compiler stays in this stage.
+# Wheels of the locked Python packages that students need, and of setuptools, which builds halab.
+# The compiler stays in this stage.
 FROM debian:13 AS packages
 WORKDIR /source
 COPY halab/cli/install-packages.sh halab/core/programs.txt ./
 RUN sh install-packages.sh $(awk '$1 == "setup" { print $2 }' programs.txt)
 COPY requirements.lock ./
-RUN sed --in-place '/^# group: book/,$d' requirements.lock \
+RUN sed --in-place '/^# group: book/,${/^setuptools==/,/[^\\]$/!d}' requirements.lock \
     && python3 -m venv /opt/halab \
     && /opt/halab/bin/pip wheel --require-hashes --wheel-dir=/wheels -r requirements.lock
 COPY . ./
