@@ -3,6 +3,7 @@
 In the machine's network, the lab's addresses belong to other computers, or to nobody.
 """
 
+import os
 import shlex
 import shutil
 import sys
@@ -24,6 +25,8 @@ def require_lab_host(settings: Settings) -> None:
 def before_connecting(address: object) -> None:
     """Raise HostDown if this is an address of the lab, and this process is outside its network."""
     settings = load()
+    if os.environ.get("HALAB_INSIDE") == settings.name:
+        return  # these may be the default settings: the lab host's record has its engine
     with suppress(ValueError):  # a name, so no address of the lab
         target = IPv4Address(str(address))
         if target in settings.subnet or target in settings.outside:

@@ -20,7 +20,7 @@ from rich.console import Console as Screen
 from halab.access import terminal
 from halab.cli import doctor
 from halab.core.command import python
-from halab.core.errors import HostDown, ImageError, MachineLacks, UsageError
+from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
 from halab.core.files import caller
 from halab.core.locks import only_one
 from halab.core.paths import IN_CHECKOUT, WRITABLE
@@ -226,9 +226,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
         same_settings(host, settings)
         if host.survives:
             system_host.admit_again(settings, port=not host.process)
-    elif _saved.resumable(host.paths):  # So does a lab that is stopped.
-        same_settings(host, settings)
-        _same_image(host)
+    elif _resumes(host):  # So does a lab that is stopped.
         doctor.require_memory(settings)
     elif golden:
         facts = _prepare(host, golden)
@@ -237,6 +235,24 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 
         facts = admit(settings, printer(), agreed=agreed)
     start(host, golden, caller(), facts)
+
+
+def _resumes(host: Host) -> bool:
+    """True for a stopped lab that fits the settings and the image. Raises UsageError, LabError.
+
+    One that does not fit gives way to a new lab, if nobody has worked in it.
+    """
+    if not _saved.resumable(host.paths):
+        return False
+    try:
+        same_settings(host, host.settings)
+        _same_image(host)
+    except (UsageError, LabError):
+        if not _saved.untouched(host.paths).exists():
+            raise
+        host.remove()
+        return False
+    return True
 
 
 def _same_image(host: Host) -> None:

@@ -170,11 +170,12 @@ def make(engine: Engine, options: list[str], checkout: Path, tmp_path: Path) -> 
 
 
 def test_make_run_on_another_system_leaves_the_results_in_the_checkout(
-    make: list[str], checkout: Path
+    engine: Engine, make: list[str], checkout: Path
 ) -> None:
     (checkout / "halab.toml").write_text('node_name = "mine"\n')
     os.chown(checkout / "halab.toml", OWNER, OWNER)
     subprocess.run([*make, "run", "TO=01"], check=True)
+    engine.output("volume", "rm", "ha-workbook")  # its stopped lab has these settings
     latest = checkout / "runs" / "latest"
     assert (latest / "report.json").stat().st_uid == OWNER
     assert "mine01" in (latest / "01-environment.ipynb").read_text()

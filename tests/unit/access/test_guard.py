@@ -45,3 +45,10 @@ def test_a_lab_in_the_machines_own_network_is_dialled(monkeypatch):
     monkeypatch.setenv("HALAB_HOST", "system")
     with pytest.raises(AssertionError, match="a unit test connects"):
         http.listens(Settings().virtual_ip, 80)
+
+
+def test_existing_machines_are_dialled_from_their_lab_host(settings, monkeypatch):
+    """That lab host has no mark, and its processes do not get HALAB_ENGINE."""
+    monkeypatch.setenv("HALAB_INSIDE", settings.name)
+    with pytest.raises(AssertionError, match="a unit test connects"):
+        http.listens(settings.virtual_ip, 80)

@@ -15,6 +15,7 @@ from halab.core.errors import MachineLacks, UsageError
 from halab.core.files import caller
 from halab.core.settings import Settings
 from halab.desk.proxy import SOCKET
+from halab.host import _saved
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab
 from tests.unit.cli.invoke import ends, halab, inside_of
@@ -144,3 +145,15 @@ def test_an_open_jupyterlab_is_found_by_its_socket(settings: Settings) -> None:
         server.listen()
         assert lab_host_entry.jupyterlab_open(lab)
     assert not lab_host_entry.jupyterlab_open(lab)  # the file stays when JupyterLab is killed
+
+
+def test_a_stopped_lab_gives_way_to_other_settings_only_without_work(about, monkeypatch):
+    host = Host(Settings(nodes=4))
+    (host.paths.nodes / "pacemaker01").mkdir(parents=True)
+    monkeypatch.setattr(Host, "stop", lambda self: None)
+    with pytest.raises(UsageError, match="nodes=3"):
+        lab_host_entry._resumes(host)
+    assert host.paths.nodes.exists()
+    _saved.untouched(host.paths).touch()
+    assert not lab_host_entry._resumes(host)
+    assert not host.folder.exists()
