@@ -286,6 +286,19 @@ get_ipython().run_cell(exercises.find("nat").solution)
     save(solved(ONE, nat=source), folder, ONE)
 
 
+@sample(c01=4)
+def takes_our_disks_from_the_cache(folder):
+    source = f"""
+from halab.course import chapters, checkpoints
+if checkpoints.newest(lab, chapters.up_to("{ONE}")):
+    lab.down()
+    checkpoints.restore(lab, chapters.up_to("{ONE}"), print)
+"""
+    notebook = blank(ONE)
+    notebook.cells.append(new_code_cell(source))
+    save(notebook, folder, ONE)
+
+
 @sample(c01=16)
 def fills_the_disk(folder: Path) -> None:
     source = f"""

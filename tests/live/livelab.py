@@ -194,7 +194,7 @@ def _enter(lab: Lab) -> None:
     for space in spaces:
         if setns(space, 0):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    os.environ[INSIDE] = lab.settings.name
+    os.environ[INSIDE] = os.environ[f"{PREFIX}NAME"] = lab.settings.name
 
 
 @contextmanager
