@@ -108,7 +108,7 @@ def _read(copy: Path) -> NotebookNode | None:
         )
     except (OSError, ValueError, TypeError, AttributeError, LookupError, RecursionError):
         return None
-    except nbformat.ValidationError:
+    except (nbformat.ValidationError, AssertionError):  # nbformat asserts that versions are numbers
         return None
 
 

@@ -72,7 +72,9 @@ def test_a_copy_of_this_version_stays_as_it_is(tmp_path: Path, editions: Edition
     assert "my own words" in sources(copy).values()
 
 
-@pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"cells": 1}'])
+@pytest.mark.parametrize(
+    "text", ["", "{", "[]", "{}", '{"cells": 1}', '{"nbformat": 4, "nbformat_minor": "5"}']
+)
 def test_a_file_that_is_no_notebook_stays_as_it_is(
     tmp_path: Path, editions: Editions, text: str
 ) -> None:
