@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 #: A virtual machine without this file unpacks its keys again (`halab.lab.images.machine_disk`).
 UNPACKED = "/etc/.identity"
+#: After so many chapters, these services are part of the lab's state.
+WITH_COROSYNC, WITH_PACEMAKER = 2, 3
 
 
 def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
@@ -101,8 +103,9 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
         retry=(HalabError,),
         what=f"the lab is at the end of {done[-1].stem} again",
     )
-    _resume.until_settled(lab)
-    if len(done) > 1 and _renew(lab, corosync.key_file(lab.nodes[0])):
+    if len(done) >= WITH_PACEMAKER:  # before that, its first election would only cost time
+        _resume.until_settled(lab)
+    if len(done) >= WITH_COROSYNC and _renew(lab, corosync.key_file(lab.nodes[0])):
         lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
 
 
