@@ -73,7 +73,8 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         from halab.course import _resume  # slow to import
 
         whole = _resume.resume(lab, printer())
-    if not whole and not empty:  # it would replace the student's own rule for NAT
+    # `lab.up` replaces the student's own rule for NAT, so a lab that is whole again does without.
+    if not whole and not empty:
         lab.up(printer())
     return 0
 

@@ -28,7 +28,7 @@ from halab.core.settings import PREFIX, Settings, load
 from halab.desk import proxy
 from halab.host import _saved, student_side, system_host
 from halab.host.lab_host import Host, readable
-from halab.host.startup import LOST_IMAGE, start
+from halab.host.startup import start
 from halab.lab.engines.selection import engine_for
 from halab.lab.images.machine_disk import MachineImage
 from halab.lab.images.root_file_system import Image
@@ -266,7 +266,7 @@ def _same_image(host: Host) -> None:
         raise ImageError(
             f"the disks of lab {host.settings.name} need the image {record.image_digest}, "
             f"but {golden.folder} has newer packages",
-            fix=LOST_IMAGE.replace(", or build it with `halab image`", ""),
+            fix="put the old image back; to give up the disks instead: halab down, then halab up",
         )
 
 

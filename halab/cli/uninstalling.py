@@ -16,12 +16,13 @@ from halab.core.locks import lock
 from halab.core.paths import LabPaths
 from halab.core.settings import Settings, load
 from halab.host.lab_host import Host
+from halab.lab import _reference
 
 RELEASES = get_args(Settings.model_fields["release"].annotation)
 #: What halab makes in `cache`: images, interrupted builds, the KVM probe, the chapters' disks.
 OF_THE_CACHE = re.compile(
     rf"({'|'.join(RELEASES)})-(vm-)?[0-9a-f]{{12}}|\.building-\w+|accelerator\.json|\.lock"
-    "|chapters"
+    f"|{_reference.FOLDER}"
 )
 #: The lock that whoever builds an image holds (`halab.lab.images`).
 BUILDING = ".lock"

@@ -4,7 +4,7 @@
     records/cluster.json    the rest of the cluster: what the chapters made on the lab host
     records/stopped         exists from a new start of the lab host until the cluster runs again
     records/untouched       exists until somebody enters the lab, or runs notebooks of their own
-    records/confined        exists while a hand-in runs in the lab
+    records/confined        exists in a lab that grades a hand-in
     replaced/N/             a cluster that a reset or a run replaced, in the same form
 
 Only root writes these files. `halab.lab._keeper` moves and boots the clusters.

@@ -1,4 +1,4 @@
-"""How a lab host starts, also again, or is repaired: its record, its processes. Needs root."""
+"""Start a new or a stopped lab host, or repair one that runs. Needs root."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The reference states: disks from the ends of the chapters, for all labs with the same settings.
 
-They lie in the cache, in `chapters/NAME.KEY`, where only root reads them. NAME is that of kept
+They lie in the cache, in `FOLDER/NAME.KEY`, where only root reads them. NAME is that of kept
 disks (`halab.course.checkpoints`), and KEY stands for the settings and the image. They come only
 from labs that nobody has entered (`halab.host._saved.untouched`). All functions need root.
 """
@@ -19,7 +19,8 @@ from halab.core.locks import lock
 from halab.host import _saved
 from halab.host.lab_host import Host
 
-FOLDER = "chapters"
+#: halab removes what is in it, and the cache may be a folder with a user's own files.
+FOLDER = "halab-reference-disks"
 #: The bytes that all states take at most. Those that were not used for the longest time go first.
 LARGEST = 4 * 10**9
 #: The settings that leave no trace on a node.

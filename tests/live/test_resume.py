@@ -13,6 +13,7 @@ import pytest
 
 from halab.core.timeouts import eventually
 from halab.host import _saved
+from halab.lab import _reference
 from halab.lab.fence_device import FenceDevice
 from tests.live.livelab import labs
 
@@ -112,7 +113,7 @@ def test_a_hand_in_gets_no_disks_from_the_cache(cluster, new_lab):
 
 def test_disks_that_a_student_could_change_never_reach_the_cache(new_lab):
     live = new_lab(nodes=2, node_name="mine").up("--empty")
-    cache = live.settings.cache / "chapters"
+    cache = live.settings.cache / _reference.FOLDER
     before = set(cache.glob("01-*"))
     ok(live, "exec", "--", "true")
     ok(live, "run", "--to", "01")

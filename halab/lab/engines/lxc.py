@@ -169,7 +169,7 @@ class Lxc(Engine):
         lines = self._names(node)
         for path, (text, _) in files.items():
             lines.append(f"cat > \"$root\"{shlex.quote(path)} <<'{END}'\n{text.rstrip()}\n{END}")
-        self._script(f"write the keys of {node.name}", lines)
+        self._script(f"write the keys of {node.name}", [*lines, SYNC])
 
     def own_files(self, node: Identity) -> list[str]:
         """List the files in the upper layer: those of `write_disk`, and those written since."""

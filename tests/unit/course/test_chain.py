@@ -1,10 +1,12 @@
 """One run of the chain: its order, its folder, and whose fault an early end is."""
 
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import nbformat
 import pytest
+from nbclient import NotebookClient
 
 from halab.core.settings import Settings
 from halab.course import chain, chapters
@@ -146,3 +148,15 @@ def test_runs_that_begin_in_the_same_second_have_folders_of_their_own(run: chain
     folders = [chain.Run(run.lab, NAMES).folder for _ in range(5)]
     assert len(set(folders)) == 5
     assert all(folder.parent == chain.RUNS and folder.is_dir() for folder in folders)
+
+
+@pytest.mark.parametrize("safe_path", [True, False])
+def test_only_a_students_notebooks_import_from_the_working_folder(tmp_path, monkeypatch, safe_path):
+    monkeypatch.setattr(chain, "IN_CHECKOUT", False)
+    (tmp_path / "planted.py").touch()
+    notebook = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("import planted")])
+    with ExitStack() as stack:
+        kernel = chain.start_kernel(stack, safe_path=safe_path)
+        NotebookClient(notebook, km=kernel, allow_errors=True, timeout=60).execute()
+    errors = [output.get("ename") for output in notebook.cells[0].outputs]
+    assert errors == ["ModuleNotFoundError"] * safe_path

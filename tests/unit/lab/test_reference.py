@@ -1,10 +1,11 @@
-"""The cache of the chapters' disks: who fills it, whom it serves, and how large it gets."""
+"""The cache of the chapters' disks: its sources, its users and its size."""
 
 import json
 import os
 
 import pytest
 
+from halab.cli import uninstalling
 from halab.core.errors import LabError
 from halab.host import _saved
 from halab.host.lab_host import Host
@@ -69,3 +70,12 @@ def test_those_that_nobody_used_go_first(host, monkeypatch):
         pass
     keep(host, THREE)
     assert _reference.names(host) == [ONE, THREE]
+
+
+def test_a_users_own_folder_in_the_cache_stays(host, monkeypatch):
+    mine = host.settings.cache / "chapters" / "mine"
+    mine.mkdir(parents=True)
+    monkeypatch.setattr(_reference, "LARGEST", 0)
+    keep(host, ONE)
+    uninstalling.remove(host.settings)
+    assert list(host.settings.cache.iterdir()) == [mine.parent] and mine.exists()
