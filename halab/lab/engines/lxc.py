@@ -158,6 +158,9 @@ class Lxc(Engine):
         """Unmount both, and wait for the kernel: it does so for a killed lab host, too."""
         folder = PurePosixPath(self.disk(node)["root"]).parent
         self.host.run("umount -l %s; umount -l %s", folder / "root", folder)
+        # Other mount namespaces may have copies of both. They end with their mount point
+        # (mount_namespaces(7), "Restrictions"). A disk that is a plain folder stays.
+        self.host.run("rmdir %s && mkdir %s", folder, folder)
         eventually(
             lambda: not self.host.run("losetup --associated %s", f"{folder}.ext4").stdout,
             within="boot",

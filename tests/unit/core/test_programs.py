@@ -20,7 +20,7 @@ from tests.unit.core.test_inventory import machine
 ESSENTIAL = {
     "coreutils": (
         "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout tr".split()
-        + ["chroot", "sync", "truncate"]
+        + ["chroot", "rmdir", "sync", "truncate"]
     ),
     "dash": ["sh"],
     "dpkg": ["dpkg", "dpkg-deb"],
