@@ -57,13 +57,11 @@ def crash_tests(lab: Lab, names: list[str]) -> Iterator[Row]:
 
 
 def cluster_tests(lab: Lab, names: list[str]) -> Iterator[Row]:
-    """Run these tests of pacemaker, in one session of cts-lab."""
+    """Run these tests of pacemaker, in one session of cts-lab. They are not timed one by one."""
     if names:
-        start = time.monotonic()
         found = cts.run(lab, names)
-        average = (time.monotonic() - start) / len(names)
         for name in names:
-            yield Row(name, found[name], f"{average:.0f} s on average", "")
+            yield Row(name, found[name], "not timed", "")
 
 
 def lost_points(only: Iterable[str]) -> list[str]:
@@ -121,6 +119,8 @@ def table(lab: Lab, rows: list[Row], lost: list[str]) -> str:
         "",
         'crmsh 5.0.0~rc1 wrongly reports a fenced node as "still alive". So the observers decide',
         "the results of its tests, not crmsh's messages.",
+        "",
+        "pacemaker's tests run together, in one call of `cts-lab`. They are not timed one by one.",
         "",
         f"Afterwards, the checks of chapters 06 and 07 gave {'; '.join(lost) or 'full points'}.",
         "",
