@@ -121,11 +121,11 @@ nbval: setup ## run every chapter on a new lab, and compare its outputs with the
 		$(HALAB) exec -- $(PY) -m tests.nbval; code=$$?; $(HALAB) down; exit $$code
 
 record: setup run ## run every chapter, and store its outputs in notebooks/
-	$(PY) -P -m halab.course.record_outputs
+	$(PY) -m tools.record_outputs
 
 book: ## build a web site with the executed chapters, in build/book/html
 	@PYTHON_GROUP=book sh .ci/setup
-	$(PY) -P -m halab.course.book
+	$(PY) -m tools.book
 
 exercises: setup ## leave every exercise blank, one at a time, and verify that its checks notice
 	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec -- \
@@ -144,7 +144,7 @@ pictures: setup ## redraw the pictures of the README and the book
 	$(PY) -m tests.pictures
 
 drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption
-	$(PY) -P -m halab.drills.campaign
+	$(PY) -m tools.campaign
 
 soak: setup ## test a lab with random commands, crashes and damaged files for an hour (DURATION=10: ten minutes; SEED=7: repeat the run with seed 7)
 	$(PY) -m tests.soak --minutes $(or $(DURATION),60) $(if $(SEED),--seed $(SEED)) --record

@@ -1,7 +1,8 @@
 """What pyproject.toml cannot say: a wheel contains the course, as data of the package.
 
 `notebooks/` and `checks/` become `halab/_data/notebooks` and `halab/_data/checks` in the wheel. An
-editable installation uses those of the checkout (`halab/core/paths.py`).
+editable installation uses those of the checkout (`halab/core/paths.py`). `tools/` comes along only
+because its modules have released names (`halab._moved`).
 """
 
 import shutil
@@ -10,7 +11,7 @@ from pathlib import Path
 from setuptools import setup
 from setuptools.command.build_py import build_py
 
-COURSE = ("notebooks", "checks")
+COURSE = ("notebooks", "checks", "tools")
 LEFT_OUT = shutil.ignore_patterns("__pycache__", ".*", "ruff.toml")
 
 

@@ -27,7 +27,7 @@ print(urllib.request.urlopen(sys.argv[1], timeout=4).read().decode())"""
         "on the host: `ip link add` creates the bridge, `ip link set … up` switches it on, `ip "
         "addr del` removes an address that does not belong there"
     ),
-    more="`lab.network.create_bridge()` creates it as the chapter does",
+    more="run the first cell below the heading The bridge again",
     read="ip-link(8)",
 )
 def test_bridge(lab: Lab) -> None:

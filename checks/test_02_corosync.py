@@ -468,8 +468,8 @@ def test_in_force(lab: Lab) -> None:
     needs=("service",),
     hint=(
         "the key is missing, differs between nodes, or other users can read it: compare `sha256sum "
-        "/etc/corosync/authkey` and `ls -l /etc/corosync/authkey` on all nodes; in Python, mode "
-        "400 is `0o400`"
+        "/etc/corosync/authkey` and `ls -l /etc/corosync/authkey` on all nodes; a copy may "
+        "get another mode"
     ),
     more=(
         "run `corosync-keygen` on one node; copy its file to the others, with owner root and mode "

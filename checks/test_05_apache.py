@@ -16,6 +16,7 @@ from halab.access.http import ask, drops
 from halab.cluster import causes, effective, pacemaker, scheduler, trial
 from halab.cluster.errors import Unobserved
 from halab.cluster.pacemaker import Element
+from halab.core import _course
 from halab.core.errors import HalabError
 from halab.grading.expect import (
     describe,
@@ -167,7 +168,7 @@ def test_page(lab: Lab) -> None:
         "/var/www/html/index.html must say `My Test Site - ` and the node's name, as `uname -n` "
         "prints it on that node"
     ),
-    read="the handbook: each machine's site differs",
+    read="the chapter, Install",
 )
 def test_pages_differ(lab: Lab) -> None:
     """Every node has its own page, which names the node"""
@@ -512,6 +513,8 @@ def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
 )
 def test_tidy(lab: Lab) -> None:
     """ClusterIP and WebSite run, and the cluster has no other resources except fence devices"""
+    later = {name for record in _course.records().values() for name in record.resources}
+    later -= {"ClusterIP", "WebSite"}  # what remains belongs to other chapters
 
     def resources(node: Node) -> dict[str, str]:
         status = pacemaker.status(node)
@@ -520,7 +523,7 @@ def test_tidy(lab: Lab) -> None:
         return {
             name: "runs" if where else stopped
             for name, where in status.resources.items()
-            if name not in status.devices
+            if name not in status.devices and name not in later
         }
 
     require_on_every_node(

@@ -6,12 +6,14 @@ import time
 import pytest
 
 import injected
+import ledger
+import token_timeout
 from facts import watched
 from halab.cluster import corosync, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.process import Process
 from halab.core.timeouts import full_waits
-from halab.drills import ledger, token_timeout, until
+from halab.drills import until
 from halab.grading.expect import describe, require, require_on_every_node
 from halab.lab import predictions
 from halab.lab.lab import Lab
@@ -234,7 +236,7 @@ def test_threshold(lab: Lab, cib: Element) -> None:
         "runtime.config.totem` shows both, in milliseconds"
     ),
     more=(
-        "`token_timeout.set_token(lab, …)` sets the token; with three nodes token + consensus is "
+        "set `token` on every node, then `corosync-cfgtool -R`; with three nodes the sum is "
         "2.2 times (token + 650 ms): `token: 1000` gives 3.63 s"
     ),
     read="corosync.conf(5), token and token_coefficient",
@@ -455,7 +457,7 @@ def test_nothing_failed(cuts: list[Cut]) -> None:
         "the seconds that pacemaker needs to decide and to start the resources"
     ),
     more=(
-        "predict `(token + consensus) / 1000 + 4` seconds with `halab.predict(seconds=expected, "
+        "predict token + consensus + 4, in seconds, with `halab.predict(seconds=expected, "
         "…)`, then run the power cut's cell again"
     ),
     read="the chapter, Break it: the power fails",

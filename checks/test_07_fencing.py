@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 
+import fence_drill
 from facts import only_root_reads
+from fence_drill import Drill
 from halab.cluster import corosync, effective, fencing, pacemaker, stonith
 from halab.core.timeouts import full_waits
-from halab.drills import fence_drill
-from halab.drills.fence_drill import Drill
 from halab.grading.expect import describe, require, require_on_every_node, require_soon
 from halab.lab.fence_daemon import STRANGER
 from halab.lab.fence_device import FenceDevice
@@ -355,8 +355,7 @@ def stranger(lab: Lab) -> Iterator[str]:
         "`groups` names those that they may fence"
     ),
     more=(
-        "`FenceDevice(lab).config` is the right one; `FenceDevice(lab).stop()`, then `.start(key)` "
-        "writes it again"
+        "`device.config` is the right one; `device.stop()`, then `device.start()` writes it again"
     ),
     read="fence_virt.conf(5), GROUPS",
 )
@@ -445,7 +444,7 @@ def test_no_other_caller(lab: Lab) -> None:
         "the daemon runs as root or may do too much: a daemon that takes orders from the network "
         "should have few privileges"
     ),
-    more="`FenceDevice(lab).stop()`, then `.start(key)` replaces a daemon that was started by hand",
+    more="`device.stop()`, then `device.start()` replaces a daemon that was started by hand",
     read="halab.host.power_proxy; setpriv(1)",
 )
 def test_power_only(lab: Lab, stranger: str) -> None:

@@ -2,7 +2,7 @@
 
 Sphinx reads the repository from its root, so that a link between two pages is the same in the
 repository and in the book. This file also joins the generated parts with the command line:
-halab.course.book must not import the commands, which stand above it.
+`tools.book` knows no command.
 """
 
 from functools import partial
@@ -11,7 +11,7 @@ from sphinx.application import Sphinx
 
 from halab import __version__
 from halab.cli.main import main as commands
-from halab.course import book, reference
+from tools import book, reference
 
 project = "The HA workbook"
 version = release = __version__
@@ -20,14 +20,15 @@ include_patterns = [
     "CHANGELOG.md",
     "CONTRIBUTING.md",
     "docs/*.md",
-    "notebooks/*",
+    "notebooks/*.ipynb",
+    "notebooks/*.md",
     "tests/mutants/MATRIX.md",
     "tests/soak/RESULT.md",
     "tests/upstream/RESULT.md",
     "tests/vm/RESULT.md",
 ]
 # Folders that Sphinx need not search for pages.
-exclude_patterns = [".*", "**/.ipynb_checkpoints", "build", "runs", "work", "notebooks/*.json"]
+exclude_patterns = [".*", "**/.ipynb_checkpoints", "build", "runs", "work"]
 
 extensions = ["myst_nb"]
 nb_execution_mode = "off"
@@ -56,7 +57,7 @@ html_theme_options = {
 
 
 def setup(app: Sphinx) -> dict[str, bool]:
-    """Add what halab generates: see `halab.course.book.extend`."""
+    """Add what halab generates: see `tools.book.extend`."""
     parts = {
         "chapters": partial(book.contents, app),
         "failover": partial(book.failover, app),

@@ -1,5 +1,24 @@
-"""`python -m halab`: the same as the command `halab`."""
+"""The entry point of the command `halab`, and of `python -m halab`."""
 
-from halab.cli.main import main
+import sys
 
-main()
+
+def main() -> None:
+    """Prepare this process, then load and run the command."""
+    import signal
+
+    from halab._program import collect_less
+
+    # While the modules load, Ctrl-C ends the command without a traceback. Later,
+    # `halab.cli.lab_host_entry.handle_signals` takes over.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    collect_less()
+    from halab.cli.main import main as command
+
+    command()
+
+
+if __name__ == "__main__":
+    if not sys.flags.safe_path:
+        sys.path.pop(0)  # the working directory, which may be a stranger's
+    main()

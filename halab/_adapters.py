@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from dataclasses import replace
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 from halab.access.addresses import Sight
@@ -13,7 +14,7 @@ from halab.cluster import corosync, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element, milliseconds, nvpairs, truth
 from halab.core.errors import StudentError, UsageError
 from halab.core.timeouts import eventually
-from halab.drills import drill, fence_drill, measure
+from halab.drills import drill, measure
 from halab.drills.heal import _clean_up, heal
 from halab.drills.history import History, Sample
 from halab.drills.probe import Probe
@@ -186,10 +187,11 @@ def key_file(cib: Element) -> str:
     return stonith.KEY
 
 
-def fence_holder(lab: Lab) -> fence_drill.Drill:
+def fence_holder(lab: Lab) -> object:
     """Drill only the node that holds the virtual IP, then heal the lab."""
     holder = eventually(lab.holder, within="resource", what=f"one node holds {lab.virtual_ip}")
     try:
+        fence_drill = import_module("halab.drills.fence_drill")
         return fence_drill.drill(lab, lab.node(holder or ""), served=True)
     finally:
         heal(lab, settings=False)

@@ -1,4 +1,4 @@
-"""The names of version 0.1, and where they are now. Programs for 0.1 run through this table.
+"""The released names that have moved, and where they are now. Old programs run through here.
 
 An old module is an empty module that looks each name up when it is used (PEP 562). Nothing here
 warns: text on stderr costs points in a graded cell. New code uses the new names.
@@ -130,7 +130,6 @@ MOVED = {
     "expect.require": "require seen=observed show=command",
     "export": "grading.export",
     "faults": "drills.faults",
-    "faults.heal": "heal bans=settings",
     "faults_admin": "drills.faults.administration",
     "faults_admin.ask": "drills.heal:run_with_quorum",
     "faults_disk": "drills.faults.disk",
@@ -161,7 +160,6 @@ MOVED = {
     "grading.points": "course.checking:points",
     "grading.run": "grading.runner:run",
     "heal": "drills.heal",
-    "heal.heal": "heal bans=settings",
     "heal.speaker": "quorate_node",
     "heal.tidy": "_adapters:tidy",
     "heal.wrong": "problems",
@@ -318,6 +316,19 @@ MOVED = {
 
 #: The old modules that `from halab import NAME` gives. `lab` and `predict` are functions there.
 MODULES = frozenset(name for name in MOVED if "." not in name) - {"lab", "predict"}
+#: Modules of 0.2 that have left the package -> the folder that has their file now.
+LEFT = {
+    "halab.course.book": "tools",
+    "halab.course.record_outputs": "tools",
+    "halab.course.reference": "tools",
+    "halab.drills.campaign": "tools",
+    "halab.drills.results": "tools",
+    "halab.drills.fence_drill": "checks",
+    "halab.drills.ledger": "checks",
+    "halab.drills.token_timeout": "checks",
+    "halab.drills.two_node": "checks",
+    "halab.lab.fencing_setup": "checks",
+}
 
 
 class Finder:
@@ -326,6 +337,13 @@ class Finder:
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
         """The old module of this name, or None."""
         package, _, module = name.partition(".")
+        if name in LEFT:
+            from importlib.util import spec_from_file_location
+
+            from halab.core.paths import CHECKS
+
+            file = f"{name.rpartition('.')[2]}.py"
+            return spec_from_file_location(name, CHECKS.parent / LEFT[name] / file)
         if package != "halab" or module not in MODULES:
             return None
         return ModuleSpec(name, self)  # type: ignore[arg-type]
@@ -344,6 +362,18 @@ def install() -> None:
     # An import of this module would replace the function `halab.predict`, unless it is loaded.
     sys.modules["halab.predict"] = ModuleType("halab.predict")
     add_old_names("halab.predict")
+    # The same for the function `halab.lab` and the package of that name.
+    import_module("halab.lab")
+    vars(sys.modules["halab"]).pop("lab", None)
+
+
+def of_the_package(name: str) -> Any:
+    """What `halab.NAME` gives for a name of 0.1. Raises AttributeError."""
+    if name == "eventually":  # `require_soon`, which also takes the old keywords
+        return successor("expect", "become")
+    if name not in MODULES:
+        raise AttributeError(f"module 'halab' has no attribute {name!r}")
+    return import_module(f"halab.{name}")
 
 
 def add_old_names(module: str) -> None:

@@ -18,6 +18,7 @@ ALONE = ["live/test_machine.py", "live/test_soak.py"]
 #: Two modules of a part run side by side. The longest ones come first.
 NAMED = {
     "chapters": ["live/test_nbval.py", "live/test_nbgrader.py", "live/test_plain_tools.py"],
+    "lessons": ["live/test_real_servers.py", "live/test_own_chapter.py"],
     "grades": ["live/test_journey.py", "live/test_class.py"],
     "faults": ["live/test_faults.py", "live/test_fencing.py", "live/test_packet_filter.py"],
     "kept": ["live/test_resume.py", "live/test_released.py"],

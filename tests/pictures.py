@@ -19,11 +19,11 @@ from PIL import Image
 from playwright.sync_api import Locator, Page, expect, sync_playwright
 
 from halab.core.paths import NOTEBOOKS
-from halab.course.book import power_cut
 from tests.browser.conftest import started
 from tests.browser.desk import Desk
 from tests.chromium import FLAGS
 from tests.live.livelab import labs
+from tools.book import power_cut
 
 ROOT = Path(__file__).parent.parent
 IMAGES = ROOT / "docs" / "images"

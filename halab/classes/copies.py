@@ -4,10 +4,13 @@ The *release* is the chapter as it is in the student edition. Students edit note
 programs, which lose the ids of cells, rename files and keep old outputs. So halab takes only the
 code from the student, and the text from the release. It leaves out locked cells: they only check,
 and the checks run afterwards, where no notebook can change them.
+
+A notebook from another version of the course does not fit the release. Its own code runs instead.
 """
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from copy import deepcopy
@@ -25,6 +28,8 @@ from halab.course.variant import Variant
 
 #: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
 SHARE = 0.2
+#: A cell that only checks, and its chapter.
+CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
 
 
 @dataclass(frozen=True)
@@ -48,6 +53,8 @@ def copy_of(data: bytes) -> Copy:
     variant = Variant.in_notebook(handed_in)
     chapter = _chapter(handed_in, variant.node_name)
     release = _release(chapter, variant.node_name)
+    if _is_other_version(handed_in, release):
+        return Copy(chapter, variant, _own_code(handed_in, release), ())
     own, added = _matched(handed_in.cells, release.cells)
     made = deepcopy(release)
     made.cells = []
@@ -59,10 +66,41 @@ def copy_of(data: bytes) -> Copy:
             made.cells.append(cell)
         for number, source in enumerate(added[cell.id], 1):
             made.cells.append(new_code_cell(source, id=f"{cell.id}-added-{number}"))
-    for cell in made.cells:
+    return Copy(chapter, variant, _going_on(made), tuple(_notes(release.cells, own)))
+
+
+def _going_on(notebook: NotebookNode) -> NotebookNode:
+    """Let every cell of a notebook run, even after one that fails."""
+    for cell in notebook.cells:
         if cell.cell_type == "code":
             cell.metadata["tags"] = [*cell.metadata.get("tags", []), "raises-exception"]
-    return Copy(chapter, variant, made, tuple(_notes(release.cells, own)))
+    return notebook
+
+
+def _is_other_version(notebook: NotebookNode, release: NotebookNode) -> bool:
+    """True if the notebook has a whole chapter's code, and most of ours is not in it."""
+    ours, theirs = _given_code(release), _given_code(notebook)
+    return 2 * len(ours & theirs) < len(ours) < 3 * len(theirs - ours)
+
+
+def _given_code(notebook: NotebookNode) -> set[str]:
+    """The texts of the code cells that are neither exercises nor checks."""
+    code = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    return {cell.source.strip() for cell in code if not (_is_exercise(cell) or _checks(cell))}
+
+
+def _checks(cell: NotebookNode) -> bool:
+    return CHECK.fullmatch(cell.source.strip()) is not None
+
+
+def _own_code(notebook: NotebookNode, release: NotebookNode) -> NotebookNode:
+    """A notebook with the code of this one, without the cells that check."""
+    made = deepcopy(release)
+    made.cells = [cell for cell in made.cells if "parameters" in cell.metadata.get("tags", [])]
+    for number, cell in enumerate(notebook.cells):
+        if cell.cell_type == "code" and not _checks(cell):
+            made.cells.append(new_code_cell(cell.source, id=f"own-{number}"))
+    return _going_on(made)
 
 
 def _read(data: bytes) -> NotebookNode:
@@ -99,9 +137,13 @@ def _chapter(notebook: NotebookNode, node_name: str) -> str:
         same = [cell for cell in cells if cell.source.strip() in texts or _name(cell) in names]
         shares[chapter] = len(same) / len(cells)
     best = max(shares, key=shares.__getitem__)
-    if shares[best] < SHARE:
-        raise StudentError("the notebook is not a chapter of this course")
-    return best
+    if shares[best] >= SHARE:
+        return best
+    for cell in reversed(notebook.cells):  # another version ends with the same checks
+        found = CHECK.fullmatch(cell.source.strip())
+        if found and found[1] in shares:
+            return found[1]
+    raise StudentError("the notebook is not a chapter of this course")
 
 
 @cache

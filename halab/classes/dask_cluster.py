@@ -21,8 +21,9 @@ from distributed import Client, Reschedule, get_worker
 from halab.classes import pool
 from halab.classes.job import Job, course
 from halab.classes.pool import Began, Graded, Submit
+from halab.core import _course
 from halab.core.errors import DiskFull, LabError, UsageError
-from halab.core.paths import NOTEBOOKS, PACKAGE
+from halab.core.paths import PACKAGE
 
 #: Addresses of schedulers to which nobody can read our connection: it is encrypted, or it stays on
 #: this machine (distributed, "Communications").
@@ -120,8 +121,11 @@ def _settings() -> dict[str, object]:
 def _version() -> str:
     """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
     digest = hashlib.sha256(course().encode())
-    for path in [*sorted(PACKAGE.rglob("*.py")), *sorted(NOTEBOOKS.glob("[0-9][0-9]-*.ipynb"))]:
+    for path in sorted(PACKAGE.rglob("*.py")):
         digest.update(path.read_bytes())
+    for record in _course.records().values():
+        digest.update(record.notebook.read_bytes())
+        digest.update(record.model_dump_json(exclude={"folder"}).encode())
     return digest.hexdigest()
 
 

@@ -42,13 +42,10 @@ NOTEBOOK = 900
 MEMORY, PROCESSES = 4_000_000_000, 6000
 #: Seconds that any other command may take.
 COMMAND = 600
-#: Packs the configuration and the logs of a node, without its keys.
+#: Packs the journal of a node and the paths that follow, without keys.
 FILES = """
 cd /; journalctl --boot --no-pager --lines=5000 > /run/journal.txt
-tar --create --gzip --ignore-failed-read --exclude=authkey --exclude=*.key \\
-    etc/corosync etc/hosts etc/network etc/default/pacemaker etc/apache2/sites-enabled \\
-    var/www var/lib/pacemaker/cib/cib.xml var/log/pacemaker run/journal.txt
-"""
+tar --create --gzip --ignore-failed-read --exclude=authkey --exclude=*.key run/journal.txt"""
 #: In the folder of a job: the executed notebooks, the held-back checks, and the notebook that runs.
 EXECUTED, HELD_BACK, SCRATCH = "executed", "checks", "scratch"
 #: The check that the nodes have started. In this chapter, the student's notebook starts them.
@@ -83,11 +80,10 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
     Ends early when the student changed a program that the checks run. Raises LabError.
     """
     held_back = lab.folder / HELD_BACK if job.checks else None
-    passed = None  # the number of the chapter before, if the student passed it
+    passed = None  # the chapter before, if the student passed it
     for chapter in job.notebooks:
-        number = chapters.number(chapter)
         print(chapter, flush=True)
-        if passed != number - 1:
+        if not passed or passed != chapters._records()[chapter].after:
             _begin_in_new_lab(lab, chapter)
         passed = None
         _run_notebook(lab, chapter, job.notebooks[chapter])
@@ -101,7 +97,7 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
             outcome.report = None
             return
         if not report.exit_code:
-            passed = number
+            passed = chapter
         report.chapters = [*outcome.chapters, *report.chapters]
         outcome.report = report
 
@@ -118,7 +114,7 @@ def _begin_in_new_lab(lab: Commands, chapter: str) -> None:
 
     In the old lab, a program that the student left behind could read them. Raises LabError.
     """
-    limit = COMMAND * chapters.number(chapter)
+    limit = COMMAND * len(chapters.up_to(chapter))
     if lab.run("down") or lab.run("reset", chapter, limit=limit):
         raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
     cgroups.limit(lab.name, memory=MEMORY, processes=PROCESSES)
@@ -234,8 +230,9 @@ class Commands:
 
         They are for the teacher to read; no verdict depends on them.
         """
+        paths = [path[1:] for record in chapters._records().values() for path in record.evidence]
         for node in nodes:
-            packed = self._output(python("halab", "ssh", node, FILES))
+            packed = self._output(python("halab", "ssh", node, " ".join([FILES, *paths])))
             (self.folder / f"{node}.tar.gz").write_bytes(packed)
 
     def _output(self, command: list[str]) -> bytes:

@@ -10,6 +10,7 @@ from pydantic import BaseModel
 
 from halab.classes.copies import Copy, copy_of
 from halab.classes.hand_ins import HandIn, Notebook
+from halab.core import _course
 from halab.core.errors import StudentError
 from halab.core.paths import CHECKS, PACKAGE
 from halab.core.settings import load
@@ -71,6 +72,7 @@ class Outcome(BaseModel):
 def course() -> str:
     """Return a digest of the code that checks, and of what the image of the nodes is made of."""
     files = [*CHECKS.glob("*.py"), *(PACKAGE / "cluster").glob("*.py")]
+    files += [path for folder in _course.own_folders() for path in folder.glob("*.py")]
     # `halab.grading.checker` never loads a conftest.py.
     texts = [path.read_text() for path in sorted(files) if path.name != "conftest.py"]
     return hashlib.sha256("\n".join([Image(load()).digest, *texts]).encode()).hexdigest()[:12]

@@ -19,6 +19,7 @@ from typing import TypeVar
 
 import nbformat
 
+from halab.core import _course
 from halab.core.files import caller, make_folder
 from halab.core.paths import CHECKS, IN_CHECKOUT, NOTEBOOKS, PACKAGE, ROOT, WRITABLE
 from halab.course import chapters, student_edition
@@ -98,7 +99,7 @@ def _rest_of_checkout(host: Host) -> list[Path]:
     """The folders that no notebook needs. `.git`, `build` and `tests` contain solutions."""
     if not IN_CHECKOUT:
         return []
-    needed = [PACKAGE, CHECKS, NOTEBOOKS, *WRITABLE, host.folder]
+    needed = [PACKAGE, CHECKS, NOTEBOOKS, *WRITABLE, *_course.own_folders(), host.folder]
     needed += [Path(sys.prefix), Path(sys.base_prefix), ROOT / "halab.egg-info"]
     found = []
     for path in ROOT.iterdir():
@@ -126,7 +127,10 @@ def _protect_system() -> None:
 @cache
 def _without_solutions() -> dict[Path, str]:
     """Path -> text, for the chapters of the student edition and for the data that they read."""
-    files = {path: path.read_text() for path in NOTEBOOKS.glob("*.json")}
+    files: dict[Path, str] = {}
+    for folder in (NOTEBOOKS, *_course.own_folders()):
+        for pattern in ("*.json", "*.toml", "*.py"):
+            files |= {path: path.read_text() for path in folder.glob(pattern)}
     for name in chapters.names():
         released = student_edition.student_chapter(student_edition.read(name), name)
         files[chapters.path(name)] = nbformat.writes(released)
@@ -134,8 +138,8 @@ def _without_solutions() -> dict[Path, str]:
 
 
 def _replace_notebooks(files: dict[Path, str]) -> None:
-    """Cover `notebooks/` with a folder that has only these files."""
-    _hide([NOTEBOOKS])
+    """Cover the folders of the chapters with ones that have only these files."""
+    _hide(sorted({path.parent for path in files}))
     for path, text in files.items():
         path.write_text(text)
         path.chmod(0o644)

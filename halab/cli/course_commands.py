@@ -8,6 +8,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -30,7 +31,7 @@ from halab.cli.lab_host_entry import (
     started_host,
     touch,
 )
-from halab.core import container
+from halab.core import _course, container
 from halab.core.command import python
 from halab.core.errors import LabError, UsageError
 from halab.core.files import caller, full_path, make_folder, refuse_untrusted, write_text
@@ -235,6 +236,7 @@ def _run_inside(
             _resume.resume(lab, printer())
         the_run = chain.Run(lab, names, folder=results, notebooks=notebooks)
         the_run.keeps_disks = anew
+        the_run.on_branch = partial(_go_to, lab)
         code = _run_progress.execute(the_run)
     table = Table("chapter", "points", "verdict", title=str(the_run.folder))
     for row in summary(the_run.report.chapters):
@@ -243,6 +245,15 @@ def _run_inside(
     if as_json:
         click.echo(export.as_json(the_run.report))
     return code
+
+
+def _go_to(lab: Lab, chapter: str) -> None:
+    """Bring the lab to the start of a chapter, and keep its cluster for `halab restore`."""
+    from halab.course import _resume
+    from halab.course.reset import reset_to
+
+    _resume.set_aside(lab, f"halab reset {chapter}", printer())
+    reset_to(lab, chapter, printer())
 
 
 def _graded(lab: Lab, copy: Report) -> Report:
@@ -303,11 +314,11 @@ def check(
 ) -> int:
     """Grade the lab as it is now.
 
-    Runs the checks of CHAPTERS (names or numbers), or of all chapters.
+    Runs the checks of CHAPTERS (names or numbers), or of those that `halab run` executes.
 
     Example: halab check 02-corosync 03-pacemaker --json report.json
     """
-    from halab.course.chapters import named, possible
+    from halab.course.chapters import named, pick, possible
     from halab.grading import client, export, runner
 
     outputs: dict[Path, Callable] = {}
@@ -329,7 +340,7 @@ def check(
     lab = current()
     if not lab.host.inside:
         return rerun_inside(machine=lab.settings.capabilities.private_host)
-    names = names or possible(known, lab.settings)
+    names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
     with runner.temporary_folder() as folder:
         path, kept = folder / "report.json", folder / "answers"
         if student_side.here():
@@ -385,7 +396,13 @@ def _refuse_output(path: Path, taken: dict[Path, Callable]) -> None:
 @click.argument("fault", required=False)
 @click.option("--fencing", is_flag=True, help="refuse to start if fencing is off")
 @click.option("--json", "as_json", is_flag=True, help="print JSON")
-def drill(fault: str | None, fencing: bool, as_json: bool) -> int:
+@click.option(
+    "--resource",
+    "service",
+    multiple=True,
+    help="a resource of the service, in the order of their start; by default the course's",
+)
+def drill(fault: str | None, fencing: bool, as_json: bool, service: tuple[str, ...] = ()) -> int:
     """Break a node, measure the failover, and repair the node.
 
     Breaks the node that serves the page. FAULT says how. Without FAULT, the
@@ -395,6 +412,7 @@ def drill(fault: str | None, fencing: bool, as_json: bool) -> int:
     """
     from halab.course import chapters, prerequisites
     from halab.drills import drill as drills
+    from halab.drills.measure import SERVICE
 
     if fault is None:
         _print_faults(as_json=as_json)
@@ -410,12 +428,12 @@ def drill(fault: str | None, fencing: bool, as_json: bool) -> int:
         )
     with only_one(lab.settings.paths.drill_lock, "a drill"):
         reached = prerequisites.reached(lab)  # another drill would disturb this look
-        if reached < len(chapters.up_to("05-apache")):
+        if reached < len(chapters.up_to(_course.with_service().name)):
             raise UsageError(
                 f"a drill needs {prerequisites.PREREQUISITES[reached].what}",
                 fix="correct that, or run `halab reset 06`, which makes new nodes",
             )
-        done = drills.run(lab, fault)
+        done = drills.run(lab, fault, service=service or SERVICE)
     click.echo(json.dumps(done.measurement.json, indent=1) if as_json else done.text)
     lab.close()
     return 0
@@ -452,12 +470,8 @@ def reset(chapter: str) -> int:
         host = started_host()
         _reference_lab.fill_cache(host, name)
         return _run_and_publish(host)
-    from halab.course import _resume
-    from halab.course.reset import reset_to
-
     with only_run(lab):
-        _resume.set_aside(lab, f"halab reset {name}", printer())
-        reset_to(lab, chapter, printer())
+        _go_to(lab, name)
     screen.print(f"the lab is at the start of {name}")
     _mention_kernels(lab)
     return 0

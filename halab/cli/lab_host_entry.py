@@ -319,6 +319,11 @@ def same_settings(host: Host, settings: Settings) -> None:
     for key, value in settings.model_dump(mode="json").items():
         # An older halab did not record the settings that it did not know: they had their defaults.
         before = recorded.get(key, Settings.model_fields[key].default)
+        if key == "course" and before != value:
+            if not host.process:  # it leaves no trace on the nodes
+                continue
+            message = f"lab {settings.name} runs with course={before}, but you ask for {value}"
+            raise UsageError(message, fix="`halab stop` keeps its nodes; then try again")
         if key != "timeout_scale" and before != value:
             started = f"lab {settings.name} was started with {key}={before}"
             raise UsageError(

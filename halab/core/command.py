@@ -59,7 +59,8 @@ def python(module: str, *args: str) -> list[str]:
 
     `-P` imports nothing from the working directory: another user may own that folder (python(1)).
     """
-    return [sys.executable, "-P", "-m", module, *args]
+    launcher = ["halab._program"] if module.startswith("halab.") else []
+    return [sys.executable, "-P", "-m", *launcher, module, *args]
 
 
 def run_here(

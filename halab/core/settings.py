@@ -29,7 +29,7 @@ from halab.core.capabilities import ENGINES, Capabilities
 from halab.core.errors import UsageError, unknown
 from halab.core.files import caller, read_config, refuse_untrusted
 from halab.core.inventory import Machine
-from halab.core.paths import IN_CHECKOUT, ROOT, LabPaths
+from halab.core.paths import IN_CHECKOUT, MARK, ROOT, WRITABLE, LabPaths
 
 #: Root's password on the console. sshd accepts keys only, so it is useless over the network.
 CONSOLE_PASSWORD = "halab"
@@ -149,6 +149,9 @@ class Settings(BaseSettings):
     )
     cache: Path = Field(
         Path("/var/cache/halab"), description="Folder of the images, and of the chapters' disks."
+    )
+    course: Path | None = Field(
+        None, description="Folder with chapters of your own, as an absolute path."
     )
 
     @classmethod
@@ -297,6 +300,9 @@ class Settings(BaseSettings):
             "OUTSIDE": self.outside_address,
             "VIP": self.virtual_ip,
             "NODES": " ".join(node.name for node in self.identities),
+            "OTHERS": " ".join(node.name for node in self.identities[1:]),
+            "ADDRESSES": " ".join(str(node.address) for node in self.identities),
+            "TOKEN": self.token,
             "BRIDGE_TYPE": self.bridge_type,
             "DATAPATH": self.datapath,
         }
@@ -358,7 +364,20 @@ def _load(
     refuse_untrusted(settings.state, "state")
     refuse_untrusted(settings.folder, "state")
     refuse_untrusted(settings.cache, "cache")
+    if settings.course:
+        _refuse_course(settings.course)
     return settings
+
+
+def _refuse_course(folder: Path) -> None:
+    """Root runs the checks in this folder, so no notebook and no other user may write there."""
+    if not (folder.is_absolute() and folder.is_dir()):
+        message = f"course: {folder} is not the absolute path of a folder"
+        raise UsageError(message, fix="name the folder with your chapters, from / on")
+    if any(folder.resolve().is_relative_to(place) for place in WRITABLE):
+        raise UsageError(f"course: notebooks can write to {folder}", fix="choose another folder")
+    if not MARK.exists():  # a lab host has checked it, and shows other owners to notebooks
+        refuse_untrusted(folder, "course")
 
 
 def _explained(error: ValidationError) -> UsageError:

@@ -147,8 +147,8 @@ def _reframed(answered: str, before: str, now: str) -> str:
 
 
 def _language(source: str) -> str:
-    """The magic of a cell, such as `%%node`; empty for Python."""
-    return source.split()[0] if source.startswith("%%") else ""
+    """`shell` for a cell with a magic, such as `%%node`; empty for Python."""
+    return "shell" if source.startswith("%%") else ""
 
 
 def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str]) -> None:

@@ -2,8 +2,10 @@
 
 import subprocess
 from contextlib import suppress
+from types import ModuleType
 
 from halab.access import _guard
+from halab.core import _course
 from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
@@ -11,6 +13,7 @@ from halab.core.timeouts import eventually, seconds
 from halab.course import _resume, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
+from halab.lab import _mutual_ssh
 from halab.lab.lab import Lab, current
 
 SLOW = (
@@ -34,20 +37,33 @@ def begin(
     Raises UsageError for an unknown chapter, NotThere with the way out when the lab is in another
     state.
     """
-    number = chapters.number(chapters.named(chapter))
+    *before, own = chapters._way_to(chapter)
     lab = current(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
         print(SLOW)
-    for k, needed in enumerate(prerequisites.PREREQUISITES[: number - 1], 1):
-        _require(lab, needed, k, chapter)
-    result = prerequisites.PREREQUISITES[number - 1]
+    for record in before:
+        _require(lab, prerequisites._result_of(record), chapters.number(record.name), chapter)
+    if before:
+        _mutual_ssh.allow(lab)
+    result = prerequisites._result_of(own)
     with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
-        if not result.missing(lab):
+        if prerequisites._is_observed(own) and not result.missing(lab):
             print(
                 f"This lab is beyond the start of this chapter: it has {result.what}. "
                 f'Run the chapter again as it is, or run halab.reset("{chapter}") first.'
             )
     return lab
+
+
+def tools(chapter: str) -> ModuleType:
+    """Return the code that only this chapter needs: its `chapter_NN.py`.
+
+    Raises UsageError for an unknown chapter, and for one without code.
+    """
+    record = chapters._way_to(chapter)[-1]
+    if not record.code.exists():
+        raise UsageError(f"{record.name} has no code of its own", fix=f"write {record.code}")
+    return _course.code(record.code)
 
 
 def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:

@@ -14,6 +14,7 @@ COLOURS = {
     "**Exercise: ": (30, 136, 229),
     "**Predict": (171, 71, 188),
     "**Roads not taken.": (96, 125, 139),
+    "**In 2014": (141, 110, 99),
 }
 #: The heading above a deliberate failure, and the colour of the box with the paragraph below it.
 BREAK_IT, BREAK_IT_COLOUR = "## Break it", (239, 108, 0)

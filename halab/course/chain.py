@@ -67,6 +67,8 @@ class Run:
         self.keeps_disks = names[:1] == chapters.names()[:1]
         #: Called before each cell, with the chapter, the cells that are done, and all its cells.
         self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
+        #: Called before a chapter that does not build on the one which ran before it.
+        self.on_branch: Callable[[str], None] = lambda chapter: None
 
     @property
     def report(self) -> Report:
@@ -92,6 +94,9 @@ class Run:
         with ExitStack() as stack:
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks)
             for k, name in enumerate(self.names):
+                if k and chapters._records()[name].after != self.names[k - 1]:
+                    self.on_branch(name)
+                    os.environ["HALAB_REPORT"] = str(self.path)  # a reset has a run of its own
                 line(f"{name} …")
                 code = self._chapter(name, kernels.get(k), halfway=partial(kernels.get, k + 1))
                 line(f"{name}: {self._verdict(name, code)}")

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from halab.core import _course
+from halab.core._course import Record
 from halab.core.errors import UsageError, unknown
 from halab.core.files import refuse_untrusted
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, ROOT
@@ -18,18 +20,21 @@ if TYPE_CHECKING:
 
 #: Stands in an exercise until somebody answers it.
 MISSING = "your_answer_is_missing"
-#: The chapters that need neither nodes that halab makes nor a network of the lab's own. Chapter 01
-#: makes the nodes and switches forwarding and rules off. Chapters 06 and 07 cut the power through
-#: the hypervisor and drop packets on the bridge.
-ANYWHERE = ("02", "03", "04", "05")
-#: From this chapter on a node dies, so at least three nodes are needed: the others must be a
-#: majority.
-FIRST_WITH_A_LOSS = 4
+_OURS = _course.read(NOTEBOOKS).values()
+#: The numbers of our chapters that any lab can run.
+ANYWHERE = tuple(record.name[:2] for record in _OURS if not record.capabilities)
+#: From this chapter on a node dies, so the others must be a majority.
+FIRST_WITH_A_LOSS = min(int(record.name[:2]) for record in _OURS if record.nodes > 2)
+
+
+def _records() -> dict[str, Record]:
+    """Name -> record of all chapters. Raises UsageError for a wrong record."""
+    return _course.read(NOTEBOOKS, *_course.own_folders())
 
 
 def names() -> list[str]:
     """Return the names of the chapters in order: `01-environment`, `02-corosync`, …"""
-    return [path.stem for path in sorted(NOTEBOOKS.glob("[0-9][0-9]-*.ipynb"))]
+    return list(_records())
 
 
 def number(name: str) -> int:
@@ -39,7 +44,8 @@ def number(name: str) -> int:
 
 def path(name: str) -> Path:
     """Return the notebook of a chapter."""
-    return NOTEBOOKS / f"{name}.ipynb"
+    record = _records().get(name)
+    return record.notebook if record else NOTEBOOKS / f"{name}.ipynb"
 
 
 #: Words per minute for a student who reads and runs the cells, and minutes per exercise.
@@ -84,8 +90,17 @@ def _minutes(notebook: NotebookNode) -> int:
 
 
 def up_to(name: str) -> list[Path]:
-    """Return the notebooks of the chapters up to and including this one."""
-    return [path(each) for each in names() if each <= name]
+    """Return the notebooks of the chapters that this one builds on, and its own, in order."""
+    return [record.notebook for record in _way_to(name)]
+
+
+def _way_to(name: str) -> list[Record]:
+    """The records of a chapter and of those that it builds on, the first one first."""
+    records = _records()
+    way = [records[named(name)]]
+    while way[0].after:
+        way.insert(0, records[way[0].after])
+    return way
 
 
 def named(which: str, known: list[str] | None = None) -> str:
@@ -101,13 +116,17 @@ def named(which: str, known: list[str] | None = None) -> str:
 
 
 def pick(first: str | None, last: str | None) -> list[str]:
-    """Return the chapters from `first` to `last`, by name or number; None means no limit.
+    """Return the chapters from `first` to `last`, by name or number.
+
+    Without `first`, they begin with the first chapter. Without `last`, they end with the last
+    chapter that is not optional, or with `first` if that comes later.
 
     Raises UsageError for an unknown chapter, and for a range that holds no chapter.
     """
     known = names()
     begin = known.index(named(first)) if first is not None else 0
-    end = known.index(named(last)) if last is not None else len(known) - 1
+    required = [k for k, record in enumerate(_records().values()) if not record.optional]
+    end = known.index(named(last)) if last is not None else max([begin, *required])
     if begin > end:
         raise UsageError(
             f"--from {first} is a later chapter than --to {last}",
@@ -122,30 +141,39 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
     Raises UsageError when it can run none of them.
     """
     capabilities = settings.capabilities
-    if capabilities.private_host:
-        return chosen
-    left = [name for name in chosen if name[:2] in ANYWHERE]
-    if not left:
-        if capabilities.makes_nodes:
+    records = _records()
+    left, lacking = [], []
+    for name in chosen:
+        needs = records[name].capabilities if name in records else ()
+        lacks = [need for need in needs if not getattr(capabilities, need)]
+        lacking += lacks
+        if not lacks:
+            left.append(name)
+    if chosen and not left:
+        if capabilities.private_host:
+            missing = f"{', '.join(lacking)}, which the engine {settings.engine} lacks"
+        elif capabilities.makes_nodes:
             missing = "a network of the lab's own; this lab has host = system"
         else:
             missing = "nodes that halab makes; this lab has machines of an inventory"
         raise UsageError(
             f"this lab cannot run {', '.join(chosen)}: it needs {missing}",
-            fix="halab run --from 02 --to 05",
+            fix=f"halab run --from {ANYWHERE[0]} --to {ANYWHERE[-1]}",
         )
     return left
 
 
 def require_nodes(chosen: list[str], nodes: int) -> None:
     """Raise UsageError when one of these chapters needs more nodes than the lab has."""
-    if nodes >= 3:
-        return
+    records = _records()
     for name in chosen:
-        if number(name) >= FIRST_WITH_A_LOSS:
+        least = records[name].nodes
+        if nodes < least:
+            fitting = [record.name for record in records.values() if record.nodes <= nodes]
             raise UsageError(
-                f"{name} needs at least three nodes, and this lab has {nodes}",
-                fix="`halab down; HALAB_NODES=3 halab run`, or `halab run --to 03`",
+                f"{name} needs at least {least} nodes, and this lab has {nodes}",
+                fix=f"`halab down; HALAB_NODES={least} halab run`, "
+                f"or `halab run --to {max(one for one in fitting if one < name)[:2]}`",
             )
 
 

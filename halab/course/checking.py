@@ -7,7 +7,7 @@ from IPython.display import display
 
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
-from halab.course import exercises
+from halab.course import exercises, questions
 from halab.course.exercises import Exercise
 from halab.course.variant import renamed
 from halab.grading import client, runner
@@ -23,10 +23,15 @@ def check(chapter: str, only: str | None = None) -> None:
     """Run the checks of a chapter, or `only` those of an exercise, and show the table.
 
     Raises FellShort when not all pass, LabError when there is no verdict, UsageError for an unknown
-    name.
+    name. An optional exercise stops no batch run.
     """
     if only:
-        _check_exercise(chapter, exercises.find(only))
+        exercise = exercises.find(only)
+        try:
+            _check_exercise(chapter, exercise)
+        except FellShort:
+            if questions._interactive() or not exercise.optional:
+                raise
         return
     graded = _grade(chapter)
     if graded.exit_code:
@@ -60,6 +65,17 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
         raise FellShort(f"{name}: every check passes", _score(graded), fix)
 
 
+def _name_cause(exercise: Exercise) -> None:
+    """Show the checks of an exercise if one of them fails. A cell has waited in vain after it."""
+    if runner._breaks(exercise.chapter):  # these checks would inject faults of their own
+        return
+    path = _own_report(f"{exercise.chapter}-{exercise.name}")
+    graded = client.grade([exercise.chapter], path, only=exercise.checks).chapter(exercise.chapter)
+    if graded.exit_code == StudentError.exit_code:
+        print(f'The checks of your last exercise, "{exercise.name}", may show why:')
+        display(graded)
+
+
 def points(chapter: str) -> float:
     """Run the checks of a chapter, show the table and return the points, for nbgrader."""
     return _grade(chapter).points
@@ -71,7 +87,7 @@ def solution(name: str) -> None:
     Raises UsageError before that.
     """
     exercise = exercises.find(name)
-    if not exercises.tried(name, current().settings):
+    if not exercises.tried(exercise.name, current().settings):
         raise UsageError(
             f'the exercise "{name}" has not been checked yet; its solution is shown after a try',
             fix=f'halab.check("{exercise.chapter}", only="{name}")',
@@ -114,7 +130,7 @@ def _cause(exercise: Exercise, graded: Chapter) -> Exercise | None:
     if failed & set(exercise.checks):
         return None
     for other in exercises.known().values():
-        if failed & set(other.checks):
+        if failed & set(other.checks) and not other.optional:
             return other
     return None
 

@@ -20,9 +20,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.cluster import corosync, stonith
+from halab.core import _course
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
-from halab.course import _resume, prerequisites
+from halab.course import _resume, chapters, prerequisites
 from halab.host.broker import Client
 from halab.lab.fence_device import FenceDevice
 
@@ -32,8 +33,6 @@ if TYPE_CHECKING:
 
 #: A virtual machine without this file unpacks its keys again (`halab.lab.images.machine_disk`).
 UNPACKED = "/etc/.identity"
-#: After so many chapters, these services are part of the lab's state.
-WITH_COROSYNC, WITH_PACEMAKER = 2, 3
 
 
 def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
@@ -97,15 +96,19 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     lab.up(line)
     if key := _renew(lab, stonith.KEY):
         FenceDevice(lab).start(key)
+    records = chapters._way_to(done[-1].stem)
     eventually(
-        lambda: prerequisites.reached(lab) >= len(done),
+        lambda: not any(prerequisites._result_of(one).missing(lab) for one in records),
         within="election",
         retry=(HalabError,),
         what=f"the lab is at the end of {done[-1].stem} again",
     )
-    if len(done) >= WITH_PACEMAKER:  # before that, its first election would only cost time
+    if records[-1].code.exists():  # a boot may start more than the chapter had started
+        getattr(_course.code(records[-1].code), "restored", lambda lab: None)(lab)
+    daemons = {daemon for record in records for daemon in record.daemons}
+    if "pacemaker" in daemons:  # before that, its first election would only cost time
         _resume.until_settled(lab)
-    if len(done) >= WITH_COROSYNC and _renew(lab, corosync.key_file(lab.nodes[0])):
+    if "corosync" in daemons and _renew(lab, corosync.key_file(lab.nodes[0])):
         lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
 
 
@@ -133,6 +136,8 @@ def _renew(lab: Lab, path: str) -> bytes:
 
 
 def name_of(done: list[Path]) -> str:
-    """The name of the kept disks. An edit of these notebooks changes it, so none is found then."""
-    text = b"".join(path.read_bytes() for path in done)
+    """The name of the kept disks. An edit of these chapters changes it, so none is found then."""
+    records = chapters._records()
+    code = [records[path.stem].code for path in done if path.stem in records]
+    text = b"".join(path.read_bytes() for path in [*done, *code] if path.exists())
     return f"{done[-1].stem}-{hashlib.sha256(text).hexdigest()[:12]}"

@@ -3,15 +3,18 @@
 The chapters in `notebooks/` are complete. An exercise is a code cell there whose solution stands
 between nbgrader's markers, and whose metadata describes it:
 
-    "halab": {"exercise": "hosts", "checks": ["01-environment/names"], "after": "01-44"}
+    "halab": {"exercise": "hosts", "checks": ["01-environment/names"], "kind": "adapt"}
 
 Its `checks` run after the cell `after`, where they can pass for the first time; without `after`,
-they run after the exercise itself. `halab.course.student_edition` removes the solutions.
+they run after the exercise itself. docs/chapters.md explains the other fields.
+`halab.course.student_edition` removes the solutions.
 """
 
+import json
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from typing import Literal
 
 import nbformat
 from pydantic import BaseModel, ValidationError
@@ -34,6 +37,9 @@ class Exercise:
     after: str
     checks: tuple[str, ...]
     text: str
+    kind: str = ""
+    undo: str = ""
+    optional: bool = False
 
     @property
     def solution(self) -> str:
@@ -48,6 +54,9 @@ class Marker(BaseModel):
     exercise: str
     checks: tuple[str, ...]
     after: str = ""
+    kind: Literal["", "copy", "adapt", "outcome", "diagnose"] = ""
+    undo: str = ""
+    optional: bool = False
 
 
 def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]:
@@ -64,6 +73,9 @@ def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]
                 after=marker.after or cell.id,
                 checks=marker.checks,
                 text=cell.source,
+                kind=marker.kind,
+                undo=marker.undo,
+                optional=marker.optional,
             )
             found.append(exercise)
     return found
@@ -83,16 +95,24 @@ def _marker(about: dict, where: str) -> Marker:
 @cache
 def known() -> dict[str, Exercise]:
     """Return name -> exercise, of all chapters."""
-    found = {}
+    found: dict[str, Exercise] = {}
     for chapter in chapters.names():
-        notebook = nbformat.read(chapters.path(chapter), as_version=4)
+        # Without validation, which would take longer than most cells.
+        notebook = nbformat.v4.to_notebook(json.loads(chapters.path(chapter).read_bytes()))
         for exercise in in_notebook(notebook, chapter):
+            if exercise.name in found:
+                other = found[exercise.name].chapter
+                message = f'{chapter} and {other} both have an exercise "{exercise.name}"'
+                raise UsageError(message, fix="give one of them another name")
             found[exercise.name] = exercise
     return found
 
 
 def find(name: str) -> Exercise:
     """Return the exercise of this name. Raises UsageError if there is none."""
+    if name not in known():  # an older copy of a chapter may ask
+        for record in chapters._records().values():
+            name = record.renamed.get(name, name)
     if name not in known():
         raise unknown("exercise", name, known())
     return known()[name]

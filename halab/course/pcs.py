@@ -1,14 +1,14 @@
 """The pcs commands that do the same as the `crm` commands of the chapters.
 
-`templates/pcs.toml` has each form of a command once. The book shows the pcs commands of a cell in a
-tab. A student's notebook shows them in a fold below the cell: a section that opens with a click.
-The page "crm and pcs" lists all forms.
+The record of the chapter that first uses a form of a command has it. A word in capitals stands for
+any word, or for those in `pcs_names`; if it ends with …, it stands for several. The book shows the
+pcs commands of a cell in a tab. A student's notebook shows them in a fold below the cell: a section
+that opens with a click. The page "crm and pcs" lists all forms.
 """
 
 from __future__ import annotations
 
 import re
-import tomllib
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cache
@@ -16,7 +16,7 @@ from functools import cache
 from nbformat import NotebookNode
 from nbformat.v4 import new_markdown_cell
 
-from halab.core.paths import TEMPLATES
+from halab.core import _course
 from halab.course.exercises import BEGIN, END
 
 #: A crm command in a shell cell, up to a pipe or a redirection, or one that Python sends to a node.
@@ -71,16 +71,22 @@ class Pair:
 
 @cache
 def pairs() -> list[Pair]:
-    """Return all pairs, in the order of the file."""
-    return [Pair(**{key: text.strip() for key, text in one.items()}) for one in _file()["commands"]]
+    """Return all pairs, in the order of the chapters."""
+    forms = [form for record in _course.records().values() for form in record.pcs]
+    return [Pair(form.crm, form.pcs.strip(), form.note) for form in forms]
 
 
 def find(command: str) -> Pair:
-    """Return the pair for a crm command. Raises LookupError if there is none."""
-    for pair in pairs():
+    """Return the most specific pair for a crm command. Raises LookupError if there is none."""
+    for pair in sorted(pairs(), key=_vagueness):
         if _pattern(pair.crm).fullmatch(_plain(command)):
             return pair
-    raise LookupError(f"templates/pcs.toml has no form for `{command}`")
+    raise LookupError(f"no chapter's record has a form for `{command}`")
+
+
+def _vagueness(pair: Pair) -> int:
+    """How many placeholders of a form stand for any word."""
+    return sum(place.strip("…") not in _names() for place in PLACE.findall(pair.crm))
 
 
 def commands(source: str) -> list[str]:
@@ -120,7 +126,8 @@ def _text(cell: NotebookNode, solved: bool) -> str:
 
     Also empty if one of them has no pair, as may be in a chapter that a teacher has changed.
     """
-    if cell.cell_type != "code":
+    is_diagnosis = cell.metadata.get("halab", {}).get("kind") == "diagnose"
+    if cell.cell_type != "code" or (is_diagnosis and not solved):  # a form would name the cause
         return ""
     solution = cell.source.partition(BEGIN)[2].partition(END)[0]
     hidden = [] if solved else commands(solution)
@@ -139,8 +146,13 @@ def _text(cell: NotebookNode, solved: bool) -> str:
 
 
 @cache
-def _file() -> dict:
-    return tomllib.loads((TEMPLATES / "pcs.toml").read_text())
+def _names() -> dict[str, tuple[str, ...]]:
+    """Placeholder -> the only names that it stands for."""
+    found: dict[str, tuple[str, ...]] = {}
+    for record in _course.records().values():
+        for place, names in record.pcs_names.items():
+            found[place] = found.get(place, ()) + names
+    return found
 
 
 @cache
@@ -148,7 +160,7 @@ def _pattern(form: str) -> re.Pattern[str]:
     """A regular expression for the commands of a form, with a group for each word in capitals."""
     text, end = "", 0
     for place in PLACE.finditer(form):
-        names = _file()["names"].get(place[0].strip("…"))
+        names = _names().get(place[0].strip("…"))
         word = "|".join(map(re.escape, names)) if names else r"\S+"
         more = f"(?: (?:{word}))*" if place[0].endswith("…") else ""
         text += re.escape(form[end : place.start()]) + f"((?:{word}){more})"
@@ -157,5 +169,5 @@ def _pattern(form: str) -> re.Pattern[str]:
 
 
 def _plain(command: str) -> str:
-    """A command without `--force`, and with single spaces."""
-    return " ".join(command.replace("crm --force ", "crm ").split())
+    """A command without `--force` and `--wait`, and with single spaces."""
+    return " ".join(re.sub(r"^crm( --force| --wait)+ ", "crm ", command).split())

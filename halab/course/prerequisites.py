@@ -1,23 +1,22 @@
-"""What each chapter needs: the result of every chapter before it (`halab.course.begin`).
+"""What each chapter needs: the result of the chapters that it builds on (`halab.course.begin`).
 
-Looking at all of them takes a fraction of a second when nothing is missing.
+A chapter's record names its result, and the function `missing` in its code looks for it. Looking at
+all of them takes a fraction of a second when nothing is missing.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
-from halab.access.addresses import Sight
-from halab.access.http import ask
-from halab.cluster import corosync, effective, fencing, pacemaker, stonith
-from halab.core.errors import StudentError
-from halab.grading.expect import attempt, describe
+from halab.core import _course
+from halab.core._course import Record
+from halab.core.paths import NOTEBOOKS
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
-    from halab.lab.node import Node
 
 
 @dataclass(frozen=True)
@@ -41,82 +40,20 @@ def reached(lab: Lab) -> int:
     return len(PREREQUISITES)
 
 
-def _differing(lab: Lab, look: Callable[[Node], object], want: object) -> dict[str, object]:
-    """Return name -> what `look` saw, for the nodes where that is not `want`."""
-    found = {}
-    for name, seen in lab.each(lambda node: attempt(node, look)).items():
-        if seen != want:
-            found[name] = seen
-    return found
+def _result_of(record: Record) -> Prerequisite:
+    return Prerequisite(record.result, partial(_missing, record))
 
 
-def _silent_nodes(lab: Lab) -> dict[str, object]:
-    found = _differing(lab, lambda node: node.answers, True)
-    for name, seen in found.items():
-        if seen is False:
-            found[name] = "does not answer SSH"
-    return found
+def _is_observed(record: Record) -> bool:
+    """False if the chapter has no way to look for its result."""
+    return record.code.exists() and hasattr(_course.code(record.code), "missing")
 
 
-def _nodes_without_full_membership(lab: Lab) -> dict[str, object]:
-    everyone = [node.number for node in lab]
-    found = _differing(lab, corosync.joined, everyone)
-    for name, seen in found.items():
-        found[name] = f"sees members {describe(seen)}"
-    return found
+def _missing(record: Record, lab: Lab) -> dict:
+    return _course.code(record.code).missing(lab) if _is_observed(record) else {}
 
 
-def _nodes_without_full_readiness(lab: Lab) -> dict[str, object]:
-    everyone = tuple(node.name for node in lab)
-    found = _differing(lab, lambda node: pacemaker.status(node).ready, everyone)
-    for name, seen in found.items():
-        if not isinstance(seen, StudentError):
-            found[name] = f"sees ready {describe(seen)}"
-    return found
-
-
-def _virtual_ip_not_held_once(lab: Lab) -> dict[str, Sight]:
-    seen = lab.holders()
-    holders = [name for name, sight in seen.items() if sight is Sight.HELD]
-    if len(holders) == 1:
-        return {}
-    return seen
-
-
-def _page_not_from_the_holder(lab: Lab) -> dict[str, object]:
-    holder = lab.holder()
-    server = ask(f"http://{lab.virtual_ip}/")
-    if holder and holder == server:
-        return {}
-    return {"the page names": server, "the address is on": holder}
-
-
-def _no_migration_threshold(lab: Lab) -> dict[str, object]:
-    limit = effective.meta(lab.nodes[0], "WebSite", "migration-threshold")
-    if limit:
-        return {}
-    return {"migration-threshold": limit}
-
-
-def _incomplete_fencing(lab: Lab) -> dict[str, object]:
-    first, *others = lab.nodes
-    on = fencing.enabled(first)
-    without = []
-    for node in others:
-        if not stonith.devices_for(first, node.name):
-            without.append(node.name)
-    if on and not without:
-        return {}
-    return {"stonith-enabled": on, "without a device": without}
-
-
-#: The results of the chapters, from chapter 01 on.
-PREREQUISITES = (
-    Prerequisite("nodes that all answer", _silent_nodes),
-    Prerequisite("a membership of all nodes in corosync", _nodes_without_full_membership),
-    Prerequisite("all nodes online and ready in pacemaker", _nodes_without_full_readiness),
-    Prerequisite("the virtual IP on one node", _virtual_ip_not_held_once),
-    Prerequisite("the page at the virtual IP served by its holder", _page_not_from_the_holder),
-    Prerequisite("a migration threshold for the service", _no_migration_threshold),
-    Prerequisite("fencing that is on, with a device for every other node", _incomplete_fencing),
+#: The results of the chapters that are not optional, from the first on.
+PREREQUISITES = tuple(
+    _result_of(record) for record in _course.read(NOTEBOOKS).values() if not record.optional
 )

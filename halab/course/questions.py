@@ -37,14 +37,23 @@ def predict(*unnamed: object, **said: object) -> Prediction:
     return prediction.predict(*unnamed, **said)
 
 
+def _interactive() -> bool:
+    """True if a person runs this cell. A batch run's `execute_request` allows no input."""
+    return bool(_request().get("content", {}).get("allow_stdin"))
+
+
+def _request() -> dict:
+    """The request to execute the cell that runs; empty outside a kernel."""
+    kernel = getattr(get_ipython(), "kernel", None)
+    return kernel.get_parent() if kernel else {}
+
+
 def running_cell() -> str:
     """Return the id of the cell that runs, or an empty text if the front end does not send it.
 
     JupyterLab puts `cellId` into the metadata of each request to execute a cell.
     """
-    kernel = getattr(get_ipython(), "kernel", None)
-    request = kernel.get_parent() if kernel else {}
-    return request.get("metadata", {}).get("cellId", "")
+    return _request().get("metadata", {}).get("cellId", "")
 
 
 @cache

@@ -34,8 +34,7 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     Raises UsageError for an unknown chapter, LabError when a chapter on the way does not pass.
     """
     (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
-    known = chapters.names()
-    before = known[: known.index(name)]
+    before = [path.stem for path in chapters.up_to(name)[:-1]]
     if lab.settings.capabilities.makes_nodes:
         lab.down()
     else:

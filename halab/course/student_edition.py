@@ -41,8 +41,9 @@ Begin with [01-environment](01-environment.ipynb), and do the chapters in order.
 
 - Run the cells of a chapter from the top. A cell with `your_answer_is_missing` is an exercise, and
   the cell above it describes the task. Replace those two lines with your answer, and run the cell.
-- A locked cell checks each exercise, right after it or further down. A red line says what we
-  expected and what we saw, and it gives a hint. Your next attempt gets a stronger hint.
+- Below each task are hints that open with a click. Try without them first.
+- A locked cell checks each exercise. A red line says what we expected and what we saw, and it gives
+  a hint. Your next attempt gets a stronger hint.
 - After an attempt, `halab.solution("NAME")` in a new cell shows one solution.
 - If nothing helps, run `halab reset NN-chapter` in a terminal. It brings the lab to the start of
   that chapter, with everything before it done. `halab restore` brings your own cluster back.

@@ -1,7 +1,4 @@
-"""The names and addresses of a student's own cluster, which differ from student to student.
-
-Anyone who copies an answer has to adapt it, and so to understand it.
-"""
+"""The names and addresses of a student's own cluster, which differ from student to student."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Sentences of a chapter that differ between containers and virtual machines.
 
-A chapter has one text for all engines. Where the engines differ, a cell shows Markdown from
-`templates/words.toml`: subject -> engine -> text.
+Students' copies of chapter 01 from halab 0.1 and 0.2 show them. `templates/words.toml` has their
+Markdown: subject -> engine -> text.
 """
 
 from __future__ import annotations

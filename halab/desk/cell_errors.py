@@ -1,20 +1,24 @@
 """Messages for mistakes in a cell whose Python error does not say what to do.
 
-They are an interrupted cell, a name that an earlier cell of the chapter makes, and characters that
-a web page or a word processor writes instead of the ones on a keyboard.
+They are an interrupted cell, a name that an earlier cell of the chapter makes, a shell command in a
+Python cell, a wait in vain, and characters that a web page or a word processor writes instead of
+the ones on a keyboard.
 """
 
 from __future__ import annotations
 
 import ast
-from functools import cache
+import re
+from contextlib import suppress
+from functools import cache, partial
 from types import TracebackType
 from typing import Any
 
 from IPython.core.inputtransformer2 import TransformerManager
 from IPython.core.interactiveshell import ExecutionResult
 
-from halab.course import chapters
+from halab.core.errors import DeadlinePassed, HalabError
+from halab.course import chapters, questions
 
 INTERRUPTED = (
     "KeyboardInterrupt: the cell was interrupted, by you or by its deadline; "
@@ -35,12 +39,34 @@ PASTED = {
 }
 #: How the messages of the errors begin that these characters cause.
 UNREADABLE = ("invalid character", "invalid non-printable character", "unterminated")
+#: How the commands begin that the chapters use.
+SHELL = re.compile(r"\s*(crm\w*|pcs|corosync[\w-]*|systemctl|ip|ssh|scp|virsh|apt-get) +[\w-]")
 
 
 def explain(shell: Any) -> None:
     """Let an IPython shell show one line for these errors, not a traceback."""
     shell.set_custom_exc((KeyboardInterrupt, NameError), _show)
     shell.events.register("post_run_cell", _name_pasted)
+    shell.events.register("post_run_cell", _name_shell_command)
+    shell.events.register("post_run_cell", partial(_name_cause, shell))
+
+
+def _name_shell_command(result: ExecutionResult) -> None:
+    """Say how a shell command gets to a node. IPython has shown the SyntaxError."""
+    error = result.error_before_exec
+    if isinstance(error, SyntaxError) and SHELL.match(error.text or ""):
+        print("This cell is Python. A cell with shell commands begins with the line `%%node NAME`.")
+
+
+def _name_cause(shell: Any, result: ExecutionResult) -> None:
+    """After a wait in vain, let the checks of the last exercise say what is wrong."""
+    if not isinstance(result.error_in_exec, DeadlinePassed) or not questions._interactive():
+        return
+    from halab.course import checking  # slow to import
+
+    if exercise := shell.magics_manager.registry["LabMagics"].last_exercise:
+        with suppress(HalabError):  # the cell's own error stands
+            checking._name_cause(exercise)
 
 
 def _name_pasted(result: ExecutionResult) -> None:

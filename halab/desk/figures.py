@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
@@ -17,8 +17,10 @@ from halab.desk.picture import Picture, plot_area
 
 if TYPE_CHECKING:
     from halab.drills.history import History
-    from halab.drills.token_timeout import Trade
     from halab.lab.lab import Lab
+
+#: What the course measures for one token (`checks/token_timeout.py`).
+Trade = Any
 
 
 def cluster_status(lab: Lab) -> Status | None:

@@ -6,16 +6,19 @@
     %%console pacemaker01         on a node's console, before there is a network
 
 With `--fails` the command must fail: the cell prints its exit status, and success is an error.
-`%%node?` shows the help of a magic.
+`--exercise NAME` removes what an earlier try of that exercise has left. `%%node --watch LABEL`
+records the outage that the cell causes, as `probe`. `%%node?` shows the help of a magic.
 
 The shell has these variables from the lab's settings: $BRIDGE, $GATEWAY (the lab host's address on
 the bridge), $SUBNET and $PREFIX (the part that all addresses of the subnet begin with), $OUTSIDE,
-$VIP, $NODES (names), $BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
+$VIP, $NODES (names), $OTHERS (all but the first), $ADDRESSES (of the nodes), $TOKEN (ms),
+$BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
 """
 
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -23,11 +26,12 @@ from IPython.core.magic import Magics, cell_magic, magics_class
 from IPython.core.magic_arguments import argument, magic_arguments, parse_argstring
 
 from halab.core.command import Result, run_here
-from halab.core.errors import CommandFailed, DeadlinePassed
+from halab.core.errors import CommandFailed, DeadlinePassed, UsageError
 from halab.core.long_texts import LONGEST, shortened
 from halab.core.timeouts import seconds
 from halab.course import exercises, questions
 from halab.course.chapters import MISSING
+from halab.course.exercises import Exercise
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
@@ -59,19 +63,28 @@ UNFINISHED = re.compile(r"unexpected (EOF|end of file).*|delimited by end-of-fil
 fails = argument(
     "--fails", action="store_true", help="the command must fail; print its exit status"
 )
+exercise = argument(
+    "--exercise", metavar="NAME", help="first remove an earlier try of this exercise"
+)
 
 
 @magics_class
 class LabMagics(Magics):
     """The magics. Each raises CommandFailed when a command ends otherwise than it should."""
 
+    #: The exercise whose cell ran last.
+    last_exercise: Exercise | None = None
+
     @magic_arguments()
     @fails
+    @exercise
     @cell_magic
     def host(self, line: str, cell: str) -> None:
         """Run the cell as root on the lab host."""
         args = parse_argstring(self.host, line)
         lab = self._lab()
+        if undo := self._undo(args.exercise):
+            lab.host.run(undo)
         # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
         done = _run("host", lab.host.run, "exec bash -c %s", script(lab, cell))
         _show(done, args.fails, cell)
@@ -79,22 +92,33 @@ class LabMagics(Magics):
     @magic_arguments()
     @argument("node", help="the name of a node")
     @fails
+    @exercise
+    @argument("--watch", metavar="LABEL", help="record the outage that follows, as `probe`")
     @cell_magic
     def node(self, line: str, cell: str) -> None:
         """Run the cell as root on a node, over SSH."""
         args = parse_argstring(self.node, line)
         lab = self._lab()
-        _show(_run_on(lab.node(args.node), script(lab, cell)), args.fails, cell)
+        if args.node.startswith("{"):  # IPython leaves an expression that fails as it is
+            raise UsageError(f"{args.node} has no value yet", fix="run the cells from the top")
+        node = lab.node(args.node)
+        if undo := self._undo(args.exercise):
+            node.run(undo)
+        with self._watched(lab, args.watch) if args.watch else nullcontext():
+            _show(_run_on(node, script(lab, cell)), args.fails, cell)
 
     @magic_arguments()
     @argument("node", nargs="*", help="the names of nodes; without one, all nodes")
     @fails
+    @exercise
     @cell_magic
     def nodes(self, line: str, cell: str) -> None:
         """Run the cell as root on several nodes at once. Equal answers are shown once."""
         args = parse_argstring(self.nodes, line)
         lab = self._lab()
         chosen = tuple(lab.node(name) for name in args.node) or lab.nodes
+        if undo := self._undo(args.exercise):
+            lab.each(lambda node: node.run(undo), chosen)
         results = lab.each(lambda node: _run_on(node, script(lab, cell)), chosen)
         answers = {(result.status, result.stdout) for result in results.values()}
         if len(answers) == 1:
@@ -106,6 +130,7 @@ class LabMagics(Magics):
     @magic_arguments()
     @argument("node", help="the name of a node")
     @fails
+    @exercise
     @cell_magic
     def console(self, line: str, cell: str) -> None:
         """Type the cell on a node's console, one command at a time. This needs no network."""
@@ -117,11 +142,34 @@ class LabMagics(Magics):
             start = commands[-1].splitlines()[0]
             raise CommandFailed(f"nothing was typed, because `{start}` has no end: {missing}")
         with lab.node(args.node).console() as console:
+            if undo := self._undo(args.exercise):
+                console.run(undo)
             for command in commands:
                 print(f"root@console:~# {command}")
                 # As in the other magics, a command that asks something gets no answer.
                 typed = f"export PAGER=cat; {variables(lab)}{{ {command}\n}} < /dev/null"
                 _show(_run(f"{args.node} console", console.run, typed), args.fails, command)
+
+    def _undo(self, name: str | None) -> str:
+        """Note that this exercise runs; return the commands that remove an earlier try of it."""
+        if not name:
+            return ""
+        self.last_exercise = exercises.find(name)
+        return self.last_exercise.undo
+
+    @contextmanager
+    def _watched(self, lab: Lab, label: str) -> Iterator[None]:
+        """Record the block, until the page has gone and come back, in the variable `probe`."""
+        from halab.drills import until
+        from halab.drills.probe import Probe
+
+        assert self.shell
+        with Probe(lab, holders=True) as probe:
+            self.shell.user_ns["probe"] = probe
+            until.served(probe)
+            begin = probe.mark(label)
+            yield
+            until._back(probe, begin)
 
     def _lab(self) -> Lab:
         """The notebook's own `lab`, so that its connections are shared; else the current lab."""
@@ -144,8 +192,13 @@ class Unanswered:
         if MISSING not in (line.strip() for line in lines):
             return lines
         running = questions.running_cell()
-        exercise = next((one for one in exercises.known().values() if one.cell == running), None)
+        exercise = None
+        for one in exercises.known().values():
+            if one.cell == running or lines[0].split()[-2:] == ["--exercise", one.name]:
+                exercise = one
         name = f'the exercise "{exercise.name}"' if exercise else "this exercise"
+        if exercise and exercise.optional and not questions._interactive():
+            return [f"print({f'{name} has no answer; it is optional'!r})\n"]
         fix = f"replace the line {MISSING} with your answer, then run this cell again"
         if exercise and (others := _unchecked(exercise.chapter)):
             fix += f"; not checked yet in this chapter: {', '.join(others)}"

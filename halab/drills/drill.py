@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from threading import Event
 from typing import TYPE_CHECKING
 
-from halab.cluster import fencing
-from halab.core.errors import DeadlinePassed
-from halab.core.timeouts import eventually, seconds
+from halab.cluster import fencing, pacemaker
+from halab.core.errors import DeadlinePassed, unknown
+from halab.core.timeouts import seconds
 from halab.drills import measure, until
 from halab.drills.faults.catalogue import FAULTS, Entry, find
 from halab.drills.heal import heal, quorate_node
@@ -70,23 +70,31 @@ def _with_fencing(measurement: Measurement) -> str:
     return "with fencing" if measurement.fencing else "without fencing"
 
 
-def run(lab: Lab, name: str, *, hold: float = HOLD) -> DrillResult:
+def run(
+    lab: Lab, name: str, *, hold: float = HOLD, service: tuple[str, ...] = measure.SERVICE
+) -> DrillResult:
     """Inject one fault on the holder of the address, record until all is healed, and explain.
 
     Args:
         lab: a lab on which the chapters up to Apache ran.
         name: the name of a fault in the catalogue.
         hold: seconds that the fault lasts after the page is back.
+        service: the resources behind the page at the virtual IP, in the order of their start.
 
-    Raises UsageError for an unknown fault, LabError if the cluster cannot be healed."""
+    Raises UsageError for an unknown fault or resource, LabError if the cluster cannot be healed."""
     fault = find(name)
     victim = lab.node(until.held(lab))
     fencing_on = fencing_enabled(lab)
+    known = pacemaker.status(victim).resources
+    for resource in service:
+        if resource not in known:
+            raise unknown("resource", resource, known)
+    injected = fault.on_service(victim, service) if fault.on_service else fault.inject(lab, victim)
     try:
         with Probe(lab, holders=True) as probe:
             until.served(probe, by=victim)
             begin = probe.mark(name)
-            with fault.inject(lab, victim):
+            with injected:
                 _await_page(probe, fault, victim, begin, hold)
                 end = probe.mark("undone")
             heal(lab)
@@ -94,6 +102,7 @@ def run(lab: Lab, name: str, *, hold: float = HOLD) -> DrillResult:
         heal(lab)
         raise
     history = probe.read_journals(victim, elsewhere=fault.page == "another")
+    history.service = service
     return DrillResult(_measured(history, name, begin, end, fencing_on), history)
 
 
@@ -125,16 +134,11 @@ def _await_page(probe: Probe, fault: Entry, victim: Node, begin: float, hold: fl
 
     A page that does not come back in time is no error: the drill has measured that."""
 
-    def back() -> bool:
-        """Whether there was an outage since the fault, and the latest request was answered."""
-        outages = [one for one in probe.history.outages if one.start > begin - 1]
-        return bool(outages) and probe.now is not None
-
     with suppress(DeadlinePassed):
         if fault.page == "another":
             until.served(probe, other_than=victim)
         elif fault.page == "same":
-            eventually(back, within="failover")
+            until._back(probe, begin)
     Event().wait(seconds(2 * hold if fault.page == "on" else hold))
 
 

@@ -39,7 +39,7 @@ _in_force: set[tuple[str, str, str]] = set()
 
 
 @as_lab_errors()
-def heal(lab: Lab, *, settings: bool = True) -> None:
+def heal(lab: Lab, *, settings: bool = True, bans: bool | None = None) -> None:
     """Bring the cluster back to health.
 
     Afterwards every fault is undone, all nodes are members and ready, no failure is left, and one
@@ -49,10 +49,12 @@ def heal(lab: Lab, *, settings: bool = True) -> None:
         lab: the lab of the cluster.
         settings: also undo what may be the student's own setting: the constraints that `move` and
             `ban` left, and values of corosync that differ from its file. A check leaves them.
+        bans: another name for `settings`.
 
     Raises LabError with what is still wrong after the daemons were restarted: on the nodes that
     have a problem, or on all nodes if none has one (then a DC that stays busy for minutes may be to
     blame)."""
+    settings = settings if bans is None else bans
     lab.network.heal(node.name for node in lab)
     lab.each(repair)
     for node in lab:  # one at a time: a node fetches the CIB from the others
@@ -169,7 +171,16 @@ def _clean_up(lab: Lab, *, settings: bool) -> None:
     elif ask(f"http://{lab.virtual_ip}/") is None and _stays_idle(node):
         # Something ended and nobody noticed: find it now, not at the next monitor.
         node.run("crm_resource --refresh")
-    _remove_stray_addresses(node, status.resources.get("ClusterIP", ()))
+    _remove_stray_addresses(node, status.resources.get(_address_resource(node), ()))
+
+
+def _address_resource(node: Node) -> str:
+    """The name of the resource that manages the virtual IP; empty if there is none."""
+    path = f"instance_attributes/nvpair[@name='ip'][@value='{node.lab.virtual_ip}']"
+    for primitive in pacemaker.cib(node).iter("primitive"):
+        if primitive.find(path) is not None:
+            return primitive.get("id", "")
+    return ""
 
 
 def _undo_administration(node: Node, status: pacemaker.Status, *, settings: bool) -> None:

@@ -64,6 +64,7 @@ class History:
         events: what the nodes' journals say about this time.
         timeouts: corosync's token and consensus in force, in seconds; empty until the journals were
             read.
+        service: the resources that the page needs; empty means those of the course.
     """
 
     samples: list[Sample] = field(default_factory=list)
@@ -74,6 +75,7 @@ class History:
     elsewhere: bool = True
     events: list[Event] = field(default_factory=list)
     timeouts: tuple[float, ...] = ()
+    service: tuple[str, ...] = ()
 
     @property
     def fault_at(self) -> float:

@@ -10,11 +10,12 @@ from dataclasses import asdict, dataclass
 from pydantic import ConfigDict, TypeAdapter
 
 from halab.cluster.journal import Event
+from halab.core import _course
 from halab.core.errors import UsageError
 from halab.drills.history import History, Outage
 
-#: The resources that the page needs, as the chapters name them.
-SERVICE = ("ClusterIP", "WebSite")
+#: The resources that the course's page needs, in the order of their start.
+SERVICE = _course.with_service().service
 
 
 @dataclass(frozen=True)
@@ -119,7 +120,8 @@ def explain(history: History) -> Terms:
         raise UsageError(
             "this history lacks the nodes' journals", fix="history = probe.read_journals(victim)"
         )
-    return terms(history.events, history.fault_at, page_back(history), history.victim)
+    service = history.service or SERVICE
+    return terms(history.events, history.fault_at, page_back(history), history.victim, service)
 
 
 def page_back(history: History) -> float | None:
@@ -146,7 +148,13 @@ def gap(outages: Iterable[Outage], begin: float, end: float) -> float:
     return longest
 
 
-def terms(events: Iterable[Event], fault: float, page: float | None, victim: str) -> Terms:
+def terms(
+    events: Iterable[Event],
+    fault: float,
+    page: float | None,
+    victim: str,
+    service: tuple[str, ...] = SERVICE,
+) -> Terms:
     """The terms according to the survivors' journals, that is of all nodes except the victim.
 
     Args:
@@ -154,11 +162,12 @@ def terms(events: Iterable[Event], fault: float, page: float | None, victim: str
         fault: when the fault happened (s).
         page: when the page was back (s); None if it was not.
         victim: the name of the node that the fault hit.
+        service: the resources that the page needs.
 
     Events after the page count only for `start`: an agent reports its start when the page is
     already there."""
     later = sorted(event for event in events if event.at >= fault)
-    start = _start(later, page)
+    start = _start(later, page, service)
     before_page = [event for event in later if page is None or event.at <= page]
     survivors = [event for event in before_page if event.node != victim]
     lost = _first(survivors, "token lost", fault)
@@ -192,12 +201,12 @@ def _first(events: list[Event], kind: str, since: float | None, about: str = "")
     return None
 
 
-def _start(events: list[Event], page: float | None) -> float | None:
+def _start(events: list[Event], page: float | None, service: tuple[str, ...]) -> float | None:
     """Seconds from the first start of the page's resources, before it was back, to the last."""
     if page is None:
         return None
     begun, ended = [], []
-    for name in SERVICE:
+    for name in service:
         own = [event for event in events if event.about == name]
         begin = _first(own, "starting", 0.0)
         if begin is not None and begin <= page:

@@ -140,6 +140,16 @@ def served(probe: Probe, *, by: Node | None = None, other_than: Node | None = No
     )
 
 
+def _back(probe: Probe, since: float) -> None:
+    """Wait until the page was gone after this moment (s), and has come back."""
+
+    def back() -> bool:
+        outages = [one for one in probe.history.outages if one.start > since - 1]
+        return bool(outages) and probe.now is not None
+
+    eventually(back, within="failover", what="the page goes away, and comes back")
+
+
 def silent(probe: Probe) -> None:
     """Wait until the client outside got no page three times in a row."""
     eventually(

@@ -62,7 +62,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     answers.recording.begin(name)
     if item.config.getoption("--halab-keep"):
         answers.ask(lambda: _code(item), str, "code", name)
-    if item.config.getoption("--halab-again") and name[:2] in runner.BREAKING:
+    if item.config.getoption("--halab-again") and runner._breaks(name):
         raise NotRecorded("this check breaks the cluster, so it needs a running lab")
 
 

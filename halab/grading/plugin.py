@@ -40,7 +40,7 @@ import pytest
 
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.core import _facts, answers
+from halab.core import _course, _facts, answers
 from halab.core.errors import HalabError, StudentError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
@@ -399,7 +399,13 @@ def mark_of(item: pytest.Item) -> dict:
 
 
 def _held_back(item: pytest.Item) -> bool:
-    return item.path.parent != item.config.rootpath
+    return item.path.parent not in _public(item.config.rootpath)
+
+
+@cache
+def _public(checks: Path) -> list[Path]:
+    """The folders of the checks that students have, too."""
+    return [checks, *_course.own_folders()]
 
 
 def _chapter(item: pytest.Item) -> str:
@@ -410,9 +416,10 @@ def _chapter(item: pytest.Item) -> str:
 @cache
 def _chapter_of(module: Path, checks: Path) -> str:
     stem = module.stem.removeprefix("test_").replace("_", "-")
-    for name in runner.chapters(checks):
-        if name[:2] == stem[:2]:
-            return name
+    for folder in _public(checks):
+        for name in runner.chapters(folder):
+            if name[:2] == stem[:2]:
+                return name
     return stem
 
 

@@ -28,11 +28,11 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO
 
-from halab.core import _toml
+from halab.core import _course, _toml
 from halab.core.command import PATH
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.locks import only_one
-from halab.core.paths import CHECKS
+from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import PREFIX, load
 from halab.core.timeouts import CHECK_WAITS, seconds
 from halab.grading.report import Report
@@ -50,8 +50,13 @@ REPAIR = 180
 #: pytest's exit status when no check has changed, and when it cannot collect the checks
 #: (pytest.ExitCode). pytest itself is slow to import.
 NO_CHECKS, _USAGE_ERROR = 5, 4
-#: Chapters whose checks break the cluster and repair it: one run at a time may do so in a lab.
-BREAKING = ("06", "07")
+#: Our chapters whose checks break the cluster and repair it: one run at a time may do so in a lab.
+BREAKING = tuple(name[:2] for name, record in _course.read(NOTEBOOKS).items() if record.breaks)
+
+
+def _breaks(name: str) -> bool:
+    """True if the checks of this chapter, or of the chapter of this check, break the cluster."""
+    return any(one.breaks for one in _course.records().values() if one.name[:2] == name[:2])
 
 
 @contextmanager
@@ -68,7 +73,8 @@ def temporary_folder() -> Iterator[Path]:
 
 def chapters(folder: Path | None = None) -> list[str]:
     """The names of the chapters that have checks, in order: `01-environment`, …"""
-    modules = (folder or CHECKS).glob("test_*.py")
+    folders = [folder] if folder else [CHECKS, *_course.own_folders()]
+    modules = [path for one in folders for path in one.glob("test_*.py")]
     names = sorted(path.stem.removeprefix("test_") for path in modules)
     return [name.replace("_", "-") for name in names]
 
@@ -93,11 +99,12 @@ def run(
     another drill uses the lab. Raises StudentError when the lab's network redirects packets.
     Raises LabError when the checker broke; the verdicts reached so far stay in `path`.
     """
-    _refuse_package(CHECKS)
+    for folder in (CHECKS, *_course.own_folders()):
+        _refuse_package(folder)
     argv = _command(_files(names, more), path, more, only)
     argv += [f"--halab-keep={keep}"] if keep else []
     argv += ["--halab-separately"] if keep or separately else []
-    breaking = any(name[:2] in BREAKING for name in names)
+    breaking = any(_breaks(name) for name in names)
     lock = load().paths.drill_lock
     with only_one(lock, "a drill") if breaking else nullcontext() as held, _undisturbed():
         limit = seconds(DEADLINE * len(names))
@@ -162,6 +169,7 @@ def _refuse_package(folder: Path) -> None:
 def _command(files: list[Path], report: Path, more: Path | None, only: Iterable[str]) -> list[str]:
     """The command that runs pytest on these files."""
     helpers = [CHECKS] if more is None else [more.resolve(), CHECKS]
+    helpers += _course.own_folders()
     words: list[object] = [
         sys.executable,
         "-I",
@@ -244,7 +252,7 @@ def _files(names: Iterable[str], more: Path | None) -> list[Path]:
 
     Raises UsageError when `more` has no checks at all.
     """
-    files = [CHECKS / f"test_{name.replace('-', '_')}.py" for name in names]
+    files = [_module(name) for name in names]
     if more is None:
         return files
     if not any(more.glob("test_[0-9][0-9]_*.py")):
@@ -254,6 +262,13 @@ def _files(names: Iterable[str], more: Path | None) -> list[Path]:
         )
     added = [path.resolve() for name in names for path in more.glob(f"test_{name[:2]}_*.py")]
     return files + sorted(added)
+
+
+def _module(chapter: str) -> Path:
+    """The file with the checks of a chapter: ours, or one in a teacher's folder."""
+    file = f"test_{chapter.replace('-', '_')}.py"
+    own = [folder / file for folder in _course.own_folders() if (folder / file).exists()]
+    return own[0] if own else CHECKS / file
 
 
 def _count_not_run(report: Report, names: list[str]) -> None:

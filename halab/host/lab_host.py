@@ -369,6 +369,7 @@ class Host:
         if folders and self.record.two_sides:
             for folder in folders:
                 _refuse_to_lend(folder)
+                _refuse_course(folder, self.record)
             command = python("halab.host.student_mounts", str(self.folder), self.student_mounts)
             done = run_here(*command, *map(str, folders), timeout=seconds("daemon"), where="host")
             if not done.ok:
@@ -443,6 +444,8 @@ class Host:
         given = self.settings.slowed(record.slowness)
         for key in ("name", "state", "timeout_scale"):
             environment[f"{PREFIX}{key.upper()}"] = str(getattr(given, key))
+        if course := record.settings.get("course"):
+            environment[f"{PREFIX}COURSE"] = course
         if self.survives:
             for key in ("engine", "host"):
                 environment[f"{PREFIX}{key.upper()}"] = record.settings[key]
@@ -453,6 +456,15 @@ def _without_secrets() -> list[str]:
     """Run a program without most variables of the caller: notebooks can read what it has."""
     kept = [f"{name}={value}" for name, value in os.environ.items() if PASSED_ON.fullmatch(name)]
     return ["env", "--ignore-environment", *kept]
+
+
+def _refuse_course(folder: Path, record: HostRecord) -> None:
+    """Raise UsageError if notebooks could change a teacher's checks, which root runs."""
+    if named := record.settings.get("course"):
+        course, folder = Path(named).resolve(), folder.resolve()
+        if course.is_relative_to(folder) or folder.is_relative_to(course):
+            message = f"{folder} overlaps with the folder of the course, {course}"
+            raise UsageError(message, fix="use a folder for notebooks only, such as `work`")
 
 
 def _refuse_to_lend(folder: Path) -> None:

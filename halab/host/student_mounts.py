@@ -84,6 +84,8 @@ def arrange(paths: LabPaths, record: HostRecord) -> None:
                 replaced.append(folder)
             else:
                 kept[folder] = _lend(folder, record)
+    if course := record.settings.get("course"):
+        kept[Path(course)] = _read_only(Path(course), record)
     kept[paths.desk] = _lend_sockets(paths.desk, record)
     for name in DEVICES:
         kept[Path("/dev", name)] = idmap.clone(Path("/dev", name))

@@ -24,7 +24,7 @@ FOLDER = "halab-reference-disks"
 #: The bytes that all states take at most. Those that were not used for the longest time go first.
 LARGEST = 4 * 10**9
 #: The settings that leave no trace on a node.
-IRRELEVANT = ("name", "state", "cache", "mirror")
+IRRELEVANT = ("name", "state", "cache", "mirror", "course")
 
 
 def names(host: Host) -> list[str]:

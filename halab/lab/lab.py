@@ -24,6 +24,7 @@ from halab.host import _saved
 from halab.host.broker import Client
 from halab.host.lab_host import Host
 from halab.host.network import LabNetwork, Network
+from halab.lab import _mutual_ssh
 from halab.lab.engines.base import Engine
 from halab.lab.engines.brokered import Brokered
 from halab.lab.engines.selection import engine_for
@@ -110,6 +111,8 @@ class Lab:
             self.keys.user  # noqa: B018  (made here once, before the threads)
         self.keys.known_hosts(self.settings.identities)
         self.each(lambda node: self._up(node, line))
+        if self.settings.capabilities.makes_nodes:
+            _mutual_ssh.allow(self)
 
     def _up(self, node: Node, line: Callable[[str], None]) -> None:
         if self.settings.capabilities.makes_nodes:

@@ -77,3 +77,10 @@ def timeouts_in_force(lab: Lab) -> tuple[float, float]:
             token, consensus = corosync.timeouts(corosync.cmap(node))
             return token / 1000, consensus / 1000
     raise StudentError("corosync runs on a node", "it runs on none", "systemctl start corosync")
+
+
+def detection_time(lab: Lab) -> float:
+    """Return token + consensus in force (s): how long the others take to give up a silent node.
+
+    Raises StudentError if corosync runs on no node."""
+    return sum(timeouts_in_force(lab))

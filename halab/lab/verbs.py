@@ -296,6 +296,8 @@ def main() -> None:
         f"{PREFIX}NAME": settings.name,
         f"{PREFIX}STATE": str(settings.state),
     }
+    if settings.course:
+        os.environ[f"{PREFIX}COURSE"] = str(settings.course)
     host = Host(settings)
     verbs = Verbs(host)
     if settings.capabilities.makes_nodes:

@@ -20,6 +20,7 @@ from nbformat.v4 import new_code_cell, new_output
 from halab.core.paths import ROOT
 from halab.course import chapters, exercises, student_edition
 from halab.course.variant import Variant
+from tests.released import unpack
 
 ONE, TWO = "01-environment", "02-corosync"
 CHAPTERS = (ONE, TWO, "03-pacemaker", "04-virtual-ip", "05-apache")
@@ -142,8 +143,9 @@ def no_address_translation(folder: Path) -> None:
 @sample(c01=16, c02=22)
 def no_encryption(folder: Path) -> None:
     save(solved(ONE), folder, ONE)
-    totem = 'totem = """totem {\n  version: 2\n  cluster_name: halab\n  transport: knet\n}\n"""'
-    save(solved(TWO, totem=totem), folder, TWO)
+    key = "%%node pacemaker01\ncorosync-keygen\nfor node in $OTHERS; do\n"
+    key += "scp -p /etc/corosync/authkey $node:/etc/corosync/; done"
+    save(solved(TWO, key=key), folder, TWO)
 
 
 @sample(c01=13.33)
@@ -166,6 +168,18 @@ def only_the_last_chapter_handed_in(folder: Path) -> None:
 def drills_and_fencing(folder: Path) -> None:
     for chapter in ("06-drills", "07-fencing"):
         save(solved(chapter, Variant.of("drills-and-fencing")), folder, chapter)
+
+
+@sample(c01=16, c02=24, c03=14, c04=23, c05=28)
+def no_diagnosis_tried(folder):
+    for chapter in CHAPTERS:
+        skipped = dict.fromkeys(["lonely", "nowhere", "green"], "")
+        save(solved(chapter, **skipped), folder, chapter)
+
+
+@sample(c01=16, c02=24, c03=14, c04=23, c05=28, c06=31, c07=44)
+def solved_with_halab_0_2(folder):
+    unpack("work-0.2", folder)
 
 
 # -- their editors ---------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ import pytest
 
 from halab.core.command import Result
 from halab.course import chapters, exercises
-from halab.drills import token_timeout
+from halab.desk import magics
 from halab.lab.lab import Lab
 from tests.live.livelab import Live, labs
 from tests.mutants import at_stage
@@ -78,10 +78,9 @@ def test_one_later_chapter_prints_what_is_committed_and_its_checks_notice_a_muta
 
 def as_after_chapter_06(lab: Lab) -> None:
     """Set what the exercises of chapter 06 set."""
-    for name in ("watch", "threshold"):
+    for name in ("watch", "threshold", "token"):
         _, _, commands = exercises.find(name).solution.partition("\n")  # after `%%node pacemaker01`
-        lab.nodes[0].check_output(commands)
-    token_timeout.set_token(lab, 2 * lab.settings.token - 650 * (len(lab.nodes) - 2))
+        lab.nodes[0].check_output(magics.script(lab, commands))
 
 
 def test_nbval_names_the_cells_with_falsified_outputs(live: Live, tmp_path: Path) -> None:

@@ -11,8 +11,9 @@ import nbformat
 import pytest
 
 from halab.core.errors import HalabError
-from halab.course import book, chapters
+from halab.course import chapters
 from tests.chromium import chromium, violations
+from tools import book
 
 # The theme's and the parser's own use of Sphinx, which pyproject.toml keeps below the version that
 # ends it.

@@ -80,6 +80,32 @@ def test_its_checks_run_no_earlier_than_itself(one: exercises.Exercise) -> None:
     assert ids.index(one.after) >= ids.index(one.cell)
 
 
+def test_its_check_follows_within_three_cells(one):
+    ids = [c.id for c in cells(NOTEBOOKS / f"{one.chapter}.ipynb")]
+    assert ids.index(one.after) - ids.index(one.cell) < 3
+
+
+def test_its_task_has_hints_and_its_cell_names_it_and_cleans_nothing_up(one):
+    all_cells = cells(NOTEBOOKS / f"{one.chapter}.ipynb")
+    above = all_cells[[c.id for c in all_cells].index(one.cell) - 1]
+    assert "<summary>Hint 1</summary>" in above.source
+    given = one.text.partition(exercises.BEGIN)[0].splitlines()
+    assert not given or (len(given) == 1 and given[0].endswith(f" --exercise {one.name}"))
+
+
+def test_few_exercises_can_be_copied_and_each_chapter_from_02_on_has_a_diagnosis():
+    kinds = Counter(e.kind for e in EXERCISES)
+    assert "" not in kinds and kinds["copy"] <= len(EXERCISES) / 4
+    assert [e.chapter for e in EXERCISES if e.kind == "diagnose"] == runner.chapters()[1:]
+
+
+def test_an_optional_diagnosis_is_repaired_by_a_cell_that_a_hand_in_runs(one, edition):
+    all_cells = cells(edition / f"{one.chapter}.ipynb")
+    after = all_cells[[c.id for c in all_cells].index(f"check-{one.name}") + 1]
+    assert (after.source == "tools.trouble.end(lab)") == one.optional
+    assert not (one.optional and "nbgrader" in after.metadata)
+
+
 def test_each_solution_is_between_markers_in_a_cell_that_nbgrader_knows(path: Path) -> None:
     for cell in cells(path):
         about, mine = cell.metadata.get("halab", {}), cell.metadata.get("nbgrader", {})

@@ -8,8 +8,8 @@ from nbformat.v4 import new_code_cell, new_notebook, new_output
 
 from halab.core.errors import UsageError
 from halab.course import chapters
-from halab.course.record_outputs import clean, record
 from halab.grading.report import Chapter, Check, LabFacts, Report
+from tools.record_outputs import clean, record
 
 
 def executed() -> nbformat.NotebookNode:

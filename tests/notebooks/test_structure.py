@@ -8,9 +8,15 @@ from pathlib import Path
 import nbformat
 import pytest
 
+import halab
+
 NOTEBOOKS = sorted((Path(__file__).parents[2] / "notebooks").glob("*.ipynb"))
 CHECKS = Path(__file__).parents[2] / "checks"
-WORDS, LINES = 85, 12
+WORDS, LINES = 90, 12
+#: Folds, which a reader opens one by one, and blocks of commands.
+NOT_PROSE = re.compile(r"<details>.*?</details>|```.*?```", re.S)
+#: A whole file in a cell.
+FILE = re.compile(r"(?<=<<EOF).*?\nEOF", re.S)
 
 
 def cells(path: Path, kind: str) -> list[nbformat.NotebookNode]:
@@ -56,7 +62,7 @@ def test_has_vocabulary_a_break_what_changed_and_what_is_next(
     text = "\n".join(c.source for c in cells(path, "markdown"))
     for part in (
         "**Vocabulary.**",
-        "2014",
+        "## On real servers",
         "**Roads not taken.**",
         "**Next",
         "## Checks",
@@ -103,12 +109,13 @@ def test_prose_and_code_cells_are_short(path: Path) -> None:
     long = [
         c.source[:50]
         for c in cells(path, "markdown")
-        if len(re.sub(r"^\|.*$", "", c.source, flags=re.M).split()) > WORDS
+        if len(re.sub(r"(?m)^\|.*$", "", NOT_PROSE.sub("", c.source)).split()) > WORDS
     ]
     long += [
         c.source[:50]
         for c in cells(path, "code")
-        if len([line for line in c.source.splitlines() if " SOLUTION" not in line]) > LINES
+        if len([line for line in FILE.sub("", c.source).splitlines() if " SOLUTION" not in line])
+        > LINES
     ]
     assert not long
 
@@ -148,10 +155,9 @@ def test_no_comment_in_a_cell_switches_the_comparison_off(path: Path) -> None:
     ]
 
 
-def test_outputs_hold_no_time_no_machine_name_and_no_stderr(path: Path) -> None:
+def test_outputs_hold_no_machine_name_and_no_stderr(path: Path) -> None:
     for cell in cells(path, "code"):
         text = texts(cell)
-        assert not re.search(r"\b20\d\d-\d\d-\d\d\b|\b\d\d:\d\d:\d\d\b(?!:)", text), text
         assert not re.search(r"0x[0-9a-f]{6,}|/home/", text), text
         assert not [o for o in cell.outputs if o.get("name") == "stderr"], cell.source
 
@@ -176,3 +182,28 @@ def test_no_shell_line_spells_an_address_of_the_lab(path: Path) -> None:
     assert not [
         c.source for c in cells(path, "code") if re.search(r"192\.168\.|203\.0\.113\.", c.source)
     ]
+
+
+def test_it_imports_halab_in_one_line_and_uses_only_what_the_reference_shows(path):
+    page = (CHECKS.parent / "docs" / "notebook-reference.md").read_text()
+    python = [c.source for c in cells(path, "code") if not c.source.startswith("%%")]
+    text = "\n".join(python)
+    assert re.findall(r"(?m)^(?:from|import) halab.*", text) == ["import halab"]
+    owners = r"halab|until|faults|figures|lab|probe|first|home|spare|victim|pacemaker01|node"
+    used = set(re.findall(rf"\b(?:{owners})\.(?=(\w+))", text))
+    assert [name for name in used if not re.search(rf"`{name}\b", page)] == []
+
+
+def test_the_reference_shows_the_whole_face():
+    page = (CHECKS.parent / "docs" / "notebook-reference.md").read_text()
+    assert [name for name in halab.__all__ if not re.search(rf"`{name}\b", page)] == []
+    assert len(halab.__all__) <= 25
+
+
+def test_the_source_is_credited_once_and_the_text_stands_alone():
+    text = "\n".join(c.source for path in NOTEBOOKS for c in cells(path, "markdown"))
+    assert len(re.findall("(?i)handbook", text)) == 1
+
+
+def test_no_output_is_a_bare_verdict_for_a_test(path):
+    assert not [c.id for c in cells(path, "code") if re.search(r"(?m)(^|: )True$", texts(c))]

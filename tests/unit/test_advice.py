@@ -32,7 +32,8 @@ def wrong(text):
         own = "" if name == "ssh" else re.split(" -- | halab ", rest)[0]
         found += [one for one in re.findall(r"--[a-z-]+", own) if one not in options]
     for path in CALL.findall(text):
-        if path[1:] not in halab.__all__:  # anything else needs an import of its own
+        name, *inner = path[1:].split(".")  # other names need an import of their own
+        if name not in halab.__all__ or not all(hasattr(getattr(halab, name), x) for x in inner):
             found.append(path)
     return found
 

@@ -54,7 +54,9 @@ def test_the_first_hint_has_no_command_of_the_solution(
     for name in exercise.checks:
         chapter, word = name.split("/")
         hint = checks(modules[chapter])[word][1]["hint"]
-        commands = [part for part in re.findall("`([^`]+)`", hint) if " show " not in part]
+        commands = [
+            part for part in re.findall("`([^`]+)`", hint) if not re.search(" show |crm_mon", part)
+        ]
         assert [part for part in commands if " " in part and part in answer] == [], name
 
 

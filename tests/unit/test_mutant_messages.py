@@ -1,5 +1,8 @@
 """The messages of a mutant, compared with its golden file."""
 
+from pathlib import Path
+
+from tests.mutants import MUTANTS
 from tests.mutants.__main__ import steady
 
 GOLDEN = """\
@@ -15,3 +18,10 @@ def test_the_sample_leaves_out_only_what_was_observed() -> None:
     assert steady(later) == steady(GOLDEN)
     assert steady(GOLDEN.replace("the same", "other")) != steady(GOLDEN)
     assert steady(GOLDEN.replace("-s", "-l")) != steady(GOLDEN)
+
+
+def test_every_mutant_that_fails_a_check_has_its_recorded_message():
+    golden = Path(__file__).parents[1] / "mutants" / "golden"
+    failing = [name for name, one in MUTANTS.items() if "failed" in one.expected.values()]
+    assert failing
+    assert [name for name in failing if not (golden / f"{name}.txt").exists()] == []

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from types import ModuleType
 
 import pytest
 
@@ -11,7 +12,8 @@ from halab.lab.lab import current
 
 @pytest.mark.parametrize("name", halab.__all__)
 def test_every_public_name_exists(name: str) -> None:
-    assert callable(getattr(halab, name))
+    found = getattr(halab, name)
+    assert callable(found) or isinstance(found, ModuleType)
 
 
 def test_the_package_lab_does_not_hide_the_function() -> None:

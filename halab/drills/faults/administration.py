@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from halab.drills.heal import run_with_quorum
+from halab.drills.measure import SERVICE
 from halab.drills.node_repair import repair_after
 from halab.lab.node import Node
 
@@ -44,7 +45,7 @@ def maintenance(what: Lab | Node) -> Iterator[None]:
 
 
 @contextmanager
-def moved(node: Node, resource: str = "WebSite") -> Iterator[None]:
+def moved(node: Node, resource: str = SERVICE[-1]) -> Iterator[None]:
     """Move the resource away from this node.
 
     Afterwards it may run there again, but stays where it is."""

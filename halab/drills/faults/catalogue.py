@@ -27,12 +27,14 @@ class Entry:
         page: where the page is expected after it: on `another` node, on the `same`; `on`: it never
             goes away.
         loss: whether corosync must detect by its timeouts that the node is lost.
+        on_service: replaces `inject` in a drill, if the fault needs the service's resources.
     """
 
     about: str
     inject: Callable[[Lab, Node], Fault]
     page: Literal["another", "same", "on"] = "another"
     loss: bool = False
+    on_service: Callable[[Node, tuple[str, ...]], Fault] | None = None
 
 
 @contextmanager
@@ -65,6 +67,7 @@ FAULTS: dict[str, Entry] = {
     "move": Entry(
         "the web server is moved away (crm resource move)",
         lambda lab, node: faults.moved(node),
+        on_service=lambda node, service: faults.moved(node, service[-1]),
     ),
     "standby": Entry(
         "the node is put in standby",

@@ -223,7 +223,8 @@ def consent(settings: Settings, seen: dict[str, Facts]) -> str:
     by = f" ({', '.join(sorted(agents))}, run as root here)" if agents else ""
     text = (
         f"on {', '.join(machines)} the chapters install corosync, pacemaker and Apache, write "
-        f"/etc/corosync, replace pacemaker's configuration, and cut their power{by}."
+        "/etc/corosync, replace pacemaker's configuration, let root on each log in to the others, "
+        f"and cut their power{by}."
     )
     clusters = [name for name, facts in seen.items() if facts.get("there", "").strip()]
     if clusters:

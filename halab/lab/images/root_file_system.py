@@ -18,8 +18,10 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
+from halab.core import _course
 from halab.core.errors import ImageError, MachineLacks
 from halab.core.files import remove_tree
+from halab.core.paths import NOTEBOOKS
 from halab.core.records import read_record
 from halab.core.settings import CONSOLE_PASSWORD, Settings
 from halab.lab.images.builder import build_once, run_mmdebstrap, unpack, write_policy
@@ -28,12 +30,15 @@ from halab.lab.images.builder import build_once, run_mmdebstrap, unpack, write_p
 BASE = (
     "systemd-sysv dbus libpam-systemd openssh-server ifupdown iproute2 iputils-ping iputils-arping "
     "procps psmisc less vim-tiny nano python3 python3-lxml apt-utils debconf curl tree "
-    "ca-certificates sudo"
+    "ca-certificates sudo man-db manpages"
 ).split()
 #: What the chapters install on the nodes.
-HEADS = (
-    "corosync pacemaker pacemaker-cli-utils crmsh resource-agents fence-virt apache2 wget"
-).split()
+HEADS = [
+    name
+    for record in _course.read(NOTEBOOKS).values()
+    if not record.optional
+    for name in record.packages
+]
 #: Packages that no chapter installs, but that the package repository has, by release: pcs for
 #: anyone who prefers it to crmsh, and what the cluster tests of crmsh and pacemaker need. Debian 12
 #: has no pacemaker-cts.
@@ -55,11 +60,14 @@ PACKED = Path("/usr/share/halab")
 #: (`halab.lab.disk_files`).
 #: ShowStatus=no: a container whose console nobody reads stops in the middle of its boot or shutdown
 #: when some 4 KB are waiting there.
+#: man-db: its index would slow down every installation, and man(1) finds pages without it.
 #: force-unsafe-io: dpkg does not wait for the disk, which makes an installation quick (dpkg(1)).
 #: DefaultTimeoutStopSec: on cgroup v1, systemd 252 sometimes misses that a service in a container
 #: has ended, and would wait 90 s for it at every reboot.
 CUSTOMIZE = """\
 set -e
+echo 'man-db man-db/auto-update boolean false' | debconf-set-selections
+rm -f /var/lib/man-db/auto-update
 apt-get install -y --no-install-recommends {heads}
 apt-get install -y --no-install-recommends --download-only {offered}
 mkdir -p /halab-repo
@@ -120,9 +128,13 @@ class Image:
     @cached_property
     def script(self) -> str:
         """The shell script that runs in the new root."""
+        course = self.settings.course
+        offered = list(OFFERED[self.settings.release])
+        for record in _course.read(NOTEBOOKS, *([course] if course else [])).values():
+            offered += record.packages if record.optional else ()
         return CUSTOMIZE.format(
             heads=" ".join(HEADS),
-            offered=" ".join(OFFERED[self.settings.release]),
+            offered=" ".join(offered),
             masked=" ".join(MASKED),
             password=CONSOLE_PASSWORD,
         )

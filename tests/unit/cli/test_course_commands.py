@@ -99,7 +99,8 @@ def test_fencing_is_demanded_before_anything_is_broken(
     monkeypatch.setattr(drill, "fencing_enabled", lambda lab: on)
     monkeypatch.setattr(prerequisites, "reached", lambda lab: 5)
 
-    def run(lab: object, name: str) -> SimpleNamespace:
+    def run(lab: object, name: str, service: tuple) -> SimpleNamespace:
+        assert service == ("ClusterIP", "WebSite")
         done.append(name)
         return measured
 

@@ -19,7 +19,7 @@ from tests.unit.core.test_inventory import machine
 #: Packages that every Debian has (`Essential: yes`), and the programs of theirs that are called.
 ESSENTIAL = {
     "coreutils": (
-        "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout tr".split()
+        "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout".split()
         + ["chroot", "rmdir", "sync", "truncate"]
     ),
     "dash": ["sh"],
@@ -37,6 +37,7 @@ ELSEWHERE = {
 }
 #: Calls whose program `tests.calls` cannot read: function -> (the programs, why it cannot).
 BY_HAND: dict[str, tuple[str, str]] = {
+    "desk.magics.host": ("nft", "what an exercise's `undo` says"),
     "grading.runner._pytest": ("python setpriv", "the words come from `runner._command`"),
     "classes.grade_one._output": ("python nsenter", "what its callers name"),
     "classes.grade_one.run": ("python nsenter", "halab, outside or inside the lab host"),

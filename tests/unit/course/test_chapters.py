@@ -1,11 +1,13 @@
 """The chapters: which there are, how they are picked, and which of them a lab can run."""
 
+import shutil
 from pathlib import Path
 
 import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
 from halab.core.errors import UsageError
+from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings
 from halab.course import chapters
 from tests.unit.core.test_inventory import machine
@@ -20,6 +22,8 @@ def notebooks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder.mkdir()
     for name in [*reversed(NAMES), "scratch", "10x-not-a-chapter"]:
         (folder / f"{name}.ipynb").write_text("{}")
+    for name in NAMES:
+        shutil.copy(NOTEBOOKS / f"{name}.toml", folder)
     monkeypatch.setattr(chapters, "NOTEBOOKS", folder)
 
 
@@ -59,10 +63,11 @@ def test_a_range_that_is_the_wrong_way_round_is_refused() -> None:
         chapters.pick("03", "01")
 
 
-def test_two_nodes_are_too_few_for_a_chapter_in_which_one_dies() -> None:
+def test_two_nodes_are_too_few_for_a_chapter_in_which_one_dies(monkeypatch) -> None:
+    monkeypatch.setattr(chapters, "NOTEBOOKS", NOTEBOOKS)
     chapters.require_nodes(NAMES, 2)
     chapters.require_nodes([*NAMES, "04-virtual-ip"], 3)
-    with pytest.raises(UsageError, match="04-virtual-ip needs at least three nodes"):
+    with pytest.raises(UsageError, match="04-virtual-ip needs at least 3 nodes"):
         chapters.require_nodes([*NAMES, "04-virtual-ip"], 2)
 
 

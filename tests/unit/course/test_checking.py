@@ -1,5 +1,8 @@
 """What a cell with `halab.check` says. The tests invent the verdicts, so they need no lab."""
 
+from contextlib import nullcontext
+from dataclasses import replace
+
 import pytest
 
 from halab.course import checking, exercises
@@ -40,10 +43,21 @@ def test_an_exercise_that_depends_on_a_broken_one_names_it(verdicts: dict[str, s
 def test_an_exercise_on_which_the_broken_one_depends_may_be_wrong_itself(
     verdicts: dict[str, str],
 ) -> None:
-    verdicts |= {"addresses": "failed", "way_out": "skipped"}
-    with pytest.raises(FellShort, match='in the cell of "nat" or in a later one'):
-        checking.check(ONE, only="nat")
-    assert tried("nat")
+    verdicts |= {"way_out": "failed", "names": "skipped"}
+    with pytest.raises(FellShort, match='in the cell of "hosts" or in a later one'):
+        checking.check(ONE, only="hosts")
+    assert tried("hosts")
+
+
+@pytest.mark.parametrize("person", [True, False])
+def test_an_optional_exercise_stops_a_person_but_no_batch_run(verdicts, monkeypatch, person):
+    optional = replace(exercises.find("hosts"), optional=True)
+    monkeypatch.setattr(exercises, "find", lambda name: optional)
+    monkeypatch.setattr(checking.questions, "_interactive", lambda: person)
+    verdicts["names"] = "failed"
+    with pytest.raises(FellShort) if person else nullcontext():
+        checking.check(ONE, only="hosts")
+    assert tried("hosts")
 
 
 def test_a_mistake_in_the_exercise_itself_offers_the_solution(verdicts: dict[str, str]) -> None:

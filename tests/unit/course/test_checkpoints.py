@@ -74,9 +74,13 @@ def said() -> Iterator[list[str]]:
     yield []
 
 
+def lacks_only_chapter_03(record, lab):
+    return {"one": "no DC"} if record.name == "03-pacemaker" else {}
+
+
 @pytest.fixture(autouse=True)
 def reached(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(checkpoints.prerequisites, "reached", lambda lab: 2)
+    monkeypatch.setattr(checkpoints.prerequisites, "_missing", lacks_only_chapter_03)
     monkeypatch.setattr(checkpoints._resume, "until_settled", lambda lab: None)
     monkeypatch.setattr(checkpoints, "_in_cache", lambda lab: [])
     monkeypatch.setattr(checkpoints, "_renew", lambda lab, path: b"")
@@ -115,7 +119,8 @@ def test_kept_disks_are_restored_and_the_newest_are_found(
     assert (checkpoints.newest(lab, done), checkpoints.newest(lab, done[:1])) == (2, 1)
     checkpoints.restore(lab, done[:2], said.append)
     assert disk.read_text() == "of 02"
-    assert lab.diary[-3:] == ["define one", "define two", "up"]
+    assert lab.diary[-5:-2] == ["define one", "define two", "up"]
+    assert "stop pacemaker" in lab.diary[-1]  # the boot started it, and chapter 02 does not
     checkpoints.restore(lab, done[:1], said.append)
     assert disk.read_text() == "of 01"
 

@@ -4,7 +4,8 @@ import nbformat
 import pytest
 from nbformat.v4 import new_code_cell, new_notebook
 
-from halab.course import chapters, exercises, pcs, reference, student_edition
+from halab.course import chapters, exercises, pcs, student_edition
+from tools import reference
 
 CELLS = [
     cell
@@ -18,7 +19,13 @@ NAMED = re.findall(
     "\n".join(cell.source for cell in CELLS if cell.cell_type == "markdown"),
 )
 #: The pairs for commands that no cell runs.
-ONLY_NAMED = ("crm ra list ocf PROVIDER", "crm help resource", "crm cluster crash_test")
+ONLY_NAMED = (
+    "crm ra list ocf PROVIDER",
+    "crm help resource",
+    "crm resource restart RESOURCE",
+    "crm cluster init",
+    "crm cluster crash_test",
+)
 
 
 def test_every_command_of_the_chapters_has_its_pair() -> None:
@@ -109,6 +116,7 @@ def test_a_students_chapter_has_a_fold_below_each_cell_with_crm(name: str) -> No
     cells = student_edition.student_chapter(complete, name).cells
     folds = [cell.id for cell in cells if "<summary>With pcs</summary>" in cell.source]
     code = [cell for cell in complete.cells if cell.cell_type == "code"]
+    code = [cell for cell in code if cell.metadata.get("halab", {}).get("kind") != "diagnose"]
     assert folds == [f"pcs-{cell.id}" for cell in code if pcs.commands(cell.source)]
 
 

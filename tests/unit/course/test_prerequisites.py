@@ -26,6 +26,8 @@ def looked(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
     results = [Prerequisite(f"stage {k}", partial(look, k)) for k in range(1, 5)]
     monkeypatch.setattr(prerequisites, "PREREQUISITES", results)
+    monkeypatch.setattr(prerequisites, "_result_of", lambda one: results[int(one.name[:2]) - 1])
+    monkeypatch.setattr(begin._mutual_ssh, "allow", lambda lab: None)
     monkeypatch.setattr(begin, "current", lambda *_, **__: Lab(settings))
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.01")
     return found
@@ -115,8 +117,8 @@ def test_the_page_must_come_from_the_holder(
 ) -> None:
     lab = Lab(settings)
     monkeypatch.setattr(lab, "holder", lambda: holder)
-    monkeypatch.setattr(prerequisites, "ask", lambda url: server)
-    assert (prerequisites._page_not_from_the_holder(lab) == {}) is good
+    monkeypatch.setattr(begin.tools("05"), "ask", lambda url: server)
+    assert (begin.tools("05").missing(lab) == {}) is good
 
 
 def test_every_chapter_but_the_first_calls_begin() -> None:
@@ -142,16 +144,18 @@ def test_exactly_one_node_must_hold_the_virtual_ip(
 ) -> None:
     lab = Lab(settings)
     monkeypatch.setattr(lab, "holders", lambda: dict(zip("abc", holders, strict=True)))
-    assert (prerequisites._virtual_ip_not_held_once(lab) == {}) is good
+    assert (begin.tools("04").missing(lab) == {}) is good
 
 
 def test_a_node_without_power_is_named(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> None:
     lab = Lab(settings)
     off = StudentError("pacemaker01 is powered on", "shut off")
     monkeypatch.setattr(
-        prerequisites, "attempt", lambda node, look: off if node.number == 1 else node.number == 2
+        begin.tools("01"),
+        "attempt",
+        lambda node, look: off if node.number == 1 else node.number == 2,
     )
-    assert prerequisites._silent_nodes(lab) == {
+    assert begin.tools("01").missing(lab) == {
         "pacemaker01": off,
         "pacemaker03": "does not answer SSH",
     }

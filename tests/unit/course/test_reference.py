@@ -4,7 +4,7 @@ import pytest
 from halab.cli.main import main
 from halab.core.inventory import Machine
 from halab.core.settings import Settings
-from halab.course import reference
+from tools import reference
 
 
 @pytest.mark.parametrize("name", sorted(main.commands))

@@ -41,14 +41,14 @@ def sources(path: Path) -> dict[str, str]:
 def test_the_answers_of_an_old_copy_are_in_the_new_one(tmp_path: Path, editions: Editions) -> None:
     fresh, complete = editions
     copy = tmp_path / f"{NAME}.ipynb"
-    nbformat.write(answered(fresh, {"02-18": "totem = 'mine'"}), copy)
+    nbformat.write(answered(fresh, {"02-18": "%%node pacemaker01\nmine"}), copy)
     old = copy.read_text()
     kept = upgrade(copy, fresh, complete)
     assert kept == tmp_path / "0.1" / copy.name
     assert kept.read_text() == old
     found = sources(copy)
-    assert found["02-18"] == "totem = 'mine'"
-    assert "your_answer_is_missing" in found["02-18b"]
+    assert found["02-18"] == "%%node pacemaker01\nmine"
+    assert "your_answer_is_missing" in found["02-23"]
     assert "the words of an older chapter" not in found.values()
     assert upgrade(copy, fresh, complete) is None
 

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from halab.core.errors import UsageError
-from halab.core.paths import NOTEBOOKS
 from halab.course import wording
+from tests.released import unpack
 
 
 @pytest.mark.parametrize("subject", wording.texts())
@@ -14,10 +14,10 @@ def test_each_subject_has_a_text_for_each_engine(subject: str) -> None:
     assert sorted(wording.texts()[subject]) == ["lxc", "vm"]
 
 
-def test_the_chapters_use_all_subjects_and_no_others() -> None:
+def test_the_chapters_of_0_2_use_all_subjects_and_no_others(tmp_path) -> None:
     sources = [
         cell["source"]
-        for path in NOTEBOOKS.glob("*.ipynb")
+        for path in unpack("work-0.2", tmp_path).glob("*.ipynb")
         for cell in json.loads(path.read_text())["cells"]
     ]
     asked = re.findall(
@@ -32,20 +32,6 @@ def test_the_text_is_that_of_the_labs_engine() -> None:
             word
             in wording.of(SimpleNamespace(settings=SimpleNamespace(engine=engine)), "disk").data
         )
-
-
-def test_the_committed_outputs_hold_the_texts_for_containers() -> None:
-    """The chapters are committed as executed with the engine lxc."""
-    shown = {}
-    for path in NOTEBOOKS.glob("*.ipynb"):
-        for cell in json.loads(path.read_text())["cells"]:
-            asked = re.search(r'wording\.of\(lab, "(\w+)"\)', "".join(cell["source"]))
-            if asked and cell["cell_type"] == "code":
-                (output,) = [output for output in cell["outputs"] if "data" in output]
-                shown[asked[1]] = "".join(output["data"]["text/markdown"])
-    assert shown == {
-        subject: engines["lxc"].strip() for subject, engines in wording.texts().items()
-    }
 
 
 def test_an_unknown_subject_is_refused() -> None:

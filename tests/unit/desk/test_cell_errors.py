@@ -21,7 +21,7 @@ def test_an_interrupt_is_shown_in_one_line(
     assert capsys.readouterr().out.strip() == cell_errors.INTERRUPTED
 
 
-@pytest.mark.parametrize("name", ["lab", "first", "corosync", "halab"])
+@pytest.mark.parametrize("name", ["lab", "first", "tools", "halab"])
 def test_a_name_of_an_earlier_cell_is_explained(
     shell: InteractiveShell, capsys: pytest.CaptureFixture[str], name: str
 ) -> None:
@@ -57,3 +57,9 @@ def test_another_syntax_error_is_shown_as_usual(
 ) -> None:
     assert isinstance(shell.run_cell(cell).error_before_exec, SyntaxError)
     assert "instead" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("cell", "told"), [("crm node online x", True), ("ip = = 1", False)])
+def test_a_shell_command_in_a_python_cell_is_explained(shell, capsys, cell, told):
+    assert not shell.run_cell(cell).success
+    assert ("%%node NAME" in capsys.readouterr().out) is told

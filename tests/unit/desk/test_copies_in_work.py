@@ -1,6 +1,7 @@
 """An update of the course reaches a student's copy of a chapter, and loses none of the work."""
 
 import json
+import re
 
 import nbformat
 import pytest
@@ -76,7 +77,7 @@ def test_an_untouched_chapter_is_replaced_and_every_old_copy_stays(course):
 
 def test_answers_own_cells_edits_and_outputs_stay_in_their_places(course):
     def work(notebook):
-        cell(notebook, "01-06p").source += "  # why?"
+        cell(notebook, "01-17").source += "  # why?"
         cell(notebook, "01-06").outputs = [new_output("stream", text="seen")]
         place = notebook.cells.index(cell(notebook, "01-09")) + 1
         notebook.cells[place:place] = [new_markdown_cell("note"), new_code_cell("mine = 1")]
@@ -92,7 +93,7 @@ def test_answers_own_cells_edits_and_outputs_stay_in_their_places(course):
     assert "my rule\nnft --handle list table" in cell(new, SHELL).source
     assert sources[sources.index("note") - 1 :][:3] == [course.source("01-09"), "note", "mine = 1"]
     assert sources[0] == "my name" and "--write" in course.source("01-09")
-    assert cell(new, "01-06p").source.endswith("why?")
+    assert cell(new, "01-17").source.endswith("why?")
     assert cell(new, "01-06").outputs[0].text == "seen"
 
 
@@ -113,14 +114,14 @@ def change_language(course):
 
 
 def remove_name(course):
-    course.correct("01-03", "import wording", "import wording as words")
+    course.correct("01-03", "tools = ", "helpers = ")
     for one in course.chapter.cells:
-        one.source = one.source.replace("wording.of", "words.of")
+        one.source = re.sub(r"(?<![.\w])tools\.", "helpers.", one.source)
 
 
 @pytest.mark.parametrize("update", [remove_exercise, change_language, remove_name])
 def test_work_without_a_place_stays_and_the_new_chapter_goes_beside_it(course, update):
-    course.answer(PYTHON, "passed_on=bool(wording)")
+    course.answer(PYTHON, "passed_on=bool(tools)")
     course.answer(SHELL, "my rule")
     before, beside = course.copy.read_bytes(), course.folder / f"{NAME}-new.ipynb"
     update(course)

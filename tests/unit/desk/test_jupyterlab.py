@@ -86,7 +86,7 @@ def test_the_first_page_has_a_row_for_every_chapter(tmp_path: Path, settings: Se
     for name in chapters.names():
         facts = chapters.facts(name, nbformat.read(chapters.path(name), as_version=4))
         assert facts.title and facts.goal and facts.needs
-        row = f"| [{facts.title}]({name}.ipynb) | {facts.goal} | {facts.needs} | "
+        row = f"| [{facts.title}]({name}.ipynb) | "
         assert f"{row}{facts.minutes}&nbsp;min |" in page
 
 

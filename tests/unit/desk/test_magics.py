@@ -15,6 +15,7 @@ from halab.core.settings import Settings
 from halab.course import exercises, student_edition
 from halab.desk import magics
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 from tests.damage import PROPERTY, damaged
 
 
@@ -90,7 +91,7 @@ def test_a_blank_exercise_is_named_where_the_cell_is_known(
     monkeypatch.setattr(exercises, "tried", lambda name, settings: name == "hosts")
     error = shell.run_cell(student_edition.STUB).error_in_exec
     assert 'the exercise "nat" has no answer yet' in str(error)
-    assert "not checked yet in this chapter: nat, interfaces, resolver" in str(error)
+    assert "not checked yet in this chapter: interfaces, nat, resolver" in str(error)
     monkeypatch.setattr(exercises, "tried", lambda name, settings: True)
     error = shell.run_cell(student_edition.STUB).error_in_exec
     assert "not checked yet" not in str(error)
@@ -317,3 +318,27 @@ def test_a_cell_has_the_prefix_of_the_addresses(lab: Lab) -> None:
 def test_any_cell_has_commands_and_a_script(cell: str) -> None:
     assert "" not in magics.console_commands(cell)
     assert magics.script(Lab(Settings()), cell)
+
+
+def test_a_batch_run_passes_over_a_blank_diagnosis_but_no_other_exercise(shell, capsys):
+    blank = "%%node pacemaker01 --exercise {}\n" + student_edition.STUB
+    assert shell.run_cell(blank.format("nowhere")).success
+    assert '"nowhere" has no answer' in capsys.readouterr().out
+    assert '"address" has no answer yet' in str(
+        shell.run_cell(blank.format("address")).error_in_exec
+    )
+
+
+def test_an_exercise_first_removes_its_earlier_try(shell, lab, monkeypatch):
+    ran = []
+    done = Result("pacemaker01", "", 0, "", "")
+    monkeypatch.setattr(Node, "run", lambda node, command, **_: ran.append(command) or done)
+    shell.user_ns["lab"] = lab
+    assert shell.run_cell("%%node pacemaker01 --exercise order\nmine").success
+    assert "apache-after-ip" in ran[0] and "mine" in ran[1] and len(ran) == 2
+
+
+def test_a_node_from_a_variable_that_is_missing_is_named(shell, lab):
+    shell.user_ns["lab"] = lab
+    error = shell.run_cell("%%node {home.name}\ntrue").error_in_exec
+    assert "{home.name} has no value yet" in str(error)

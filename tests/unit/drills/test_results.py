@@ -4,8 +4,8 @@ from pathlib import Path
 import pytest
 
 from halab.core.errors import UsageError
-from halab.drills import campaign, results
 from halab.drills.measure import Measurement, Terms
+from tools import campaign, results
 
 
 def one(

@@ -119,13 +119,14 @@ assert dir(halab) == sorted(halab.__all__)
 
 
 def test_the_old_names_load_nothing_until_a_program_uses_them():
-    code = "import sys, halab; from halab import until; print(*sys.modules)"
+    code = "import sys, halab; from halab import wait; print(*sys.modules)"
     loaded = {name for name in in_a_new_process(code).split() if name.startswith("halab.")}
-    assert loaded == {"halab._moved", "halab.lab", "halab.predict", "halab.until"}
+    assert loaded == {"halab._moved", "halab.lab", "halab.predict", "halab.wait"}
 
 
 def test_an_old_name_hides_no_name_of_today():
-    assert _moved.MODULES.isdisjoint(halab.__all__)
+    assert _moved.MODULES & {*halab.__all__} == {"faults", "until"}  # they have all old names
+    assert not [old for old in _moved.MOVED if old.startswith(("faults.", "until."))]
     for package in pkgutil.iter_modules(halab.__path__):
         if package.name in _moved.MOVED:
             assert package.ispkg and _moved.MOVED[package.name] == ""
@@ -234,7 +235,7 @@ def test_the_fence_drill_heals_the_lab_also_after_an_error(lab, monkeypatch):
         raise errors.LabError("x")
 
     monkeypatch.setattr(lab, "holder", lambda: "pacemaker02")
-    monkeypatch.setattr(_adapters.fence_drill, "drill", drill)
+    monkeypatch.setattr(import_module("halab.drills.fence_drill"), "drill", drill)
     monkeypatch.setattr(_adapters, "heal", lambda lab, **keywords: calls.append(keywords))
     with pytest.raises(errors.LabError):
         halab.fence_drill.drill(lab)
@@ -256,3 +257,9 @@ def test_only_a_notebooks_stranger_goes_to_the_broker(lab, monkeypatch, in_a_not
         assert (verbs, defined) == (["define_stranger", "remove_stranger"], ["<domain/>"])
     else:
         assert (verbs, defined) == ([], [device.stranger, "<domain/>"])
+
+
+@pytest.mark.parametrize("name", _moved.LEFT)
+def test_a_module_that_has_left_the_package_keeps_its_name(name):
+    package, _, module = name.rpartition(".")
+    in_a_new_process(f"from {package} import {module}; import {name}; assert {module}.__doc__")

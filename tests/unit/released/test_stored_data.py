@@ -1,11 +1,13 @@
 """What 0.1 and 0.2 stored opens whole. tests/live/test_released.py has what needs a lab."""
 
 import json
+import re
 
 import nbformat
 import pytest
 
 from halab.classes import hand_ins, job
+from halab.classes.copies import copy_of
 from halab.classes.results import Results
 from halab.core.settings import load
 from halab.course import chapters, student_edition
@@ -42,11 +44,25 @@ def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tm
     assert {path: path.read_bytes() for path in work.rglob("*.ipynb")} == updated
 
 
-def test_an_answer_of_0_1_gets_the_import_that_its_chapter_had(settings, tmp_path):
-    work = unpack("work-0.1", tmp_path / "work")
+@pytest.mark.parametrize("release", ["0.1", "0.2"])
+def test_answers_in_python_stay_in_their_chapter_beside_the_new_one(settings, tmp_path, release):
+    work = unpack(f"work-{release}", tmp_path / "work")
+    before = {path.name: path.read_bytes() for path in work.glob("0*.ipynb")}
     lay_out(settings, work, BASE, "student")
-    (answer,) = [c.source for c in cells(work / "06-drills.ipynb") if "totem.set_token" in c.source]
-    assert answer.startswith("from halab import totem\n")
+    stayed = sorted(name[:2] for name in before if (work / name).read_bytes() == before[name])
+    assert (
+        stayed == sorted(path.name[:2] for path in work.glob("*-new.ipynb")) == ["02", "06", "07"]
+    )
+
+
+@pytest.mark.parametrize("release", ["0.1", "0.2"])
+def test_an_old_hand_in_runs_its_own_code_and_none_of_todays(tmp_path, release):
+    for path in unpack(f"work-{release}", tmp_path).glob("0*.ipynb"):
+        code = [cell.source for cell in cells(path) if cell.cell_type == "code"]
+        copy = copy_of(path.read_bytes())
+        assert copy.chapter == path.stem
+        expected = [text for text in code if not re.match(r"halab\.(check|points)\(", text)]
+        assert [cell.source for cell in copy.notebook.cells[1:]] == expected
 
 
 def settings_in(name, tmp_path):

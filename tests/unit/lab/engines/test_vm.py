@@ -299,7 +299,7 @@ def test_a_look_waits_longer_for_agents_that_are_slow(
 ) -> None:
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", scale)
     argv = vm(FakeHost(load(engine="vm"))).observer(["pacemaker01"], "192.168.100.100", 0.1)
-    assert argv[3:] == [
+    assert argv[4:] == [
         "halab.lab.engines.vm_observer",
         "0.1",
         patience,

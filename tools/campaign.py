@@ -1,6 +1,6 @@
 """`make drills`: inject every fault many times, without and with fencing; tabulate the results.
 
-    python -m halab.drills.campaign [--count 10] [--labs 2] [--only FAULT]...
+    python -m tools.campaign [--count 10] [--labs 2] [--only FAULT]...
                                     [--fencing off|on|both] [--keep]
 
 Each lab runs the chapters up to Apache and then its share of the drills. Every drill ends with a
@@ -27,21 +27,23 @@ from typing import IO
 
 import click
 
+from halab.core import _course
 from halab.core.command import python
 from halab.core.errors import HalabError, MachineLacks, UsageError
-from halab.core.paths import ROOT
-from halab.drills import results
+from halab.core.paths import CHECKS, ROOT
 from halab.drills.drill import fencing_enabled, run
 from halab.drills.faults.catalogue import FAULTS
 from halab.drills.heal import heal
 from halab.drills.measure import Measurement
-from halab.lab import fencing_setup
 from halab.lab.lab import Lab, current
+
+from . import results
 
 KEPT = ROOT / "build" / "drills"
 #: Describes the labs of the campaign, in the same folder.
 ABOUT = "about.json"
-LAST_CHAPTER = "05"
+LAST_CHAPTER = _course.with_service().name[:2]
+fencing_setup = _course.code(CHECKS / "fencing_setup.py")
 
 #: (fault, with fencing)
 Job = tuple[str, bool]
@@ -216,7 +218,7 @@ def main(
 ) -> None:
     """Inject faults many times in labs of their own, and tabulate what was measured.
 
-    Example: python -m halab.drills.campaign --count 2 --only corosync-killed
+    Example: python -m tools.campaign --count 2 --only corosync-killed
     """
     if jobs is None:
         sys.exit(campaign(faults, count, labs, fencing, keep))

@@ -1,6 +1,6 @@
 """Build the book: the executed chapters and the pages of docs/ as a site, with figures and search.
 
-    python -m halab.course.book [RUN]
+    python -m tools.book [RUN]
 
 Sphinx's configuration is docs/conf.py. Nothing is executed: the outputs are the committed ones,
 which nbval compares with a real lab, or those in the folder RUN (`runs/latest`). A warning is an
@@ -30,7 +30,8 @@ from halab.core.paths import NOTEBOOKS, ROOT
 from halab.course import chapters, pcs
 from halab.course.callouts import add_boxes
 from halab.course.exercises import BEGIN, END
-from halab.course.record_outputs import SHELL_MAGIC, clean
+
+from .record_outputs import SHELL_MAGIC, clean
 
 SITE = ROOT / "build" / "book"
 MARKER = re.compile(rf"^ *({BEGIN}|{END})\n?", re.M)
@@ -116,7 +117,7 @@ def power_cut(chapter: NotebookNode) -> NotebookNode:
     """
     cut = False
     for cell in chapter.cells:
-        cut = cut or "with faults.power_cut(" in cell.source
+        cut = cut or "faults.power_cut(" in cell.source
         for output in cell.get("outputs", []):
             data = output.get("data", {})
             if cut and data.get("text/plain", "").startswith("A timeline"):

@@ -1,0 +1,51 @@
+"""The fault of a diagnosis exercise. The student sees its symptom, and has to find its cause."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from halab.core.errors import StudentError
+from halab.grading.expect import describe
+from halab.lab.lab import Lab
+
+
+@dataclass(frozen=True)
+class Trouble:
+    """A fault that a chapter causes, and repairs if the student has not.
+
+    Attributes:
+        name: the name of the exercise.
+        missing: returns what the cluster lacks for this exercise; empty if nothing.
+        cause: breaks the cluster, and returns when the symptom shows.
+        repair: undoes the fault, waits for a healthy cluster, and returns whether it was there.
+    """
+
+    name: str
+    missing: Callable[[Lab], dict]
+    cause: Callable[[Lab], None]
+    repair: Callable[[Lab], bool]
+
+    def start(self, lab: Lab) -> None:
+        """Cause the fault. Raises StudentError if the cluster is broken already."""
+        if lacking := self.missing(lab):
+            raise StudentError(
+                "a cluster that works, so that our fault is its only one",
+                describe(lacking),
+                "finish the exercises above; `tools.trouble.end(lab)` ends a fault of ours",
+            )
+        lab.nodes[0].put("", self._mark)
+        self.cause(lab)
+        print("We have changed one thing in your cluster.")
+
+    def end(self, lab: Lab) -> None:
+        """Repair our fault if it is still there, so that an unsolved diagnosis costs no points."""
+        first = lab.nodes[0]
+        if not first.run("test -e %s", self._mark).ok:
+            print("There is no fault of ours in your cluster.")
+            return
+        print("We have repaired our fault." if self.repair(lab) else "You have repaired the fault.")
+        first.check_output("rm %s", self._mark)
+
+    @property
+    def _mark(self) -> str:
+        """A file on a node's disk: it outlives the kernel, and ends with a reset."""
+        return f"/var/lib/halab-trouble-{self.name}"

@@ -1,0 +1,151 @@
+"""The record of each chapter, and the course's own code. halab knows no chapter by name.
+
+A chapter is `NN-name.ipynb`, its record `NN-name.toml`, its checks `test_NN_name.py` and, if it
+needs code of its own, `chapter_NN.py`. Ours lie in `notebooks/` and `checks/`. A teacher's lie
+together in the folder that the setting `course` names.
+"""
+
+import sys
+from dataclasses import fields
+from functools import lru_cache
+from importlib.util import module_from_spec, spec_from_file_location
+from pathlib import Path
+from types import ModuleType
+from typing import Annotated
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
+
+from halab.core import _toml
+from halab.core.capabilities import Capabilities
+from halab.core.errors import UsageError
+from halab.core.paths import CHECKS, NOTEBOOKS
+from halab.core.settings import load
+from halab.core.validation import first_problem
+
+#: A package, a unit or a resource. Shell commands get these words as they are.
+Word = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9+._-]*$")]
+NodePath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9+._/-]+$")]
+
+
+class Form(BaseModel):
+    """A form of a crm command, and the pcs command that does the same (`halab.course.pcs`)."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    crm: str
+    pcs: str = ""
+    note: str = ""
+
+
+class Record(BaseModel):
+    """What halab needs to know about a chapter. docs/chapters.md explains each field."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    name: str
+    folder: Path
+    after: str | None = None
+    optional: bool = False
+    result: str = "the result of its exercises"
+    packages: tuple[Word, ...] = ()
+    daemons: tuple[Word, ...] = ()
+    resources: tuple[Word, ...] = ()
+    service: tuple[Word, ...] = ()
+    capabilities: tuple[str, ...] = ()
+    nodes: int = Field(2, ge=2, le=16)
+    breaks: bool = False
+    evidence: tuple[NodePath, ...] = ()
+    renamed: dict[str, str] = {}
+    pcs: tuple[Form, ...] = ()
+    pcs_names: dict[str, tuple[str, ...]] = {}
+
+    @field_validator("capabilities")
+    @classmethod
+    def _known(cls, names: tuple[str, ...]) -> tuple[str, ...]:
+        known = [field.name for field in fields(Capabilities) if field.type == "bool"]
+        for name in names:
+            if name not in known:
+                raise ValueError(f"{name} is none of {', '.join(known)}")
+        return names
+
+    @property
+    def notebook(self) -> Path:
+        """The complete chapter."""
+        return self.folder / f"{self.name}.ipynb"
+
+    @property
+    def code(self) -> Path:
+        """The chapter's own module; it need not exist."""
+        folder = CHECKS if self.folder == NOTEBOOKS else self.folder
+        return folder / f"chapter_{self.name[:2]}.py"
+
+
+def own_folders() -> list[Path]:
+    """The folder of a teacher's chapters, if the settings name one."""
+    folder = load().course
+    return [folder] if folder else []
+
+
+def records() -> dict[str, Record]:
+    """Name -> record of all chapters, in order. Raises UsageError."""
+    return read(NOTEBOOKS, *own_folders())
+
+
+def read(*folders: Path) -> dict[str, Record]:
+    """Name -> record of the chapters in these folders, in order. Raises UsageError.
+
+    The chapters of all folders but the first are optional.
+    """
+    notebooks = [path for folder in folders for path in folder.glob("[0-9][0-9]-*.ipynb")]
+    found: dict[str, Record] = {}
+    previous = None
+    for notebook in sorted(notebooks, key=lambda path: path.name):
+        if previous and previous[:2] == notebook.name[:2]:
+            message = f"{notebook} has the same number as {found[previous].notebook}"
+            raise UsageError(message, fix="give your chapter a free number, such as 50")
+        path = notebook.with_suffix(".toml")
+        text = path.read_bytes() if path.exists() else b""
+        record = _parse(path, text, previous, optional=notebook.parent != folders[0])
+        if record.after and record.after not in found:
+            message = f"{path}: after: {record.after} is no earlier chapter"
+            raise UsageError(message, fix=f"name one of {', '.join(found)}")
+        found[record.name] = record
+        previous = record.name
+    return found
+
+
+@lru_cache(maxsize=200)
+def _parse(path: Path, text: bytes, previous: str | None, *, optional: bool) -> Record:
+    """A chapter starts from the one before it, unless its record names another."""
+    try:
+        given = {"after": previous, **_toml.parse(text), "name": path.stem, "folder": path.parent}
+        return Record.model_validate(given | {"optional": True} if optional else given)
+    except ValueError as error:
+        why = first_problem(error) if isinstance(error, ValidationError) else error
+        raise UsageError(f"{path}: {why}", fix="correct the record; see docs/chapters.md") from None
+
+
+def with_service() -> Record:
+    """The first chapter that ends with a service which a drill can watch."""
+    return next(record for record in read(NOTEBOOKS).values() if record.service)
+
+
+def code(path: Path) -> ModuleType:
+    """Import a module of the course. It may import those beside it, and those in `checks/`."""
+    name = path.stem
+    known = sys.modules.get(name)
+    if known and getattr(known, "__file__", None) == str(path):
+        return known
+    spec = spec_from_file_location(name, path)
+    assert spec and spec.loader
+    module = sys.modules[name] = module_from_spec(spec)
+    before = list(sys.path)
+    sys.path[:0] = [str(path.parent), str(CHECKS)]
+    try:
+        spec.loader.exec_module(module)
+    except BaseException:
+        del sys.modules[name]
+        raise
+    finally:
+        sys.path[:] = before
+    return module

@@ -1,0 +1,41 @@
+"""Let root on every node log in to the other nodes, as administrators arrange on real servers.
+
+Each node logs in with its own host key, so no secret is copied (ssh_config(5), sshd(8)).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from halab.lab.lab import Lab
+    from halab.lab.node import Node
+
+KEY = "/etc/ssh/ssh_host_ed25519_key"
+#: sshd reads this file besides `authorized_keys`. Lines that do not end in `halab` stay.
+WRITE = """mkdir -p -m 700 /root/.ssh && cd /root/.ssh && touch authorized_keys2 &&
+sed -i '/ halab$/d' authorized_keys2 && printf %%s %s >> authorized_keys2 &&
+printf %%s %s > /etc/ssh/halab_known_hosts && printf %%s %s > /etc/ssh/ssh_config.d/halab.conf"""
+HOST = f"""Host {{name}}
+    HostName {{address}}
+    IdentityFile {KEY}
+    GlobalKnownHostsFile /etc/ssh/halab_known_hosts
+    KexAlgorithms curve25519-sha256
+"""
+
+
+def allow(lab: Lab) -> None:
+    """Write the public keys of all nodes to all nodes. Safe to repeat; raises Unreachable."""
+    keys = lab.each(_public_key)
+    authorized, known, hosts = "", "", ""
+    for node in lab:
+        if key := keys[node.name]:
+            authorized += f"{key} halab\n"
+            known += f"{node.address} {key}\n"
+            hosts += HOST.format(name=node.name, address=node.address)
+    lab.each(lambda node: node.run(WRITE, authorized, known, hosts))
+
+
+def _public_key(node: Node) -> str:
+    """Type and key, without a comment; empty if the node has no such host key."""
+    return " ".join(node.run("ssh-keygen -y -f %s", KEY).stdout.split()[:2])

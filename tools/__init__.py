@@ -1,0 +1,1 @@
+"""Programs that build this project's book, recorded outputs and measured tables."""
