@@ -13,7 +13,7 @@ SETUP := setup-student
 COURSE := $(HALAB)
 endif
 
-.PHONY: setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-profile mutants exercises upstream pcs clean drills soak pictures
+.PHONY: setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises upstream pcs clean drills soak pictures
 
 setup: ## install what is missing: Debian packages, and .venv with the tools for teachers and developers
 	@sh .ci/setup
@@ -108,6 +108,9 @@ bench-pairs: ## compare the speed of this checkout with that of another one (OTH
 bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 40 minutes)
 	$(PY) -m tests.bench.classes --labs 1 --students 12
 	$(PY) -m tests.bench.classes --labs 4 --students 12
+
+bench-preview: setup ## measure the time and memory of `halab grade --dry-run` for 100 and 1000 students
+	$(PY) -m tests.bench.preview
 
 bench-profile: ## show which programs use the processors while halab works (takes about 6 minutes)
 	@sh .ci/setup linux-perf

@@ -22,6 +22,10 @@ on:
         description: Last chapter, such as 05
         type: string
         default: "07"
+      pass_points:
+        description: A student's run with fewer points is red
+        type: number
+        default: 0
     secrets:
       workbook_token:
         description: A token that can read the workbook's repository, if that is private
@@ -70,12 +74,14 @@ jobs:
         if: ${{ inputs.notebooks }}
         env:
           NOTEBOOKS: ${{ inputs.notebooks }}
+          PASS: ${{ inputs.pass_points }}
           TO: ${{ inputs.to }}
         run: |
           # Notebooks can read the checkout, so the hand-in and the results must be outside it.
           mkdir /srv/hand-ins
           cp --recursive "build/hand-in/$NOTEBOOKS" /srv/hand-ins/student
-          .venv/bin/halab grade /srv/hand-ins --to "$TO" --out /srv/results
+          .venv/bin/halab grade /srv/hand-ins --to "$TO" --out /srv/results \
+            --student '^hand-ins/(student)/' --pass-points "$PASS"
       - name: Show the verdicts, also if the lab failed after some chapters
         if: ${{ always() && inputs.notebooks }}
         run: cat /srv/results/students/student/report.md >> "$GITHUB_STEP_SUMMARY"

@@ -22,6 +22,7 @@ import nbformat
 from nbformat import NotebookNode
 from nbformat.v4 import new_code_cell
 
+from halab.classes import _text
 from halab.core.errors import StudentError
 from halab.course import chapters, student_edition
 from halab.course.variant import Variant
@@ -106,9 +107,10 @@ def _own_code(notebook: NotebookNode, release: NotebookNode) -> NotebookNode:
 def _read(data: bytes) -> NotebookNode:
     """Parse a notebook of any version of the format, as the newest one."""
     try:
-        notebook = nbformat.reads(data.decode("utf-8-sig"), as_version=4)
-        notebook = nbformat.v4.upgrade(notebook)  # cells get ids
-        for cell in notebook.cells:
+        # Without validation: it takes ten times as long, and nbformat only logs what it finds.
+        notebook = nbformat.convert(nbformat.reader.reads(data.decode(_text.encoding(data))), 4)
+        for number, cell in enumerate(notebook.cells):
+            cell.setdefault("id", f"without-id-{number}")
             text = cell.source.replace("\r\n", "\n").replace("\r", "\n")
             cell.source = text.encode(errors="replace").decode()  # half of a character
             _refuse_malformed(cell)
@@ -129,13 +131,13 @@ def _refuse_malformed(cell: NotebookNode) -> None:
 
 def _chapter(notebook: NotebookNode, node_name: str) -> str:
     """Return the chapter with the most cells in common. Raises StudentError when there is none."""
-    texts = {cell.source.strip() for cell in notebook.cells}
+    usual = Variant().node_name
+    texts = {cell.source.strip().replace(node_name, usual) for cell in notebook.cells}
     names = {_name(cell) for cell in notebook.cells if _name(cell)}
     shares = {}
     for chapter in chapters.names():
-        cells = _release(chapter, node_name).cells
-        same = [cell for cell in cells if cell.source.strip() in texts or _name(cell) in names]
-        shares[chapter] = len(same) / len(cells)
+        cells = _marks(chapter)
+        shares[chapter] = sum(text in texts or name in names for text, name in cells) / len(cells)
     best = max(shares, key=shares.__getitem__)
     if shares[best] >= SHARE:
         return best
@@ -144,6 +146,21 @@ def _chapter(notebook: NotebookNode, node_name: str) -> str:
         if found and found[1] in shares:
             return found[1]
     raise StudentError("the notebook is not a chapter of this course")
+
+
+@cache
+def _marks(chapter: str) -> list[tuple[str, str]]:
+    """The text and the name of each cell of a chapter."""
+    cells = _release(chapter, Variant().node_name).cells
+    return [(cell.source.strip(), _name(cell)) for cell in cells]
+
+
+@cache
+def _lines(chapter: str) -> set[str]:
+    """The lines that we wrote into a chapter of the student edition."""
+    cells = _release(chapter, Variant().node_name).cells
+    code = [cell.source for cell in cells if cell.cell_type == "code"]
+    return {line.strip() for source in code for line in source.splitlines()}
 
 
 @cache

@@ -1,35 +1,31 @@
-"""Find what students handed in: notebooks in folders, in archives, or in nbgrader's tree.
-
-Archives are read and never unpacked, so they cannot write anywhere. Links are not followed.
-"""
+"""Find what students handed in, and whose it is: in a platform's download, or in plain folders."""
 
 from __future__ import annotations
 
-import io
-import os
 import re
-import stat
-import zipfile
-from collections.abc import Callable, Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path, PurePosixPath
 
-from halab.core.errors import StudentError, UsageError
-from halab.core.files import open_file
+from halab.classes import _uploads
+from halab.classes._layouts import Layouts, Sender
+from halab.classes._uploads import DEEPEST, HIDDEN, LARGEST, Upload
+from halab.core.errors import UsageError
 from halab.course import chapters
 
-#: No notebook and no archive of a student may be larger, in bytes. Old outputs count, too.
-LARGEST = 100_000_000
-#: How deep archives may be nested: one of the class, one of a student, one of a folder. An archive
-#: can contain itself, so there must be a limit.
-DEEPEST = 3
-#: Folders that say nothing about the student: nbgrader's, and that of a student's copies.
-COMMON = {"submitted", "work"}
-#: Names of files and folders that programs made, not the student.
-HIDDEN = (".", "__MACOSX")
+__all__ = ["COMMON", "DEEPEST", "HIDDEN", "LARGEST", "MOODLE", "HandIn", "Notebook", "find"]
+
+#: Folders that say nothing about the student: nbgrader's, and those of a checkout.
+COMMON = {"submitted", "work", "notebooks", "runs", "build", "tests"}
 #: What Moodle adds to the name and number of a student when it packs the hand-ins of a class.
 MOODLE = re.compile(r"_assignsubmission_.*")
+#: Browsers add the second ending.
+_NOTEBOOK = re.compile(r"(?i)\.ipynb(\.json|\.txt)?$")
+#: What programs add to the name of a second copy.
+_COPY = re.compile(r"(?i)\bcopy of\b|\bcopy ?\d*$|\(\d+\)$|^[- ]+(new|\d)$")
+#: Files that a platform or a teacher puts beside the hand-ins.
+_BESIDE = re.compile(r"(?i)^index\.html?$|\.(csv|tsv|txt|xlsx?|ya?ml|md|toml|json|db|ini|py)$")
 
 
 @dataclass(frozen=True)
@@ -37,19 +33,27 @@ class Notebook:
     """A notebook as it was handed in.
 
     `place` is its path, from the folder or archive that the teacher named. `read` returns its
-    bytes, or raises StudentError.
+    bytes, or raises StudentError. `changed` is the time of the file, in seconds.
     """
 
     place: PurePosixPath
     read: Callable[[], bytes]
+    sender: Sender | None = None
+    changed: float = 0
 
 
 @dataclass
 class HandIn:
-    """What one student handed in."""
+    """What one student handed in. `others` are the files that are no notebooks."""
 
     student: str
     notebooks: list[Notebook] = field(default_factory=list)
+    others: list[Notebook] = field(default_factory=list)
+
+    @property
+    def files(self) -> list[Notebook]:
+        """All of its files."""
+        return self.notebooks + self.others
 
 
 def find(paths: Iterable[Path], pattern: str | None = None) -> list[HandIn]:
@@ -67,45 +71,49 @@ def find(paths: Iterable[Path], pattern: str | None = None) -> list[HandIn]:
             raise UsageError(
                 f"{path} does not exist", fix="name a folder, an archive or a notebook"
             )
-        here = list(_notebooks(path))
-        if not here:
-            raise UsageError(f"{path} has no notebook", fix="name the folder of the hand-ins")
-        for notebook in here:
-            place = notebook.place
-            if len(paths) > 1 and _has_one_folder(here):  # `hand-ins/*`: each path is a student
-                place = PurePosixPath(place.parts[0], place.name)
-            name = os.fsencode(_student(place, pattern)).decode(errors="replace")
-            found.setdefault(name, HandIn(name)).notebooks.append(notebook)
+        for name, upload, sender in _owned(_uploads.listed(path), pattern, len(paths) > 1):
+            hand_in = found.setdefault(name, HandIn(name))
+            files = hand_in.notebooks if _is_notebook(upload) else hand_in.others
+            files.append(Notebook(upload.place, upload.read, sender, upload.changed))
+    if paths and not any(hand_in.notebooks for hand_in in found.values()):
+        raise UsageError(f"{paths[0]} has no notebook", fix="name the folder of the hand-ins")
     return [found[name] for name in sorted(found)]
 
 
-def _has_one_folder(notebooks: list[Notebook]) -> bool:
-    """True when all of them are in one folder of the path that the teacher named."""
-    folders = {one.place.parts[1:-1][:1] for one in notebooks}
-    return len(folders) == 1 and folders != {()}
+def _is_notebook(upload: Upload) -> bool:
+    """An archive that cannot be read counts as a notebook that is refused."""
+    return upload.broken or _NOTEBOOK.search(upload.place.name) is not None
 
 
-# -- whose it is ----------------------------------------------------------------------------------
-
-
-def _student(place: PurePosixPath, pattern: str | None) -> str:
-    """Return the student whose notebook is at `place`.
-
-    The name is that of the first folder below the one that the teacher named. Without such a
-    folder, it is the beginning of the file's name (`alice_01-environment.ipynb`), or else the name
-    of the folder itself.
-    """
-    if pattern:
-        return _by_pattern(place, pattern)
-    named, *folders, file = place.parts
-    for folder in folders:
-        if folder not in COMMON and folder not in chapters.names():
-            return MOODLE.sub("", folder)
-    for chapter in chapters.names():
-        before, has_chapter, _ = file.partition(chapter)
-        if has_chapter and before.strip("_- "):
-            return before.strip("_- ")
-    return named
+def _owned(
+    uploads: list[Upload], pattern: str | None, one_of_several: bool
+) -> list[tuple[str, Upload, Sender | None]]:
+    """The files of one path, each with the name of its student, and with its sender, if any."""
+    layouts = Layouts(uploads)
+    found: list[tuple[str, Upload, Sender | None]] = []
+    plain = []
+    for upload in uploads:
+        senders = layouts.senders(upload.place)
+        if pattern and _is_notebook(upload):
+            found.append((_by_pattern(upload.place, pattern), upload, next(iter(senders), None)))
+        elif senders and not pattern:
+            found += [(sender.label, upload, sender) for sender in senders]
+        elif not pattern:
+            plain.append(upload)
+    # The other folders of an nbgrader course hold the teacher's own notebooks.
+    courses = {one.above[:-1] for _, _, one in found if one and one.platform == "nbgrader"}
+    plain = [one for one in plain if not any(one.place.parts[: len(c)] == c for c in courses)]
+    downloads = {one.above for _, _, one in found if one}
+    plain = [
+        one
+        for one in plain
+        if not (one.place.parts[:-1] in downloads and _BESIDE.search(one.place.name))
+        or _is_notebook(one)
+    ]
+    in_download = bool(found)
+    for name, files in _by_folders(plain, one_of_several and not in_download).items():
+        found += [(name, upload, None) for upload in files]
+    return found
 
 
 def _by_pattern(place: PurePosixPath, pattern: str) -> str:
@@ -119,95 +127,101 @@ def _by_pattern(place: PurePosixPath, pattern: str) -> str:
     raise UsageError(f"--student {pattern} finds nobody in {place}", fix="change the pattern")
 
 
-# -- the files ------------------------------------------------------------------------------------
+# -- without a platform ---------------------------------------------------------------------------
+
+#: A file, and the folders above it that may name a student.
+_Placed = tuple[tuple[str, ...], Upload]
 
 
-def _notebooks(path: Path) -> Iterator[Notebook]:
-    """The notebooks in a folder or an archive, or the notebook itself."""
-    if path.is_dir():
-        top = path / "submitted" if (path / "submitted").is_dir() else path
-        for folder, below, files in os.walk(top):
-            below[:] = sorted(name for name in below if not name.startswith(HIDDEN))
-            place = PurePosixPath(path.absolute().name, Path(folder).relative_to(top))
-            for name in sorted(files):
-                if not name.startswith(HIDDEN):
-                    yield from _in_file(name, place, partial(_read, Path(folder, name)))
-    elif _is_archive(path.name):
-        yield from _in_archive(PurePosixPath(path.stem), path.read_bytes, 1)
-    else:
-        place = PurePosixPath(path.absolute().parent.name)
-        yield from _in_file(path.name, place, partial(_read, path))
+def _by_folders(uploads: list[Upload], one_of_several: bool) -> dict[str, list[Upload]]:
+    """Student -> files. A student is a folder below the one that the teacher named.
 
-
-def _in_file(
-    name: str, place: PurePosixPath, read: Callable[[], bytes], depth: int = 0
-) -> Iterator[Notebook]:
-    """The notebooks in a file of this name, which is in `depth` archives.
-
-    There are none in a file of another kind.
+    Without such a folder, the name is in that of the file (`alice_01-environment.ipynb`), or else
+    it is the name of the path itself. `one_of_several`: as in `hand-ins/*`, the path may be a
+    student, too.
     """
-    if name.lower().endswith(".ipynb"):
-        yield Notebook(place / name, read)
-    elif _is_archive(name):
-        yield from _in_archive(place / PurePosixPath(name).stem, read, depth + 1)
+    if not uploads:
+        return {}
+    top, known = uploads[0].place.parts[0], chapters.names()
+    placed = [(_telling(upload.place, known), upload) for upload in uploads]
+    if one_of_several and not _is_class(placed) and len(_folders(placed)) == 1:
+        return {_without_copy(top): uploads}
+    while len(folders := _folders(placed)) == 1 and _is_class(placed):  # it wraps the class
+        placed = folders.popitem()[1]
+    found = _students(placed)
+    loose = defaultdict(list)
+    for names, upload in placed:
+        if not names:
+            loose[_in_file_name(upload, known)].append(upload)
+    if any(map(_is_notebook, loose[""])):  # the path itself is a student's folder
+        without = [name for name in found if not any(map(_is_notebook, found[name]))]
+        loose[_without_copy(top)] += loose.pop("") + [u for n in without for u in found.pop(n)]
+    for upload in loose.pop("", []):
+        if not _BESIDE.search(upload.place.name):
+            loose[upload.place.stem].append(upload)
+    for name, files in loose.items():
+        found.setdefault(name, []).extend(files)
+    return found
 
 
-def _is_archive(name: str) -> bool:
-    return name.lower().endswith(".zip")
+def _telling(place: PurePosixPath, known: list[str]) -> tuple[str, ...]:
+    """The folders of a path that may name a student. Those inside a checkout's folders do not."""
+    found: list[str] = []
+    for folder in place.parts[1:-1]:
+        if found and folder in COMMON:
+            break
+        if folder not in COMMON and folder not in known and not re.fullmatch(r"0\.\d+", folder):
+            found.append(_without_copy(folder))
+    return tuple(found)
 
 
-def _in_archive(place: PurePosixPath, read: Callable[[], bytes], depth: int) -> Iterator[Notebook]:
-    """The notebooks in a zip archive, also in archives in it.
+def _folders(placed: list[_Placed]) -> dict[str, list[_Placed]]:
+    """First folder -> the files in it, each with the folders that follow."""
+    found = defaultdict(list)
+    for names, upload in placed:
+        if names:
+            found[names[0]].append((names[1:], upload))
+    return dict(found)
 
-    One that cannot be read counts as a notebook that is refused. `depth`: how many archives this is
-    in, with itself.
+
+def _is_class(placed: list[_Placed]) -> bool:
+    """True if these files, or those in their only folder, are the work of several students.
+
+    That is so when notebooks of the same name lie in two folders, or when their names differ only
+    in what stands beside the chapter.
     """
-    try:
-        if depth > DEEPEST:
-            raise StudentError(f"{place.name}.zip is in too many other archives")
-        archive = zipfile.ZipFile(io.BytesIO(read()))
-        entries = archive.infolist()
-    except Exception as error:  # zipfile raises many kinds for damaged archives
-        yield Notebook(place / f"{place.name}.zip", partial(_refuse, place.name, error))
-        return
-    for entry in entries:
-        # An absolute path would replace `place`, and with it the student's name.
-        inside = PurePosixPath(entry.filename.lstrip("/"))
-        hidden = any(part.startswith(HIDDEN) for part in inside.parts)
-        # `entry.is_dir` fails for an empty name.
-        if not hidden and not entry.filename.endswith("/"):
-            yield from _in_file(
-                inside.name, place / inside.parent, partial(_unpack, archive, entry), depth
-            )
+    known = chapters.names()
+    folders = _folders([(names, upload) for names, upload in placed if _is_notebook(upload)])
+    loose = [upload for names, upload in placed if not names and _is_notebook(upload)]
+    if len({_in_file_name(upload, known) for upload in loose} - {""}) > 1 and not folders:
+        return True
+    if len(folders) == 1 and not loose:
+        return _is_class(folders.popitem()[1])
+    names = Counter(name for inner in folders.values() for name in {u.place.name for _, u in inner})
+    return max(names.values(), default=0) > 1
 
 
-def _refuse(name: str, error: Exception) -> bytes:
-    if isinstance(error, StudentError):
-        raise error
-    raise StudentError(f"{name}.zip is damaged, or is not a zip archive")
+def _students(placed: list[_Placed]) -> dict[str, list[Upload]]:
+    """A student for each folder; for a folder of several students, `FOLDER/STUDENT`."""
+    found: dict[str, list[Upload]] = {}
+    for name, inner in _folders(placed).items():
+        if len(_folders(inner)) > 1 and _is_class(inner):
+            found |= {f"{name}/{one}": files for one, files in _students(inner).items()}
+            inner = [(names, upload) for names, upload in inner if not names]
+        if inner:
+            found[name] = [upload for _, upload in inner]
+    return found
 
 
-def _read(path: Path) -> bytes:
-    try:
-        with open_file(path, os.O_RDONLY) as file:
-            return _limited(file.read(LARGEST + 1))
-    except OSError:
-        raise StudentError(f"{path.name} is not a regular file") from None
+def _in_file_name(upload: Upload, known: list[str]) -> str:
+    """What stands before or after the chapter in the name of a notebook; empty if nothing does."""
+    stem = _NOTEBOOK.sub("", upload.place.name)
+    for chapter in known if _is_notebook(upload) else ():
+        before, has_chapter, after = stem.partition(chapter)
+        if has_chapter:
+            return _without_copy(before) or _without_copy(after)
+    return ""
 
 
-def _unpack(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> bytes:
-    if stat.S_ISLNK(entry.external_attr >> 16):
-        raise StudentError(f"{entry.filename} is a link, not a notebook")
-    try:
-        with archive.open(entry) as file:
-            return _limited(file.read(LARGEST + 1))
-    except Exception as error:  # zipfile raises many kinds for damaged archives
-        if isinstance(error, StudentError):
-            raise
-        raise StudentError(f"{entry.filename} cannot be read from its archive") from None
-
-
-def _limited(data: bytes) -> bytes:
-    if len(data) > LARGEST:
-        raise StudentError(f"the file is larger than {LARGEST // 1_000_000} MB")
-    return data
+def _without_copy(name: str) -> str:
+    return _COPY.sub("", name).strip("_- ")

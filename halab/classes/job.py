@@ -8,13 +8,12 @@ from importlib.metadata import version
 import nbformat
 from pydantic import BaseModel
 
-from halab.classes.copies import Copy, copy_of
-from halab.classes.hand_ins import HandIn, Notebook
+from halab.classes import _choice
+from halab.classes.copies import copy_of
+from halab.classes.hand_ins import HandIn
 from halab.core import _course
-from halab.core.errors import StudentError
 from halab.core.paths import CHECKS, PACKAGE
 from halab.core.settings import load
-from halab.course.chapters import names
 from halab.course.variant import Variant
 from halab.grading.report import Chapter, Report
 from halab.lab.images.root_file_system import Image
@@ -83,29 +82,17 @@ def prepare(
 ) -> Job:
     """Prepare a student's notebooks for grading: one for each of `chapters`.
 
-    Of several notebooks of a chapter, the one with the chapter's name counts, and of those the one
-    in the outermost folder. `own`: for which cluster the student's edition was made, if known.
+    `halab.classes._choice` says which notebook counts. `own`: for which cluster the student's
+    edition was made, if known.
     """
-    copies: dict[str, Copy] = {}
+    choice = _choice.choose(hand_in, chapters)
+    copies = {chapter: copy_of(seen.file.read()) for chapter, seen in choice.counts.items()}
     notes = []
-    for notebook in sorted(hand_in.notebooks, key=_rank):
-        name = notebook.place.name
-        try:
-            copy = copy_of(notebook.read())
-        except StudentError as error:
-            notes.append(f"{name} was refused: {error}")
-            continue
-        if copy.chapter not in chapters:
-            continue
-        if copy.chapter in copies:
-            notes.append(f"{copy.chapter}: {notebook.place} is a second copy, and was ignored")
-            continue
-        copies[copy.chapter] = copy
-        notes += [f"{copy.chapter}: {note}" for note in copy.notes]
-        if own and copy.variant.node_name not in (own.node_name, Variant().node_name):
-            notes.append(f"{copy.chapter} was made for another student's cluster")
-    if missing := [chapter[:2] for chapter in chapters if chapter not in copies]:
-        notes.append(f"not handed in: {', '.join(missing)}")
+    for chapter, copy in copies.items():
+        notes += [f"{chapter}: {note}" for note in copy.notes]
+        if own and copy.variant not in (own, Variant(node_name=own.node_name), Variant()):
+            notes.append(f"{chapter} was made for another student's cluster")
+    notes += choice.notes
     notebooks = {name: nbformat.writes(copies[name].notebook) for name in sorted(copies)}
     return Job(
         student=hand_in.student,
@@ -128,9 +115,3 @@ def _variant(found: list[Variant], own: Variant | None) -> Variant:
         if variant and variant != bare and variant.node_name == bare.node_name:
             return variant
     return bare
-
-
-def _rank(notebook: Notebook) -> tuple[bool, int, str]:
-    """The first one counts."""
-    place = notebook.place
-    return place.stem not in names(), len(place.parts), str(place)

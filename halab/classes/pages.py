@@ -14,10 +14,11 @@ from pathlib import Path
 
 import itables.options
 
+from halab.classes import tables
+from halab.classes._grades import Grade
 from halab.classes.job import Outcome
-from halab.classes.tables import worth
 from halab.core.template import render
-from halab.grading.report import SIGNS, Chapter, Check
+from halab.grading.report import SIGNS, Check
 
 
 @dataclass
@@ -70,16 +71,16 @@ def verdicts(outcomes: Iterable[Outcome]) -> dict[str, Verdicts]:
 
 def for_teacher(outcomes: list[Outcome], folders: dict[str, str]) -> str:
     """The page of a class. `folders`: student -> folder with the student's files."""
-    chapters: dict[str, dict[str, Chapter]] = defaultdict(dict)
-    for outcome in outcomes:
-        for chapter in outcome.chapters:
-            chapters[outcome.student][chapter.name] = chapter
+    return _for_teacher(tables._bare(outcomes), folders)
+
+
+def _for_teacher(grades: list[Grade], folders: dict[str, str]) -> str:
+    outcomes = [grade.outcome for grade in grades]
     library = Path(itables.options.dt_bundle)
     return render(
         "class.html.j2",
-        outcomes=outcomes,
-        worth=worth(outcomes),
-        chapters=chapters,
+        grades=grades,
+        worth=tables._worth(grades),
         folders=folders,
         mistakes=mistakes(outcomes),
         verdicts=verdicts(outcomes),
@@ -91,11 +92,16 @@ def for_teacher(outcomes: list[Outcome], folders: dict[str, str]) -> str:
 
 def for_student(outcome: Outcome) -> str:
     """The page of a student. It hides the messages of held-back checks."""
+    return _for_student(*tables._bare([outcome]))
+
+
+def _for_student(grade: Grade) -> str:
+    outcome = grade.outcome
     chapters = [
         chapter.model_copy(update={"checks": [_shown(check) for check in chapter.checks]})
         for chapter in outcome.chapters
     ]
-    return render("feedback.html.j2", outcome=outcome, chapters=chapters, signs=SIGNS)
+    return render("feedback.html.j2", outcome=outcome, grade=grade, chapters=chapters, signs=SIGNS)
 
 
 def _shown(check: Check) -> Check:

@@ -1,10 +1,13 @@
 """The results of a class in a folder. They grow with each student, and survive a crash.
 
 results.jsonl          one line for each student who was graded; the last one counts
+class.json             who is who, and which files count (`halab.classes._entries`)
+overrides.csv          the teacher's own points and comments; halab only reads it
 class.csv              the points, one line for each student
 class.html             the same for a browser, with the most frequent mistakes
 canvas.csv             the same for Canvas
 held-back.json         the held-back checks of the last command
+moodle-*, canvas-*     the teacher's own export with the grades, and the feedback as a zip file
 students/NAME/         a page for the student, the verdicts in several formats, the evidence
 """
 
@@ -13,13 +16,18 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 
-from halab.classes import pages, tables
+from pydantic import BaseModel
+
+from halab.classes import _gradebooks, _grades, pages, tables
+from halab.classes._entries import Entry
+from halab.classes._grades import Grade
 from halab.classes.job import Outcome
 from halab.classes.pool import Graded
-from halab.core.errors import LabError
+from halab.core.errors import LabError, UsageError
 from halab.core.files import caller, write_bytes, write_text
 from halab.core.records import read_record, write_record
 from halab.grading import export
@@ -32,6 +40,14 @@ REPORTS: dict[str, Callable[[Report], str]] = {
     "report.md": export.as_markdown,
     "gradescope.json": tables.gradescope,
 }
+_OVERRIDES = "overrides.csv"
+
+
+class _Class(BaseModel):
+    """`replaced`: the ids whose uploads have another id now."""
+
+    entries: list[Entry] = []
+    replaced: list[str] = []
 
 
 class Results:
@@ -56,7 +72,67 @@ class Results:
             except ValueError:
                 continue
             found[outcome.student] = outcome
-        return dict(sorted(found.items()))
+        replaced = set(self._class().replaced)
+        return {name: found[name] for name in sorted(found) if name not in replaced}
+
+    def _class(self) -> _Class:
+        """Results of halab 0.2 have no such record. Raises LabError."""
+        path = self.folder / "class.json"
+        return read_record(path, _Class, fix=f"remove {path}, and grade again") or _Class()
+
+    def _enter(self, entries: list[Entry]) -> None:
+        """Record who is in the class now. Raises LabError, UsageError for wrong overrides.
+
+        A student of an earlier command stays, unless the same upload has another id now.
+        """
+        before = self._class()
+        now = {entry.student: entry for entry in entries}
+        owners = {source: entry.student for entry in entries for source in entry.sources}
+        replaced = set(before.replaced)
+        earlier = {name: Entry(student=name, sources=[name]) for name in self.known()}
+        for name, old in (earlier | {entry.student: entry for entry in before.entries}).items():
+            if not old.sources or (name in now and now[name].sources):
+                continue
+            if all(owners.get(source, name) != name for source in old.sources):
+                replaced.add(name)
+            else:
+                now[name] = old
+        replaced -= {name for name, entry in now.items() if entry.sources}
+        _grades.overrides(self.folder / _OVERRIDES, now)  # refuse them before anything changes
+        user = caller()
+        record = _Class(entries=list(now.values()), replaced=sorted(replaced))
+        write_record(self.folder / "class.json", record, owner=(user.pw_uid, user.pw_gid))
+
+    def _rows(self, known: dict[str, Outcome]) -> list[Grade]:
+        """The rows of the results. Raises UsageError for wrong overrides."""
+        entries = {name: Entry(student=name) for name in known}
+        entries |= {entry.student: entry for entry in self._class().entries}
+        decided = defaultdict(list)
+        for override in _grades.overrides(self.folder / _OVERRIDES, entries):
+            decided[override.student].append(override)
+        outcomes = {name: Outcome(student=name, digest="") for name in entries} | known
+        return [Grade(outcomes[name], entries[name], decided[name]) for name in sorted(entries)]
+
+    def _finish(self, book: _gradebooks.Gradebook | None) -> list[Grade]:
+        """Write all tables and pages again, fill in a teacher's export, and return the grades."""
+        known = self.known()
+        grades = self._rows(known)
+        self._write_class(known)
+        texts = [(one, pages._for_student(one)) for one in grades if one.outcome.digest]
+        for grade, text in texts:
+            if (folder := self._own(grade.entry.student)).is_dir():
+                write_text(folder / "feedback.html", text)
+                self._give(folder / "feedback.html")
+        for platform in ("Moodle", "Canvas"):
+            if packed := _gradebooks.feedback(platform, texts):
+                write_bytes(self.folder / f"{platform.lower()}-feedback.zip", packed)
+        if book:
+            worth = sum(tables._worth(grades).values())
+            write_text(self.folder / book.file, book.filled(grades, worth))
+        if not (self.folder / _OVERRIDES).exists():
+            write_text(self.folder / _OVERRIDES, ",".join(_grades.COLUMNS) + "\n")
+        self._give(*self.folder.iterdir())
+        return grades
 
     def evidence(self, student: str) -> Path:
         """The archive with a student's evidence."""
@@ -110,10 +186,13 @@ class Results:
     def _write_class(self, known: dict[str, Outcome]) -> None:
         """Write the tables and the page of the class. `known`: student -> outcome."""
         folders = {student: f"students/{folder_name(student)}" for student in known}
-        outcomes = [known[student] for student in sorted(known)]
-        write_text(self.folder / "class.csv", tables.class_csv(outcomes))
-        write_text(self.folder / "canvas.csv", tables.canvas_csv(outcomes))
-        write_text(self.folder / "class.html", pages.for_teacher(outcomes, folders))
+        try:
+            grades = self._rows(known)
+        except UsageError:  # the teacher edits the overrides right now; `_finish` tells of it
+            return
+        write_text(self.folder / "class.csv", tables._class_csv(grades))
+        write_text(self.folder / "canvas.csv", tables._canvas_csv(grades))
+        write_text(self.folder / "class.html", pages._for_teacher(grades, folders))
 
     def _own(self, student: str) -> Path:
         """The folder of one student."""

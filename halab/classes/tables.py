@@ -7,7 +7,10 @@ import io
 import json
 from collections.abc import Iterable
 
+from halab.classes._entries import Entry
+from halab.classes._grades import Grade
 from halab.classes.job import Outcome
+from halab.course import chapters
 from halab.grading.report import Report
 
 
@@ -26,44 +29,73 @@ def class_csv(outcomes: list[Outcome]) -> str:
     The points are empty for a chapter that the student did not hand in. If a student's lab failed,
     all points are empty, and the column `error` says why.
     """
-    most = worth(outcomes)
-    rows = [["id", *most, "points", "of", "notes", "error"]]
-    for one in outcomes:
-        sums = ["", ""] if one.error else [f"{one.points:g}", f"{sum(most.values()):g}"]
-        rows.append([one.student, *_points(one, most), *sums, "; ".join(one.notes), one.error])
+    return _class_csv(_bare(outcomes))
+
+
+def _bare(outcomes: list[Outcome]) -> list[Grade]:
+    """The grades of outcomes about whose students nothing else is known."""
+    return [Grade(one, Entry(student=one.student)) for one in outcomes]
+
+
+def _worth(grades: list[Grade]) -> dict[str, float]:
+    """As `worth`, and with the chapters that were due but that nobody handed in."""
+    found = worth(grade.outcome for grade in grades)
+    due = {chapter for grade in grades for chapter in (*grade.chapters, *grade.entry.due)}
+    found |= {chapter: chapters._points(chapter) for chapter in due - found.keys()}
+    return dict(sorted(found.items()))
+
+
+def _class_csv(grades: list[Grade]) -> str:
+    most = _worth(grades)
+    more = ["name", "submitted", "unanswered", "override"]
+    rows = [["id", *most, "points", "of", "notes", "error", *more]]
+    for one in grades:
+        entry = one.entry
+        sums = ["", ""] if one.total is None else [f"{one.total:g}", f"{sum(most.values()):g}"]
+        row = [entry.student, *_points(one, most), *sums, "; ".join(one.notes), one.outcome.error]
+        rows.append([*row, entry.name, entry.when, entry.open_exercises, one.decisions])
     return _written(rows)
 
 
 def canvas_csv(outcomes: list[Outcome]) -> str:
-    """The points of a class as Canvas imports them. A student's id must be their Canvas login.
+    """The points of a class as Canvas imports them, with an assignment for each chapter.
 
-    The first lines name the assignments, and the points that they are worth (Canvas, "Import grades
-    in the Gradebook").
+    Canvas finds a student by its own number, or else by the id as a login. The first lines name the
+    assignments, and the points that they are worth (Canvas, "Import grades in the Gradebook").
     """
-    most = worth(outcomes)
+    return _canvas_csv(_bare(outcomes))
+
+
+def _canvas_csv(grades: list[Grade]) -> str:
+    most = _worth(grades)
     rows = [["Student", "ID", "SIS User ID", "SIS Login ID", "Section", *most]]
     rows.append(["Points Possible", "", "", "", "", *(f"{points:g}" for points in most.values())])
-    for one in outcomes:
-        if not one.error:
-            rows.append([one.student, "", "", one.student, "", *_points(one, most)])
+    for one in grades:
+        entry = one.entry
+        if one.total is not None:
+            number = entry.number if entry.platform == "Canvas" else ""
+            name = entry.name or entry.student
+            rows.append([name, number, "", entry.student, "", *_points(one, most)])
     return _written(rows)
 
 
-def _points(outcome: Outcome, chapters: Iterable[str]) -> list[str]:
+def _points(grade: Grade, names: Iterable[str]) -> list[str]:
     """The student's points in these chapters."""
-    points = {chapter.name: f"{chapter.points:g}" for chapter in outcome.chapters}
-    return [points.get(name, "") for name in chapters]
+    points = grade.chapters
+    return [f"{points[name]:g}" if name in points else "" for name in names]
 
 
-def _written(rows: list[list[str]]) -> str:
+def _written(rows: list[list[str]], kept: tuple[str, ...] = ()) -> str:
+    """CSV in which text stays text. `kept` are cells that an importer needs as they are."""
     text = io.StringIO()
-    csv.writer(text).writerows([_harmless(cell) for cell in row] for row in rows)
+    for row in rows:
+        csv.writer(text).writerow(cell if cell in kept else _harmless(cell) for cell in row)
     return text.getvalue()
 
 
 def _harmless(cell: str) -> str:
     """Keep a spreadsheet from running a cell as a formula (OWASP, CSV injection)."""
-    return f"'{cell}" if cell.startswith(("=", "+", "-", "@", "\t")) else cell
+    return f"'{cell}" if cell.startswith(("=", "+", "-", "@", "\t", "\r")) else cell
 
 
 def gradescope(report: Report) -> str:

@@ -12,15 +12,17 @@ from typing import TYPE_CHECKING
 
 import click
 
+from halab.cli import _preview, _submit
 from halab.cli.class_progress import Display
 from halab.cli.lab_host_entry import as_owner, as_root, screen
-from halab.core.errors import LabError, UsageError
+from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.locks import only_one
 from halab.core.paths import IN_CHECKOUT
 from halab.host import student_mounts
 
 if TYPE_CHECKING:
-    from halab.classes.hand_ins import HandIn
+    from halab.classes._entries import Planned
+    from halab.classes._gradebooks import Gradebook
     from halab.classes.job import Job, Outcome
     from halab.classes.pool import Graded, Submit
     from halab.classes.results import Results
@@ -32,7 +34,6 @@ OUTDATED = "these points are from an earlier grading, because the last lab faile
 @click.argument("hand_ins", nargs=-1, type=click.Path(path_type=Path))
 @click.option(
     "--out",
-    required=True,
     type=click.Path(path_type=Path, file_okay=False),
     help="folder for the results; the same command continues there after an interruption",
 )
@@ -41,7 +42,7 @@ OUTDATED = "these points are from an earlier grading, because the last lab faile
 @click.option(
     "--roster",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="CSV file that lists the class; it needs a column `id`",
+    help="the list of the class: CSV or xlsx with a column `id`, or a platform's export",
 )
 @click.option(
     "--student",
@@ -78,9 +79,23 @@ OUTDATED = "these points are from an earlier grading, because the last lab faile
     is_flag=True,
     help="after you change a check: grade the students in --out again, from their evidence",
 )
+@click.option(
+    "--dry-run", is_flag=True, help="only show who is who, and which files count; needs no lab"
+)
+@click.option(
+    "--fill",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="a Moodle worksheet or a Canvas export to fill in; by default the roster, if it is one",
+)
+@click.option("--assignment", metavar="TITLE", help="the column of a Canvas export to fill in")
+@click.option(
+    "--pass-points",
+    type=click.FloatRange(0),
+    help="end with exit code 1 if a student has fewer points",
+)
 def grade(
     hand_ins: tuple[Path, ...],
-    out: Path,
+    out: Path | None,
     first: str | None,
     last: str | None,
     roster: Path | None,
@@ -91,28 +106,35 @@ def grade(
     gradebook: Path | None,
     as_json: bool,
     regrade: bool,
+    dry_run: bool = False,
+    fill: Path | None = None,
+    assignment: str | None = None,
+    pass_points: float | None = None,
 ) -> int:
     """Grade a class: run each student's notebooks in a separate lab, and check the cluster.
 
-    HAND_INS are folders, zip archives or notebooks. A folder has one folder or archive for each
-    student, or it is the folder of an nbgrader course.
+    HAND_INS are downloads from a learning platform, folders, archives or notebooks. Begin with
+    --dry-run, which shows what halab makes of them.
 
     Example: halab grade hand-ins --to 05 --out results
     """
     from halab.classes import results
-    from halab.classes.hand_ins import find
     from halab.classes.regrade import differences
     from halab.course import chapters
 
-    if not (hand_ins or regrade):
+    if not (hand_ins or (regrade and not dry_run)):
         raise UsageError("there is nothing to grade", fix="name the folder of the hand-ins")
+    names = chapters.pick(first, last)
+    book = _gradebook(fill, roster, assignment)
+    if dry_run:
+        _preview.show(_planned(hand_ins, pattern, roster, names), as_json=as_json)
+        return 0
+    if out is None:
+        raise UsageError("the results have no folder", fix="add --out FOLDER, or --dry-run")
     _refuse_in_sight(*hand_ins, out, *([checks] if checks else []))
     if gradebook:
         _refuse_without_nbgrader()
-    names = chapters.pick(first, last)
-    found = find(hand_ins, pattern)
-    if roster:
-        found = _identified(found, roster)
+    planned = [] if regrade else _planned(hand_ins, pattern, roster, names)
     as_root()
     more = _files(checks) if checks else None
     kept = results.Results(out)
@@ -120,15 +142,13 @@ def grade(
         before = kept.known()
         failed = 0
         if regrade:
+            kept._rows(before)  # refuses wrong overrides
             jobs, failed = _regrade(before, kept, more)
             click.echo(f"students: {len(before)}; new labs needed: {len(jobs)}", err=as_json)
         else:
-            _refuse_others(before, found, names)
-            kept.keep_checks(more or {})
-            jobs = _new(found, names, more or {}, before, listed=roster is not None)
-            done = len(found) - len(jobs)
-            click.echo(f"students: {len(found)}; graded before: {done}", err=as_json)
+            jobs = _begin(planned, kept, names, more or {}, as_json=as_json)
         failed += _grade(jobs, kept, scheduler, labs, as_json=as_json)
+        grades = kept._finish(book)
     if regrade:
         for line in differences(before, kept.known()):
             click.echo(line, err=as_json)
@@ -136,7 +156,69 @@ def grade(
         with as_owner():
             _enter(kept.known().values(), gradebook)
     click.echo(f"the points are in {out / 'class.html'} and class.csv", err=as_json)
-    return LabError.exit_code if failed else 0
+    if book:
+        click.echo(f"upload {out / book.file} to {book.platform}", err=as_json)
+    if failed:
+        return LabError.exit_code
+    short = [one.entry.student for one in grades if (one.total or 0) < (pass_points or 0)]
+    if short:
+        click.echo(f"fewer than {pass_points:g} points: {', '.join(short)}", err=True)
+    return StudentError.exit_code if short else 0
+
+
+def _gradebook(fill: Path | None, roster: Path | None, assignment: str | None) -> Gradebook | None:
+    """The export of a platform that gets the grades, if the teacher named one."""
+    from halab.classes import _gradebooks
+
+    path = fill or roster
+    book = _gradebooks.read(path, assignment) if path else None
+    if (fill or assignment) and not book:
+        message = f"{path or '--assignment'} is no Moodle worksheet and no Canvas export"
+        raise UsageError(message, fix="name the file that the platform gave you with --fill")
+    return book
+
+
+def _planned(
+    paths: tuple[Path, ...], pattern: str | None, roster: Path | None, chapters: list[str]
+) -> list[Planned]:
+    """Who is in the class, and what each student handed in."""
+    from halab.classes import _entries, hand_ins
+    from halab.classes.roster import read
+
+    students = read(roster) if roster else None
+    return _entries.plan(hand_ins.find(paths, pattern), students, chapters)
+
+
+def _begin(
+    planned: list[Planned],
+    kept: Results,
+    chapters: list[str],
+    checks: dict[str, str],
+    *,
+    as_json: bool,
+) -> list[Job]:
+    """Record the class, and return the jobs of those who were not graded before, or not so."""
+    from halab.classes.job import prepare
+
+    before = kept.known()
+    _refuse_others(kept, planned, chapters)
+    kept._enter([one.entry for one in planned])
+    kept.keep_checks(checks)
+    graded = {outcome.digest for outcome in before.values() if not outcome.error}
+    jobs, done = [], 0
+    for one in planned:
+        student = one.entry.student
+        for note in one.entry.notes:
+            click.echo(f"note: {student}: {note}", err=True)
+        if one.hand_in is None:
+            if student not in before:
+                click.echo(f"note: {student} handed in nothing", err=True)
+        elif (job := prepare(one.hand_in, chapters, checks, one.edition)).digest in graded:
+            done += 1
+        else:
+            jobs.append(job)
+    click.echo(f"students: {done + len(jobs)}; graded before: {done}", err=as_json)
+    return jobs
 
 
 def _grade(
@@ -189,47 +271,17 @@ def _refuse_in_sight(*paths: Path) -> None:
             )
 
 
-def _identified(found: list[HandIn], roster: Path) -> list[HandIn]:
-    """Give each hand-in the id of its student in the roster, and say what does not match."""
-    from halab.classes import roster as class_list
-
-    found, notes = class_list.identify(found, class_list.read(roster))
-    for note in notes:
-        click.echo(f"note: {note}", err=True)
-    return found
-
-
-def _refuse_others(before: dict[str, Outcome], found: list[HandIn], chapters: list[str]) -> None:
-    """Raise UsageError when the folder of results is about other students or more chapters."""
-    students = {hand_in.student for hand_in in found}
+def _refuse_others(kept: Results, planned: list[Planned], chapters: list[str]) -> None:
+    """Raise UsageError when the folder of results is about another class, or more chapters."""
+    before = kept.known()
+    old = {*before, *(source for entry in kept._class().entries for source in entry.sources)}
+    new = {name for one in planned for name in (one.entry.student, *one.entry.sources)}
     graded = {chapter.name for outcome in before.values() for chapter in outcome.chapters}
-    if not (students.issuperset(before) and graded.issubset(chapters)):
+    if (before and old.isdisjoint(new)) or not graded.issubset(chapters):
         raise UsageError(
-            "--out has results of other students or other chapters", fix="name another folder"
+            "--out has results of other students or other chapters",
+            fix="name another folder; for a latecomer, name the earlier downloads, too",
         )
-
-
-def _new(
-    found: list[HandIn],
-    chapters: list[str],
-    checks: dict[str, str],
-    before: dict[str, Outcome],
-    *,
-    listed: bool,
-) -> list[Job]:
-    """Prepare the hand-ins that were not graded before, or not with these checks.
-
-    `listed`: the students have the ids of a roster, by which `halab student` chose their clusters.
-    """
-    from halab.classes.job import prepare
-    from halab.course.variant import Variant
-
-    jobs = []
-    for hand_in in found:
-        own = Variant.of(hand_in.student) if listed else None
-        jobs.append(prepare(hand_in, chapters, checks, own))
-    graded = {outcome.digest for outcome in before.values() if not outcome.error}
-    return [job for job in jobs if job.digest not in graded]
 
 
 def _regrade(
@@ -319,4 +371,4 @@ def _enter(outcomes: Iterable[Outcome], path: Path) -> None:
                 click.echo(f"note: {note}", err=True)
 
 
-COMMANDS = (grade,)
+COMMANDS = (_submit.submit, grade)

@@ -516,7 +516,7 @@ def _mention_kernels(lab: Lab) -> None:
 @click.option(
     "--roster",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="for teachers: write an edition for each student in this CSV file, with other names and "
+    help="for teachers: write an edition for each student on this list, with other names and "
     "addresses for each cluster",
 )
 @click.option(
@@ -525,7 +525,15 @@ def _mention_kernels(lab: Lab) -> None:
     help="for teachers: a GitHub repository that contains this course, so that GitHub can grade "
     "what students push; by default the repository that you cloned",
 )
-def student(folder: Path, course: bool, roster: Path | None, github: str | None) -> int:
+@click.option(
+    "--pass-points",
+    type=click.FloatRange(0),
+    default=0,
+    help="for teachers: on GitHub, a run with fewer points is red",
+)
+def student(
+    folder: Path, course: bool, roster: Path | None, github: str | None, pass_points: float = 0
+) -> int:
     """Write the student edition of the chapters, as a Git repository.
 
     FOLDER must be new or empty.
@@ -537,19 +545,19 @@ def student(folder: Path, course: bool, roster: Path | None, github: str | None)
 
     github = github or repository.origin()
     if roster:
-        count = _write_editions(folder, roster, github)
+        count = _write_editions(folder, roster, github, pass_points)
         screen.print(f"{count} editions in {folder}", markup=False)
         return 0
     if course:
         written, start = write_course(folder), "nbgrader_config.py"
     else:
         written, start = write_student(folder), "README.md"
-        repository.make(folder, github)
+        repository.make(folder, github, pass_points)
     screen.print(f"{len(written)} files in {folder}; begin with {start}", markup=False)
     return 0
 
 
-def _write_editions(folder: Path, roster: Path, github: str | None) -> int:
+def _write_editions(folder: Path, roster: Path, github: str | None, pass_points: float) -> int:
     """Write an edition for each student of a class. Returns how many students it has."""
     from halab.classes import results
     from halab.classes import roster as class_list
@@ -561,7 +569,7 @@ def _write_editions(folder: Path, roster: Path, github: str | None) -> int:
     for one in students:
         own = folder / results.folder_name(one.id)
         write_student(own, Variant.of(one.id))
-        repository.make(own, github)
+        repository.make(own, github, pass_points)
     return len(students)
 
 

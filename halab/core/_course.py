@@ -55,6 +55,7 @@ class Record(BaseModel):
     nodes: int = Field(2, ge=2, le=16)
     breaks: bool = False
     evidence: tuple[NodePath, ...] = ()
+    shortcuts: tuple[str, ...] = ()
     renamed: dict[str, str] = {}
     pcs: tuple[Form, ...] = ()
     pcs_names: dict[str, tuple[str, ...]] = {}

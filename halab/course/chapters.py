@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import dataclass
 from pathlib import Path
@@ -87,6 +88,12 @@ def _minutes(notebook: NotebookNode) -> int:
     text = " ".join(cell.source for cell in notebook.cells if cell.cell_type == "markdown")
     exercises = sum("exercise" in cell.metadata.get("halab", {}) for cell in notebook.cells)
     return 5 * round((len(text.split()) / WORDS + EXERCISE * exercises) / 5)
+
+
+def _points(name: str) -> float:
+    """What a chapter is worth, as its last cell tells nbgrader; 0 if it does not."""
+    cells = json.loads(path(name).read_bytes())["cells"] if path(name).exists() else []
+    return sum(cell["metadata"].get("nbgrader", {}).get("points", 0) for cell in cells)
 
 
 def up_to(name: str) -> list[Path]:

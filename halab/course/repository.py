@@ -34,16 +34,21 @@ jobs:
       ref: "{ref}"
       notebooks: .
 """
+#: Ends the workflow, if the teacher asks for points.
+_PASS = """      # With fewer points, the run is red.
+      pass_points: {:g}
+"""
 #: What JupyterLab writes beside the notebooks.
 IGNORED = ".jupyter/\n.ipynb_checkpoints/\n"
 
 
-def make(folder: Path, course: str | None = None) -> None:
+def make(folder: Path, course: str | None = None, pass_points: float = 0) -> None:
     """Make this folder a repository with one commit, if Git is installed.
 
     `course` is a GitHub repository that contains this course, as OWNER/NAME or OWNER/NAME@REF. Its
     workflow at that branch, tag or commit grades the new repository. Without `course`, GitHub
-    grades nothing. Raises UsageError if `course` has another form.
+    grades nothing. A run with fewer than `pass_points` is red. Raises UsageError if `course` has
+    another form.
     """
     if course:
         name, has_ref, ref = course.partition("@")
@@ -53,7 +58,8 @@ def make(folder: Path, course: str | None = None) -> None:
             )
         path = folder / ".github" / "workflows" / "grade.yml"
         path.parent.mkdir(parents=True)
-        path.write_text(WORKFLOW.format(course=name, ref=ref or _default_ref(name)))
+        text = WORKFLOW.format(course=name, ref=ref or _default_ref(name))
+        path.write_text(text + (_PASS.format(pass_points) if pass_points else ""))
     (folder / ".gitignore").write_text(IGNORED)
     if shutil.which("git"):
         _git(folder, "init", "--quiet", "--initial-branch=main")
@@ -72,12 +78,14 @@ def origin() -> str | None:
 
 
 def _default_ref(course: str) -> str:
-    """The course's branch that this checkout follows, else its default branch, else `main`."""
+    """The newest commit of this checkout that the course's repository has, else `main`.
+
+    A branch would move on during the term, and with it the checks.
+    """
     if course == origin():
         for name in ("@{upstream}", "origin/HEAD"):
-            remote, _, branch = _ask("rev-parse", "--abbrev-ref", name).partition("/")
-            if remote == "origin" and _REF.fullmatch(branch):
-                return branch
+            if _ask("rev-parse", "--abbrev-ref", name).startswith("origin/"):
+                return _ask("merge-base", "HEAD", name) or "main"
     return "main"
 
 

@@ -49,6 +49,8 @@ Begin with [01-environment](01-environment.ipynb), and do the chapters in order.
   that chapter, with everything before it done. `halab restore` brings your own cluster back.
 - Where a cell asks you to predict, write down your guess before you run the next cells. You learn
   the most when your guess is wrong.
+- To hand in, run `halab submit --student YOUR-ID` in this folder. It writes one zip file. Only what
+  the cells of your notebooks do counts, not what you typed in a terminal.
 
 The [glossary](glossary.md) explains the terms, and the [map](map.md) shows the way through the
 chapters.

@@ -31,7 +31,7 @@ from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS, TEMPLATES
 from halab.core.settings import Settings
 from halab.core.template import render
 from halab.core.timeouts import seconds
-from halab.course import chapters, student_edition
+from halab.course import _submission, chapters, student_edition
 from halab.desk import _copies
 from halab.desk.cell_timer import DESK
 from halab.desk.proxy import LOG, OWN, PAGE, SOCKET
@@ -137,6 +137,8 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
             print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names
     for page in NOTEBOOKS.glob("*.md"):
         shutil.copy(page, folder)
+    if not (folder / _submission.HELPER).exists():
+        (folder / _submission.HELPER).write_text(_submission.helper())
     points = {name: _points(folder, name, settings.name) for name in names}
     prefix = urlsplit(base).path
     text = render(

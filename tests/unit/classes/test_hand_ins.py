@@ -125,7 +125,7 @@ def test_a_link_is_not_followed(tmp_path: Path) -> None:
 def test_a_notebook_that_is_too_large_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hand_ins, "LARGEST", 10)
+    monkeypatch.setattr(hand_ins._uploads, "LARGEST", 10)
     (alice,) = find([make(tmp_path / "class", f"alice.zip/{ONE}")])
     with pytest.raises(StudentError, match="larger than"):
         alice.notebooks[0].read()

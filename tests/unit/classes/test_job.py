@@ -14,7 +14,7 @@ ONE, TWO = "01-environment", "02-corosync"
 
 def notebook(chapter: str, name: str = "") -> Notebook:
     edition = student_edition.student_chapter(student_edition.read(chapter), chapter)
-    text = nbformat.writes(edition)
+    text = nbformat.writes(edition).replace("your_answer_is_missing", "mine")
     return Notebook(PurePosixPath("class/alice", name or f"{chapter}.ipynb"), text.encode)
 
 

@@ -56,7 +56,7 @@ def test_a_teacher_chooses_the_version_that_grades(tmp_path: Path, ref: str) -> 
         ("spring", "example/another", "main"),
     ],
 )
-def test_by_default_the_branch_of_the_checkout_grades(
+def test_by_default_the_published_commit_of_the_checkout_grades(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, switch: str, course: str, ref: str
 ) -> None:
     remote, clone = tmp_path / "remote", tmp_path / "clone"
@@ -68,8 +68,11 @@ def test_by_default_the_branch_of_the_checkout_grades(
     git(clone, "switch", "--quiet", switch)
     git(clone, "remote", "set-url", "origin", "https://github.com/example/course")
     monkeypatch.setattr(repository, "ROOT", clone)
-    repository.make(tmp_path / "student", course)
-    assert refs(tmp_path / "student") == {ref}
+    git(clone, "-c", "user.name=a", "-c", "user.email=a@b", "commit", "-qm", "x", "--allow-empty")
+    repository.make(tmp_path / "student", course, pass_points=90)
+    published = ref if ref == "main" else git(remote, "rev-parse", ref).strip()
+    assert refs(tmp_path / "student") == {published}
+    assert "pass_points: 90\n" in (tmp_path / "student/.github/workflows/grade.yml").read_text()
 
 
 @pytest.mark.parametrize("course", ["a/b\n  evil: true", "a/b@", 'a/b@c"', "a/b@c\n", "@main"])

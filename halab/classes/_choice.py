@@ -1,0 +1,166 @@
+"""Which of a student's notebooks counts for each chapter, and what a teacher should know of it."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from dataclasses import dataclass, field
+from functools import cache
+
+from nbformat import NotebookNode
+
+from halab.classes import copies
+from halab.classes.hand_ins import HandIn, Notebook
+from halab.core.errors import StudentError
+from halab.course import chapters, exercises
+from halab.course._submission import HELPER
+from halab.course.variant import Variant
+
+#: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
+MOST = 200
+#: What does the work of any chapter. A chapter's record may name more, as `shortcuts`.
+SHORTCUTS = (
+    *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
+    *("halab.solution(", "exercises.find(", "exercises.known("),
+)
+
+
+@dataclass(frozen=True)
+class Seen:
+    """What a notebook is, without running it.
+
+    Attributes:
+        file: where it is.
+        chapter, variant: which chapter it is, and for which cluster.
+        answered: how many exercises have an answer.
+        unanswered: the names of the others, except optional ones.
+        ours: it is a complete chapter of the course, with our solutions.
+        shortcuts: the helpers in the student's own code that do an exercise's work.
+        digest: of its bytes.
+    """
+
+    file: Notebook
+    chapter: str
+    variant: Variant
+    answered: int
+    unanswered: tuple[str, ...]
+    ours: bool
+    shortcuts: tuple[str, ...]
+    digest: str
+
+
+@dataclass
+class Choice:
+    """`counts`: chapter -> its notebook. `notes` say what was missing, refused or there twice."""
+
+    counts: dict[str, Seen] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+
+
+def choose(hand_in: HandIn, graded: list[str]) -> Choice:
+    """Choose a notebook for each of these chapters.
+
+    An answered copy beats an untouched one, and that beats ours. Then the newest attempt counts.
+    """
+    found, refused = [], []
+    notebooks = [one for one in hand_in.notebooks if one.place.name != HELPER]
+    for notebook in sorted(notebooks, key=lambda one: (len(one.place.parts), one.place))[:MOST]:
+        try:
+            found.append(see(notebook))
+        except StudentError as error:
+            refused.append(f"{notebook.place.name} was refused: {error}")
+    choice = Choice()
+    for seen in sorted(found, key=_rank, reverse=True):
+        best = choice.counts.setdefault(seen.chapter, seen) if seen.chapter in graded else seen
+        if best is not seen and seen.answered and not seen.ours:
+            what = "an earlier attempt" if _when(seen) < _when(best) else "a second copy"
+            choice.notes.append(f"{seen.chapter}: {seen.file.place} is {what}, and was ignored")
+    choice.counts = dict(sorted(choice.counts.items()))
+    choice.notes += refused
+    if len(notebooks) > MOST:
+        choice.notes.append(f"halab read only {MOST} of {len(notebooks)} notebooks")
+    if missing := [chapter[:2] for chapter in graded if chapter not in choice.counts]:
+        others = [file.place.name for file in hand_in.others if not _is_note(file)]
+        if others and (not notebooks or len(others) < 5):
+            choice.notes.append(f"no notebook, zip or tar file: {', '.join(others[:5])}")
+        choice.notes.append(f"not handed in: {', '.join(missing)}")
+    return choice
+
+
+def _is_note(file: Notebook) -> bool:
+    """True for what a platform or halab adds to a hand-in."""
+    return (
+        re.search(r"(_attempt_[\d-]+|^timestamp)\.txt$|\.(json|md|toml)$", file.place.name)
+        is not None
+    )
+
+
+def _when(seen: Seen) -> str:
+    return seen.file.sender.when if seen.file.sender else ""
+
+
+def _rank(seen: Seen) -> tuple:
+    """The highest counts. Canvas numbers its uploads in the order in which they come."""
+    file = seen.file
+    upload = [
+        int(number) for number in re.findall(r"\d+", file.sender.upload if file.sender else "")
+    ]
+    worth = (not seen.ours, seen.answered > 0, _when(seen), seen.answered, upload, file.changed)
+    return (*worth, file.place.stem == seen.chapter)
+
+
+def see(file: Notebook) -> Seen:
+    """Look at a notebook. Raises StudentError if it is none, or no chapter of this course."""
+    data = file.read()
+    notebook = copies._read(data)
+    variant = Variant.in_notebook(notebook)
+    chapter = copies._chapter(notebook, variant.node_name)
+    code = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    answers = {name: cell for cell in notebook.cells if (name := _exercise(cell, chapter))}
+    blank = [name for name, cell in answers.items() if _is_blank(cell.source)]
+    optional = {one.name for one in _exercises(chapter).values() if one.optional}
+    return Seen(
+        file=file,
+        chapter=chapter,
+        variant=variant,
+        answered=len(answers) - len(blank),
+        unanswered=tuple(name for name in blank if name not in optional),
+        ours=2 * sum(exercises.BEGIN in cell.source for cell in answers.values()) > len(answers),
+        shortcuts=_shortcuts(code, chapter, variant),
+        digest=hashlib.sha256(data).hexdigest(),
+    )
+
+
+@cache
+def _exercises(chapter: str) -> dict[str, exercises.Exercise]:
+    """The id of a cell -> its exercise."""
+    return {one.cell: one for one in exercises.known().values() if one.chapter == chapter}
+
+
+def _exercise(cell: NotebookNode, chapter: str) -> str:
+    """The name of the exercise in this cell, by whatever an editor has left; else empty."""
+    if copies._is_exercise(cell):
+        return "" if copies._name(cell).startswith("predict-") else copies._name(cell)
+    if named := re.match(r"%%.* --exercise (\S+)", cell.source):
+        return named[1]
+    return _exercises(chapter)[cell.id].name if cell.id in _exercises(chapter) else ""
+
+
+def _is_blank(source: str) -> bool:
+    lines = [line.strip() for line in source.splitlines()]
+    return chapters.MISSING in lines or all(
+        line.startswith(("#", "%%")) or not line for line in lines
+    )
+
+
+def _shortcuts(code: list[NotebookNode], chapter: str, variant: Variant) -> tuple[str, ...]:
+    """The helpers in lines that we did not write. Older chapters of ours used some themselves."""
+    ours = copies._lines(chapter)
+    older = not any(re.search(r"halab\.tools\(|--exercise ", cell.source) for cell in code)
+    text = ""
+    for cell in code:
+        if not (older and re.match(r"\d\d-", cell.id) and not copies._is_exercise(cell)):
+            for line in cell.source.replace(variant.node_name, Variant().node_name).splitlines():
+                text += "" if line.strip() in ours or line.lstrip().startswith("#") else f"{line}\n"
+    own = () if older else chapters._records()[chapter].shortcuts
+    return tuple(name.rstrip("(.") for name in (*SHORTCUTS, *own) if name in text)

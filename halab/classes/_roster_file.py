@@ -1,0 +1,143 @@
+"""What the columns of a roster mean, in our own form and in the exports of learning platforms."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from halab.classes import _sheet
+from halab.classes._sheet import Sheet
+from halab.classes._text import plain
+from halab.core.errors import UsageError
+
+FIX = "write a CSV file whose first line names its columns, one of them `id`"
+#: What a column means -> the names that it may have, as `plain` writes them.
+COLUMNS = {
+    "id": "id",
+    "login": "username login loginid sisloginid userid netid benutzername anmeldename 用户名",
+    "number": "studentid studentnumber studentno idnumber orgdefinedid sisuserid sid "
+    "matrikelnummer idnummer 学号",
+    "email": "email emailaddress mail emailadresse adressedecourriel correo 邮箱 电子邮件地址",
+    "first": "firstname first givenname vorname prenom nombre 名",
+    "last": "lastname last surname familyname nachname nom apellido apellidos 姓",
+    "name": "name fullname student studentname vollstandigername nomcomplet nombrecompleto 姓名",
+    "participant": "identifier identifiant identificador",
+    "submitted": "lastmodifiedsubmission zuletztgeandertabgabe",
+    "status": "status",
+}
+MEANINGS = {name: meaning for meaning, names in COLUMNS.items() for name in names.split()}
+#: The first of these that a line has is the student's id.
+IDS = ("id", "login", "number", "email", "participant", "canvas")
+#: Moodle's worksheet writes `Participant 3101`, in the teacher's language.
+PARTICIPANT = re.compile(r"\D+(\d+)")
+
+
+@dataclass(frozen=True)
+class Student:
+    """A line of a roster.
+
+    Attributes:
+        id: names the student in the results.
+        names: the names that a hand-in of this student may have (`halab.classes._text.plain`).
+        name: the name for people to read.
+        logins: the id, logins, student numbers and the address, as the roster writes them.
+        platform, number: the platform that exported the roster, and its number of the student.
+        submitted, late: when the student handed in, if the export tells it.
+        line: the line of the file.
+    """
+
+    id: str
+    names: frozenset[str]
+    name: str = ""
+    logins: tuple[str, ...] = ()
+    platform: str = ""
+    number: str = ""
+    submitted: str = ""
+    late: bool = False
+    line: int = 0
+
+
+def sheet(path: Path) -> Sheet:
+    """Read the table of a roster. Raises UsageError."""
+    return _sheet.read(path, "the roster", lambda title: MEANINGS.get(plain(title)))
+
+
+def columns(table: Sheet) -> dict[str, int]:
+    """Meaning -> the number of its column. Raises UsageError if none identifies a student."""
+    found: dict[str, int] = {}
+    for number, title in enumerate(table.header):
+        if meaning := MEANINGS.get(plain(title)):
+            found.setdefault(meaning, number)
+    titles = set(map(plain, table.header))
+    if "id" in found and "section" in titles and titles & {"student", "sisloginid", "sisuserid"}:
+        found["canvas"] = found.pop("id")
+    first = [row[0] for row in table.rows.values()]
+    if found.get("id") == 0 and first and all(re.fullmatch(r"\D+[ /]\D*\d+", one) for one in first):
+        found["participant"] = found.pop("id")  # a worksheet in German
+    if not found.keys() & set(IDS):
+        has = ", ".join(table.header)[:200]
+        raise UsageError(f"{table.path} has a line without an id: its columns are {has}", fix=FIX)
+    return found
+
+
+def students(table: Sheet) -> list[Student]:
+    """The students of a roster. Raises UsageError for a line without an id, and for an id twice."""
+    places = columns(table)
+    found: dict[str, Student] = {}
+    for number, row in table.rows.items():
+        # Brightspace writes `#` before ids, so that Excel keeps their zeros.
+        line = {meaning: row[at].removeprefix("#") for meaning, at in places.items()}
+        if _is_no_student(line, row):
+            continue
+        student = _student(line, number, f"{table.path}, line {number},")
+        if other := found.get(student.id.casefold()):
+            message = f"{table.path} has {student.id} twice, in lines {other.line} and {number}"
+            raise UsageError(message, fix="give every student an id of their own")
+        found[student.id.casefold()] = student
+    if not found:
+        raise UsageError(f"{table.path} has no student", fix="write one line for each student")
+    return list(found.values())
+
+
+def _is_no_student(line: dict[str, str], row: list[str]) -> bool:
+    """True for Canvas's lines about the assignments and its test student, and for a footer."""
+    if "canvas" in line:
+        return not line["canvas"] or line.get("name") == "Student, Test"
+    filled = [cell for cell in row if cell]
+    footer = re.match(
+        r"(?i)(total|sum|count|end of|exported|generated|source|notes?)\b|# ", filled[0]
+    )
+    return footer is not None and not any("@" in cell for cell in filled) and len(filled) <= 2
+
+
+def _student(line: dict[str, str], number: int, where: str) -> Student:
+    if participant := PARTICIPANT.fullmatch(line.get("participant", "")):
+        line["participant"] = participant[1]
+    ids = [line[meaning] for meaning in IDS if line.get(meaning)]
+    if not ids or line.get("id") == "":
+        raise UsageError(f"{where} is a line without an id", fix="give every student an id")
+    if re.fullmatch(r"\d[.,]\d+E\+\d+", ids[0]):
+        message = f"{where} has the id {ids[0]}: a spreadsheet has rounded a long number"
+        raise UsageError(message, fix="export the list again, or format that column as text")
+    first, last, name = (line.get(meaning, "") for meaning in ("first", "last", "name"))
+    if first and not last:  # `Name, Vorname`
+        last, name = name, ""
+    if "," in name:
+        last, first = (part.strip() for part in name.split(",", 1))
+    elif name and not last:
+        first, _, last = name.rpartition(" ")
+    logins = tuple(line[meaning] for meaning in IDS[:4] if line.get(meaning))
+    platform = "Moodle" if participant else "Canvas" if "canvas" in line else ""
+    names = frozenset(filter(None, map(plain, (name, first + last, last + first, *logins))))
+    return Student(
+        id=ids[0],
+        names=names,
+        name=f"{first} {last}".strip(),
+        logins=logins,
+        platform=platform,
+        number=line.get("participant") or line.get("canvas", ""),
+        submitted=line.get("submitted", "").strip("-"),
+        late=re.search(r"(?i)\blate\b|zu spät", line.get("status", "")) is not None,
+        line=number,
+    )

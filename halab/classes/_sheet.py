@@ -1,0 +1,105 @@
+"""A table as a spreadsheet or a learning platform saves it: text with any separator, or xlsx."""
+
+import csv
+import io
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from halab.classes import _text
+from halab.core.errors import UsageError
+
+#: Bytes and lines of the largest table.
+LARGEST, LONGEST = 20_000_000, 50_000
+#: The header stands in one of the first lines, perhaps below a title.
+TOP = 30
+SAVE = "save it as CSV UTF-8, or as an Excel workbook (.xlsx)"
+Rows = list[list[str]]
+
+
+@dataclass(frozen=True)
+class Sheet:
+    """`rows`: number of a line -> its cells, as many as the header has. None is empty."""
+
+    path: Path
+    header: list[str]
+    rows: dict[int, list[str]]
+    separator: str = ","
+
+
+def read(path: Path, what: str, known: Callable[[str], object]) -> Sheet:
+    """Read a table. Its header is the line with the most cells that are `known`.
+
+    `what` names the file in messages. Raises UsageError.
+    """
+    try:
+        with path.open("rb") as file:
+            data = file.read(LARGEST + 1)
+        readings = _readings(data)
+    except (OSError, ValueError, csv.Error) as error:
+        raise UsageError(f"cannot read {what} {path}: {error}", fix=SAVE) from None
+    best: tuple[int, int, str, Rows] = (-1, 0, ",", [[]])
+    for separator, rows in readings:
+        for number, row in enumerate(rows[:TOP]):
+            score = sum(bool(known(cell)) for cell in row)
+            if score > best[0]:
+                best = (score, number, separator, rows)
+    _, top, separator, rows = best
+    header, body = rows[top], {}
+    for number, row in enumerate(rows[top + 1 :], top + 2):
+        if any(row[len(header) :]):
+            message = f"{path}, line {number}, has more cells than the header has names"
+            raise UsageError(message, fix=f'put a value with "{separator}" in double quotes')
+        if any(map(_text.plain, row)) and row != header:
+            body[number] = (row + [""] * len(header))[: len(header)]
+    return Sheet(path, header, body, separator)
+
+
+def _readings(data: bytes) -> list[tuple[str, Rows]]:
+    """The rows for each separator, or for each sheet of a workbook. Raises ValueError."""
+    if len(data) > LARGEST:
+        raise ValueError(f"it is larger than {LARGEST // 1_000_000} MB")
+    if data.startswith(b"\xd0\xcf\x11\xe0"):
+        raise ValueError("it is a workbook of Excel 2003, or it has a password")
+    if data.startswith(b"PK\x03\x04"):
+        return [(",", rows) for rows in _workbook(data)]
+    text = data.decode(_text.encoding(data), "replace").rstrip("\x1a\0")
+    found = []
+    for separator in ",;\t|":
+        lines = csv.reader(
+            io.StringIO(text, newline=None), delimiter=separator, skipinitialspace=True
+        )
+        found.append((separator, _cleaned(lines)))
+    return found
+
+
+def _workbook(data: bytes) -> list[Rows]:
+    import openpyxl  # slow to import
+
+    try:
+        book = openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=True)
+        return [_cleaned(sheet.iter_rows(max_col=1000, values_only=True)) for sheet in book]
+    except Exception as error:  # openpyxl raises many kinds
+        raise ValueError(f"it is no Excel workbook, or a damaged one ({error})") from None
+
+
+def _cleaned(rows: Iterable[Iterable[object]]) -> Rows:
+    """Rows of texts, without empty cells at their ends. Raises ValueError for too many."""
+    found = []
+    for row in rows:
+        cells = [_cell(value) for value in row]
+        while cells and not cells[-1]:
+            cells.pop()
+        found.append(cells)
+        if len(found) > LONGEST:
+            raise ValueError(f"it has more than {LONGEST} lines")
+    return found
+
+
+def _cell(value: object) -> str:
+    """A cell as text. `="007"` and `'007` are how people keep Excel from dropping zeros."""
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
+    text = "" if value is None else str(value).replace("\xa0", " ").strip(" \t\n\0\ufeff\u200b")
+    return re.sub(r"""^(?:="(.*)"|'(\d+))$""", lambda found: found[1] or found[2] or "", text)

@@ -1,0 +1,122 @@
+"""The command for a student's hand-in: `halab submit`."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import tempfile
+from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
+
+import click
+
+from halab.core.command import python
+from halab.core.errors import LabError, StudentError, UsageError
+from halab.core.files import write_bytes
+from halab.lab.lab import current
+
+if TYPE_CHECKING:
+    from halab.course._submission import Manifest
+
+
+@click.command()
+@click.argument("folder", required=False, type=click.Path(path_type=Path, file_okay=False))
+@click.option(
+    "--student", required=True, metavar="ID", help="your id in the course, such as your login"
+)
+@click.option(
+    "--to", "last", help="last chapter: its name or number; by default all that you began"
+)
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="the zip file; by default ID.zip beside your notebooks",
+)
+@click.option(
+    "--check", is_flag=True, help="also grade the file on a new lab, as your teacher will"
+)
+def submit(
+    folder: Path | None, student: str, last: str | None, out: Path | None, check: bool
+) -> int:
+    """Pack your notebooks into one zip file that you hand in.
+
+    FOLDER has your notebooks; by default this folder, or `work`. Save them first. Only what their
+    cells do counts, not what you typed in a terminal. Your own lab stays as it is.
+
+    Example: halab submit --student ada --check
+    """
+    from halab.classes.results import folder_name
+    from halab.course import _submission
+
+    if not student.strip() or student == "YOUR-ID":
+        raise UsageError("--student has no id", fix="write your id in the course after --student")
+    if check and current().host.inside:
+        raise UsageError(
+            "--check cannot start a lab from here", fix="run it in a terminal of your machine"
+        )
+    folder = folder or Path("work" if Path("work").is_dir() else ".")
+    manifest, notebooks = _look(folder, student.strip(), last)
+    out = out or folder / f"{folder_name(manifest.student)}.zip"
+    if out.suffix != ".zip":
+        raise UsageError(f"--out {out} is no zip file", fix="end its name with .zip")
+    try:
+        write_bytes(out, _submission.packed(manifest, notebooks))
+    except OSError as error:
+        raise UsageError(
+            f"cannot write {out}: {error.strerror}", fix="name another --out"
+        ) from None
+    click.echo(f"hand in this file: {out.absolute()}")
+    return _replay(out, max(notebooks)) if check else 0
+
+
+def _look(folder: Path, student: str, last: str | None) -> tuple[Manifest, dict[str, Path]]:
+    """Choose the notebooks as a teacher's halab will, and print what they lack."""
+    from halab.classes import _choice
+    from halab.classes.hand_ins import HandIn, Notebook
+    from halab.course import chapters
+    from halab.course._submission import Manifest
+
+    files = [
+        Notebook(PurePosixPath(path), path.read_bytes, changed=path.stat().st_mtime)
+        for path in sorted(folder.glob("*.ipynb"))
+        if path.is_file()
+    ]
+    choice = _choice.choose(
+        HandIn(student, files), chapters.pick(None, last) if last else chapters.names()
+    )
+    begun = {name: seen for name, seen in choice.counts.items() if seen.answered}
+    for name, seen in choice.counts.items():
+        left = f"no answer to {', '.join(seen.unanswered)}" if seen.unanswered else "all answered"
+        left += "; these are the course's own solutions" if seen.ours else ""
+        click.echo(f"{name}: {f'{seen.file.place.name}, {left}' if seen.answered else 'not begun'}")
+    for note in choice.notes:
+        click.echo(f"note: {note}")
+    if not begun:
+        raise UsageError(
+            f"{folder} has no chapter with an answer",
+            fix="save your notebooks, or name their folder",
+        )
+    unanswered = {name: list(seen.unanswered) for name, seen in begun.items() if seen.unanswered}
+    manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
+    return manifest, {name: Path(seen.file.place) for name, seen in begun.items()}
+
+
+def _replay(path: Path, last: str) -> int:
+    """Grade a hand-in with `halab grade`, and show the verdicts. Returns the exit code."""
+    from halab.classes.results import Results
+
+    with tempfile.TemporaryDirectory(prefix="halab-submit-", dir="/var/tmp") as name:
+        copy, out = Path(name, "you.zip"), Path(name, "results")  # where no notebook can read them
+        copy.write_bytes(path.read_bytes())
+        click.echo("a new lab runs your notebooks now; each chapter takes a few minutes")
+        command = python("halab", "grade", str(copy), "--to", last, "--out", str(out), "--json")
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            for line in process.stdout or ():
+                if chapter := json.loads(line).get("running"):
+                    click.echo(f"{chapter} …")
+        outcomes = list(Results(out).known().values()) if out.exists() else []
+    if not outcomes or not outcomes[0].report:
+        why = outcomes[0].error if outcomes else "see above"
+        raise LabError(f"your file is written, but it got no grade: {why}", fix="halab doctor")
+    click.echo(str(outcomes[0].report))
+    return StudentError.exit_code if outcomes[0].report.exit_code else 0

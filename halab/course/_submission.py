@@ -1,0 +1,60 @@
+"""The zip file that a student hands in: the chapters, and a note on whose work they are."""
+
+import io
+import json
+import zipfile
+from datetime import UTC, datetime
+from importlib.metadata import version
+from pathlib import Path
+
+import nbformat
+from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
+from pydantic import BaseModel
+
+from halab.course.variant import Variant
+
+MANIFEST = "halab-submission.json"
+#: A notebook in the student's folder that only runs `halab submit`.
+HELPER = "hand-in.ipynb"
+HOW = """# Hand in
+
+1. Save all your chapters (File, Save All).
+2. Write your id in the course, such as your login, in place of `YOUR-ID`. Run the cell.
+3. The zip file appears in the list of files. Right-click it, choose Download, and hand it in.
+
+To see your grade beforehand, add `--check` to the same command, in a terminal outside JupyterLab.
+It runs your notebooks on a new lab, as your teacher will. Your own lab stays as it is.
+"""
+
+
+class Manifest(BaseModel):
+    """`unanswered`: chapter -> its exercises without an answer."""
+
+    student: str
+    edition: Variant
+    unanswered: dict[str, list[str]]
+    halab: str = version("halab")
+    written: str = ""
+
+
+def helper() -> str:
+    """The notebook HELPER."""
+    command = '!halab submit --student "YOUR-ID"'
+    cells = [new_markdown_cell(HOW, id="hand-in-0"), new_code_cell(command, id="hand-in-1")]
+    kernel = {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"}
+    return nbformat.writes(new_notebook(cells=cells, metadata={"kernelspec": kernel}))
+
+
+def packed(manifest: Manifest, notebooks: dict[str, Path]) -> bytes:
+    """The zip file for these notebooks, by chapter. Outputs stay out: nobody grades them."""
+    manifest.written = datetime.now(UTC).isoformat(" ", "seconds")
+    data = io.BytesIO()
+    with zipfile.ZipFile(data, "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr(MANIFEST, manifest.model_dump_json(indent=1))
+        for chapter, path in notebooks.items():
+            notebook = json.loads(path.read_text(encoding="utf-8-sig"))
+            for cell in notebook.get("cells", ()):
+                if "outputs" in cell:
+                    cell["outputs"] = []
+            archive.writestr(f"{chapter}.ipynb", json.dumps(notebook, indent=1))
+    return data.getvalue()
