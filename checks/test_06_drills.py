@@ -289,8 +289,8 @@ def test_pause_forgiven(lab: Lab) -> None:
     points=2,
     needs=HEALTHY,
     hint=(
-        "most of a gap is token + consensus; if no other node ever serves the page, look at the "
-        "constraints and at failed starts"
+        "a gap is token + consensus and the starts, and a busy computer stretches it; if no other "
+        "node ever serves the page, look at the constraints and at failed starts"
     ),
     more=(
         "`crm_simulate --live-check --simulate --node-down NODE` shows what would start where; "
@@ -355,8 +355,8 @@ def test_one_holder_throughout(cuts: list[Cut], moves: list[Move]) -> None:
     points=2,
     needs=HEALTHY,
     hint=(
-        "this node could not take over: what is named under observed is the first error that it "
-        "reported"
+        "this node could not take over: begin with the error under observed; if it names none, "
+        "a constraint keeps the service away, or the computer was too busy"
     ),
     more=(
         "`crm resource move WebSite NODE` makes it serve now, and `crm_mon -1rf` says what failed; "

@@ -200,7 +200,9 @@ class Unanswered:
         if exercise and exercise.optional and not questions._interactive():
             return [f"print({f'{name} has no answer; it is optional'!r})\n"]
         fix = f"replace the line {MISSING} with your answer, then run this cell again"
-        if exercise and (others := _unchecked(exercise.chapter)):
+        if exercise and exercise.optional:
+            fix += "; or skip this optional exercise, and go on with the next cell"
+        elif exercise and (others := _unchecked(exercise.chapter)):
             fix += f"; not checked yet in this chapter: {', '.join(others)}"
         text = f"StudentError({f'{name} has no answer yet'!r}, fix={fix!r})"
         return ["from halab.core.errors import StudentError\n", f"raise {text}\n"]

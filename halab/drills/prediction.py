@@ -106,7 +106,7 @@ def _compared(name: str, said: object, seen: object) -> tuple[bool, str]:
         return False, f"it took {seen:.1f} s, longer than your {said:g} s"
     if max(seen, SHORT) * GENEROUS < said:
         return False, f"your {said:g} s are more than {GENEROUS} times too long"
-    return True, f"within your {said:g} s"
+    return True, f"it took {seen:.1f} s, within your {said:g} s"
 
 
 def _meant(value: object) -> object:

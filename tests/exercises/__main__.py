@@ -114,7 +114,7 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
         when_filled_in = verdicts(one)
 
     found = []
-    if not any(text.startswith(f"{one.cell}:") for text in raised):
+    if not one.optional and not any(text.startswith(f"{one.cell}:") for text in raised):
         found.append(f"the blank cell {one.cell} raised no error")
     if "failed" not in when_blank.values():
         found.append(f"no check failed: {when_blank}")

@@ -21,8 +21,8 @@ def test_says_what_was_predicted() -> None:
 @pytest.mark.parametrize(
     ("said", "seen", "right", "words"),
     [
-        ({"seconds": 10}, {"seconds": 5.123}, True, "✔ seconds: within your 10 s"),
-        ({"seconds": 10}, {"seconds": 10}, True, "✔ seconds: within your 10 s"),
+        ({"seconds": 10}, {"seconds": 5.123}, True, "✔ seconds: it took 5.1 s, within your 10 s"),
+        ({"seconds": 10}, {"seconds": 10}, True, "✔ seconds: it took 10.0 s, within your 10 s"),
         (
             {"seconds": 10},
             {"seconds": 10.01},
@@ -35,7 +35,7 @@ def test_says_what_was_predicted() -> None:
             False,
             "✘ seconds: your 3600 s are more than 20 times too long",
         ),
-        ({"seconds": 20}, {"seconds": 0.3}, True, "✔ seconds: within your 20 s"),
+        ({"seconds": 20}, {"seconds": 0.3}, True, "✔ seconds: it took 0.3 s, within your 20 s"),
         (
             {"seconds": 21},
             {"seconds": 0.3},
@@ -48,7 +48,12 @@ def test_says_what_was_predicted() -> None:
             False,
             "✘ seconds: you predicted within 10, it did not happen",
         ),
-        ({"seconds_gone": 10}, {"seconds_gone": 3}, True, "✔ seconds gone: within your 10 s"),
+        (
+            {"seconds_gone": 10},
+            {"seconds_gone": 3},
+            True,
+            "✔ seconds gone: it took 3.0 s, within your 10 s",
+        ),
         ({"comes_back": True}, {"comes_back": True}, True, "✔ comes back: yes, as you predicted"),
         (
             {"comes_back": True},
@@ -65,7 +70,7 @@ def test_says_what_was_predicted() -> None:
         ({"needed": 2}, {"needed": 2}, True, "✔ needed: 2, as you predicted"),
         ({"needed": "2"}, {"needed": 2}, True, "✔ needed: 2, as you predicted"),
         ({"quorum": "Yes"}, {"quorum": True}, True, "✔ quorum: yes, as you predicted"),
-        ({"seconds": "10"}, {"seconds": 5}, True, "✔ seconds: within your 10 s"),
+        ({"seconds": "10"}, {"seconds": 5}, True, "✔ seconds: it took 5.0 s, within your 10 s"),
         (
             {"holder": "Another node "},
             {"holder": "another node"},
