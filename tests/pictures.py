@@ -32,9 +32,9 @@ PAGES = (ROOT / "README.md", ROOT / "docs" / "index.md")
 #: Largest size of each picture, in bytes.
 LARGEST = {"failover": 100_000, "desk": 150_000}
 #: Size of the browser's window, in pixels.
-WINDOW = {"width": 1200, "height": 750}
+WINDOW = {"width": 1280, "height": 800}
 #: Left edge of the live picture, in pixels.
-LIVE = 620
+LIVE = 760
 
 
 def failover() -> bytes:
@@ -64,19 +64,23 @@ def drawn(html: str) -> bytes:
 
 
 def desk() -> bytes:
-    """Return JupyterLab with the first page and the live picture, after chapter 05, as PNG."""
+    """Return JupyterLab with an exercise of chapter 05, its check and the live picture, as PNG."""
     with labs() as make, TemporaryDirectory() as folder:
         live = make(name=os.environ.get("HALAB_NAME", "demo"))
-        done = live.halab("run", "--to", "05", timeout=1800)
+        done = live.halab("run", "--to", "04", timeout=1800)
         assert done.ok, done.stdout + done.stderr
-        with started(live, Path(folder) / "work") as url, sync_playwright() as playwright:
-            browser = playwright.chromium.launch(executable_path="/usr/bin/chromium", args=FLAGS)
+        with started(live, Path(folder) / "work", "--solved") as url, sync_playwright() as driver:
+            browser = driver.chromium.launch(executable_path="/usr/bin/chromium", args=FLAGS)
             opened = Desk.open(browser, url)
             page = opened.page
             page.set_viewport_size(WINDOW)
-            expect(page.locator(".jp-MarkdownViewer h1")).to_be_visible()
+            panel = opened.chapter("05-apache")
+            opened.run_all(panel)
             page.keyboard.press("Control+b")  # close the list of files
             _drag(page, page.locator(".lm-DockPanel-handle:not(.lm-mod-hidden)"), to=LIVE)
+            task = panel.locator(".jp-MarkdownCell", has_text="Exercise: order.")
+            task.evaluate("cell => cell.scrollIntoView()")
+            expect(task).to_be_in_viewport()
             expect(opened.node("holds 192.168.100.100")).to_be_visible()
             return page.screenshot()
 
