@@ -11,6 +11,7 @@ channels:
 dependencies:
   - python>=3.11
   - pip
+  - charset-normalizer>=3.3,<4
   - click>=8.1,<9
   - cryptography>=42,<60
   - ipython>=8.20,<10
@@ -23,6 +24,7 @@ dependencies:
   - nbclient>=0.10,<0.12
   - nbformat>=5.10,<6
   - nbval>=0.11,<0.12
+  - openpyxl>=3.1,<4
   - papermill>=2.6,<3
   - paramiko>=3.4,<6
   - pexpect>=4.9,<5
@@ -31,6 +33,8 @@ dependencies:
   - pydantic>=2.7,<3
   - pydantic-settings>=2.3,<3
   - pytest>=8,<10
+  - python-dateutil>=2.9,<5
+  - pyyaml>=6,<7
   - rich>=13.7,<16
   # for grading on several machines
   - dask>=2025.1
@@ -45,7 +49,6 @@ dependencies:
   - packaging>=24,<28
   - pytest-timeout>=2.3,<3
   - pytest-xdist>=3.6,<4
-  - pyyaml>=6,<7
   - ruff>=0.6,<1
   - setuptools>=77,<90
   - traitlets>=5.14,<6

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import re
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
+from pathlib import PurePosixPath
 
 from nbformat import NotebookNode
 
@@ -13,7 +16,7 @@ from halab.classes import copies
 from halab.classes.hand_ins import HandIn, Notebook
 from halab.core.errors import StudentError
 from halab.course import chapters, exercises
-from halab.course._submission import HELPER
+from halab.course._submission import HELPER, MANIFEST
 from halab.course.variant import Variant
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
@@ -63,17 +66,19 @@ def choose(hand_in: HandIn, graded: list[str]) -> Choice:
     An answered copy beats an untouched one, and that beats ours. Then the newest attempt counts.
     """
     found, refused = [], []
-    notebooks = [one for one in hand_in.notebooks if one.place.name != HELPER]
+    notebooks = _students_own(hand_in)
     for notebook in sorted(notebooks, key=lambda one: (len(one.place.parts), one.place))[:MOST]:
         try:
             found.append(see(notebook))
         except StudentError as error:
             refused.append(f"{notebook.place.name} was refused: {error}")
     choice = Choice()
-    for seen in sorted(found, key=_rank, reverse=True):
+    packed = _packed(hand_in, found)
+    for seen in sorted(found, key=lambda one: _rank(one, packed), reverse=True):
         best = choice.counts.setdefault(seen.chapter, seen) if seen.chapter in graded else seen
         if best is not seen and seen.answered and not seen.ours:
-            what = "an earlier attempt" if _when(seen) < _when(best) else "a second copy"
+            earlier = _when(seen, packed) < _when(best, packed)
+            what = "an earlier attempt" if earlier else "a second copy"
             choice.notes.append(f"{seen.chapter}: {seen.file.place} is {what}, and was ignored")
     choice.counts = dict(sorted(choice.counts.items()))
     choice.notes += refused
@@ -87,6 +92,24 @@ def choose(hand_in: HandIn, graded: list[str]) -> Choice:
     return choice
 
 
+def _students_own(hand_in: HandIn) -> list[Notebook]:
+    """The notebooks, without those that came with a checkout as data of its tests."""
+    code = [file.place for file in hand_in.others if file.place.match("halab/__init__.py")]
+    foreign = {place.parent.parent / name for place in code for name in ("tests", "build")}
+    notebooks = [one for one in hand_in.notebooks if foreign.isdisjoint(one.place.parents)]
+    return [one for one in notebooks if one.place.name != HELPER]
+
+
+def _packed(hand_in: HandIn, found: list[Seen]) -> dict[PurePosixPath, str]:
+    """Folder -> when `halab submit` packed it. Empty unless it packed all of these notebooks."""
+    times = {}
+    for file in hand_in.others:
+        if file.place.name == MANIFEST:
+            with suppress(StudentError, ValueError, LookupError, TypeError, RecursionError):
+                times[file.place.parent] = str(json.loads(file.read())["written"])
+    return times if all(seen.file.place.parent in times for seen in found) else {}
+
+
 def _is_note(file: Notebook) -> bool:
     """True for what a platform or halab adds to a hand-in."""
     return (
@@ -95,18 +118,20 @@ def _is_note(file: Notebook) -> bool:
     )
 
 
-def _when(seen: Seen) -> str:
-    return seen.file.sender.when if seen.file.sender else ""
+def _when(seen: Seen, packed: dict[PurePosixPath, str]) -> tuple[str, str]:
+    """The platform's time comes first: a student's own clock may be wrong."""
+    file = seen.file
+    return file.sender.when if file.sender else "", packed.get(file.place.parent, "")
 
 
-def _rank(seen: Seen) -> tuple:
+def _rank(seen: Seen, packed: dict[PurePosixPath, str]) -> tuple:
     """The highest counts. Canvas numbers its uploads in the order in which they come."""
     file = seen.file
     upload = [
         int(number) for number in re.findall(r"\d+", file.sender.upload if file.sender else "")
     ]
-    worth = (not seen.ours, seen.answered > 0, _when(seen), seen.answered, upload, file.changed)
-    return (*worth, file.place.stem == seen.chapter)
+    worth = (not seen.ours, seen.answered > 0, _when(seen, packed), seen.answered, upload)
+    return (*worth, file.changed, file.place.stem == seen.chapter)
 
 
 def see(file: Notebook) -> Seen:

@@ -76,9 +76,13 @@ def plan(found: list[HandIn], students: list[Student] | None, graded: list[str])
     if students:
         found, doubts = roster._identify(found, students)
     editions = {Variant.of(one.id).toml: one.id for one in listed.values()}
+    choices = [_choice.choose(hand_in, graded) for hand_in in found]
+    for hand_in, choice in zip(found, choices, strict=True):
+        if student := listed.get(hand_in.student):
+            editions.setdefault(_edition(student, choice).toml, student.id)
     planned, same = {}, defaultdict(list)
-    for hand_in in found:
-        student, choice = listed.get(hand_in.student), _choice.choose(hand_in, graded)
+    for hand_in, choice in zip(found, choices, strict=True):
+        student = listed.get(hand_in.student)
         entry = _entry(hand_in, student, choice)
         entry.sources = sorted({labels[file.place] for file in hand_in.files})
         entry.notes += [doubts[entry.student]] if entry.student in doubts else []
@@ -136,6 +140,8 @@ def _warnings(choice: Choice, edition: Variant | None, editions: dict[str, str])
         owner = editions.get(seen.variant.toml)
         if owner and seen.variant != edition:
             found.append(f"{chapter} is from the edition of {owner}")
+        elif edition and seen.variant not in (edition, Variant()):
+            found.append(f"{chapter} is from the edition of an id that this roster does not have")
         if seen.shortcuts:
             found.append(f"{chapter} lets halab do the work: {', '.join(seen.shortcuts)}")
     return found

@@ -37,7 +37,10 @@ def read(path: Path, what: str, known: Callable[[str], object]) -> Sheet:
         with path.open("rb") as file:
             data = file.read(LARGEST + 1)
         readings = _readings(data)
-    except (OSError, ValueError, csv.Error) as error:
+    except OSError as error:
+        message = f"cannot read {what} {path}: {error.strerror}"
+        raise UsageError(message, fix="check the name of the file") from None
+    except (ValueError, csv.Error) as error:
         raise UsageError(f"cannot read {what} {path}: {error}", fix=SAVE) from None
     best: tuple[int, int, str, Rows] = (-1, 0, ",", [[]])
     for separator, rows in readings:

@@ -140,7 +140,11 @@ def _reader(archive: Archive) -> zipfile.ZipFile | tarfile.TarFile:
     start = file.read(2)
     file.seek(0)
     if start == b"PK" or archive.name.lower().endswith(".zip"):
-        return zipfile.ZipFile(file)
+        zipped = zipfile.ZipFile(file)
+        # In a zip that was cut off, zipfile finds the directory of the last zip inside it.
+        if start == b"PK" and min((one.header_offset for one in zipped.filelist), default=0) > 4:
+            raise zipfile.BadZipFile
+        return zipped
     if start in COMPRESSED:  # in one piece, because we read its files in any order
         most = LARGEST_DOWNLOAD if archive.depth == 1 else LARGEST
         packed, file = COMPRESSED[start](file), tempfile.TemporaryFile()  # noqa: SIM115

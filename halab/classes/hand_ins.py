@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 from halab.classes import _uploads
 from halab.classes._layouts import Layouts, Sender
 from halab.classes._uploads import DEEPEST, HIDDEN, LARGEST, Upload
-from halab.core.errors import UsageError
+from halab.core.errors import StudentError, UsageError
 from halab.course import chapters
 
 __all__ = ["COMMON", "DEEPEST", "HIDDEN", "LARGEST", "MOODLE", "HandIn", "Notebook", "find"]
@@ -78,6 +78,16 @@ def find(paths: Iterable[Path], pattern: str | None = None) -> list[HandIn]:
     if paths and not any(hand_in.notebooks for hand_in in found.values()):
         raise UsageError(f"{paths[0]} has no notebook", fix="name the folder of the hand-ins")
     return [found[name] for name in sorted(found)]
+
+
+def _refuse_damaged(path: Path, found: list[HandIn]) -> None:
+    """Raise UsageError if `path` is an archive that cannot be read: it may hold the whole class."""
+    first = found[0].notebooks[0] if len(found) == 1 else None
+    if first and first.place.name == path.name and _uploads.ARCHIVE.search(path.name):
+        try:
+            first.read()
+        except StudentError as error:
+            raise UsageError(str(error), fix="download it again, or unpack it first") from None
 
 
 def _is_notebook(upload: Upload) -> bool:

@@ -54,7 +54,9 @@ def submit(
         raise UsageError(
             "--check cannot start a lab from here", fix="run it in a terminal of your machine"
         )
-    folder = folder or Path("work" if Path("work").is_dir() else ".")
+    folder = folder or Path()
+    if (folder / "work").is_dir() and not any(folder.glob("[0-9][0-9]-*.ipynb")):
+        folder /= "work"
     manifest, notebooks = _look(folder, student.strip(), last)
     out = out or folder / f"{folder_name(manifest.student)}.zip"
     if out.suffix != ".zip":

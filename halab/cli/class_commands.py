@@ -186,7 +186,10 @@ def _planned(
     from halab.classes.roster import read
 
     students = read(roster) if roster else None
-    return _entries.plan(hand_ins.find(paths, pattern), students, chapters)
+    found = hand_ins.find(paths, pattern)
+    if len(paths) == 1:
+        hand_ins._refuse_damaged(paths[0], found)
+    return _entries.plan(found, students, chapters)
 
 
 def _begin(

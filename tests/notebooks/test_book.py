@@ -130,7 +130,8 @@ def test_the_book_has_the_pages_about_starting_and_about_mutants(
 
 
 def test_no_chapter_shows_the_markers_of_a_solution(pages: dict[str, Page]) -> None:
-    assert not [name for name, page in pages.items() if "BEGIN SOLUTION" in page.words]
+    shown = [name for name, page in pages.items() if "BEGIN SOLUTION" in page.words]
+    assert shown == ["docs/chapters.html"]  # it tells teachers how to write an exercise
 
 
 def test_the_search_finds_quorum_where_it_is_explained(site: Path) -> None:

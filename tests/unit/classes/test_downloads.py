@@ -176,6 +176,29 @@ def test_the_newest_attempt_counts(teacher, layout, earlier, options):
     assert "earlier attempt" in rows["aberg"]["notes"]
 
 
+def test_without_a_platform_the_time_of_halab_submit_decides(teacher):
+    files = {}
+    for name, day, mark in (("a", 2, "new"), ("b", 1, "old"), ("c", 1, "older")):
+        manifest = json.dumps({"student": "aberg", "written": f"2026-05-0{day}"})
+        inner = {"halab-submission.json": manifest, f"{ONE}.ipynb": answered(mark)}
+        files[f"aberg/{name}.zip"] = zipped(inner)
+    rows = teacher.grade(files)
+    assert teacher.marks == {"aberg": "new"}
+    assert "earlier attempt" in rows["aberg"]["notes"]
+
+
+@pytest.mark.parametrize("kept", [0, 0.7])
+def test_a_download_that_was_cut_off_is_refused(teacher, kept):
+    whole = io.BytesIO()
+    with zipfile.ZipFile(whole, "w", zipfile.ZIP_STORED) as archive:
+        for login in ("aberg", "cdunn"):
+            archive.writestr(f"{login}/work.zip", zipped({f"{ONE}.ipynb": answered(login)}))
+    cut = whole.getvalue()[: int(kept * whole.tell())]
+    done = teacher.run([teacher.write("class.zip", cut)])
+    assert done.exit_code == 2
+    assert "class.zip is damaged" in done.output
+
+
 def tarred(files, mode):
     data = io.BytesIO()
     with tarfile.open(fileobj=data, mode=mode) as archive:
@@ -190,6 +213,12 @@ MINE = {f"work/{chapter}.ipynb": answered("efrey", chapter) for chapter in (ONE,
 UPLOADS = {
     "a zip": {"work.zip": zipped(MINE)},
     "the checkout": {"all.zip": zipped({f"notebooks/{ONE}.ipynb": ours()} | MINE)},
+    "the checkout with the data of its tests": {
+        "all.zip": zipped(
+            {"ha/halab/__init__.py": "", f"ha/tests/data/{TWO}.ipynb": answered("ada", TWO)}
+            | {f"ha/work/{ONE}.ipynb": answered("efrey")}
+        )
+    },
     "the original and a copy": {f"{ONE}.ipynb": untouched(), "a-Copy1.ipynb": answered("efrey")},
     "a browser's ending": {f"{ONE}.ipynb.json": answered("efrey")},
     "tar": {"work.tar": tarred(MINE, "w")},
@@ -487,9 +516,10 @@ def with_cell(text, source):
         (with_cell(untouched(), "node.make_disk(configured=True); x"), "work: configured=True"),
         (ours(), "the course's own notebook"),
         (answered("x", edition="aberg"), "from the edition of aberg"),
+        (answered("x", edition="gone"), "an id that this roster does not have"),
         (answered("aberg", edition="aberg"), "the same file as that of aberg"),
     ],
-    ids=["up", "disk", "ours", "edition", "file"],
+    ids=["up", "disk", "ours", "edition", "stranger", "file"],
 )
 def test_the_teacher_learns_of_borrowed_work(teacher, notebook, note):
     own = answered("aberg", edition="aberg")
