@@ -64,7 +64,7 @@ def drawn(html: str) -> bytes:
 
 
 def desk() -> bytes:
-    """Return JupyterLab with an exercise of chapter 05, its check and the live picture, as PNG."""
+    """Return JupyterLab with an exercise of chapter 05 and the live picture, as PNG."""
     with labs() as make, TemporaryDirectory() as folder:
         live = make(name=os.environ.get("HALAB_NAME", "demo"))
         done = live.halab("run", "--to", "04", timeout=1800)
