@@ -4,6 +4,7 @@ import re
 from contextlib import suppress
 
 from halab.cluster import corosync
+from halab.core.command import Result
 from halab.core.errors import DeadlinePassed
 from halab.core.timeouts import eventually
 from halab.drills import until
@@ -42,9 +43,15 @@ def start_over(lab: Lab) -> None:
 
 def quorum_with(node: Node, votes: int) -> bool:
     """Wait until the node counts so many votes, and return whether it has quorum then."""
+
+    def settled(seen: Result) -> bool:
+        # The votes and their flag change a moment before the verdict in the exit status does.
+        flagged = re.search(r"Flags:.*Quorate", seen.stdout) is not None
+        return bool(re.search(rf"Total votes: +{votes}\b", seen.stdout)) and flagged == seen.ok
+
     return eventually(
         lambda: node.run("corosync-quorumtool -s"),
-        lambda seen: re.search(rf"Total votes: +{votes}\b", seen.stdout) is not None,
+        settled,
         within="membership",
         what=f"{node.name} counts {votes} votes",
     ).ok
