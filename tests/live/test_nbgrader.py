@@ -84,7 +84,7 @@ def test_a_hand_in_with_one_exercise_blank_gets_part_of_the_points(course: Cours
     course.nbgrader("export")
     with (course.folder / "grades.csv").open() as file:
         (row,) = [row for row in csv.DictReader(file) if row["student_id"] == STUDENT]
-    most = nbformat.read(target, as_version=4).cells[-2].metadata.nbgrader.points
+    most = sum(cell.metadata.get("nbgrader", {}).get("points", 0) for cell in handed_in.cells)
     assert float(row["max_score"]) == most
     # The blank exercise leaves a wrong /etc/hosts on one node; dependent checks are skipped.
     assert most / 2 < float(row["score"]) < most
