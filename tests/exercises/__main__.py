@@ -6,7 +6,8 @@
    This step is left out when names are given: the test of the chain covers it.
 2. For each exercise, the lab goes back to the start of the chapter. The chapter runs with this one
    cell blank, up to the cell where the exercise is checked. Cells after the blank one may raise
-   errors, as they do for a student. No check that the exercise names may pass.
+   errors, as they do for a student. One of the checks that the exercise names must fail. Others
+   may pass: they guard against what a wrong answer breaks.
 3. The cell is filled in and runs twice, like the second try of a student. The checks must pass.
 
 Exit status: 1 when an exercise does not behave like this.
@@ -119,8 +120,6 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     if "failed" not in when_blank.values():
         found.append(f"no check failed: {when_blank}")
     for check in one.checks:
-        if when_blank[check] not in ("failed", "skipped"):
-            found.append(f"{check} is {when_blank[check]} though the exercise is blank")
         if when_filled_in[check] != "passed":
             found.append(f"{check} is {when_filled_in[check]} at the second try: {raised_again}")
     return found
