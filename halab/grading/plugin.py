@@ -242,6 +242,7 @@ def _image(host: Host) -> str:
 @pytest.fixture
 def cib(lab: Lab) -> Element:
     """The CIB of the first node. Whether all nodes have the same CIB is a check of its own."""
+    settled._let_transition_end(lab.nodes[0])
     # What a check compares with the CIB must not be older than it. The image only computes.
     _facts.forget(but=ImageShell.name)
     return require_soon(

@@ -18,6 +18,7 @@ from __future__ import annotations
 import hashlib
 import time
 from collections import Counter
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from lxml import etree
@@ -26,7 +27,7 @@ from halab.cluster import corosync, pacemaker, scheduler
 from halab.core import answers
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, HostKeyRefused, StudentError
-from halab.core.timeouts import seconds
+from halab.core.timeouts import eventually, seconds
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
@@ -47,6 +48,8 @@ systemctl is-active corosync pacemaker"""
 #: dc-deadtime, and the DC is idle meanwhile.
 CONTROLLER = 'crmadmin --output-as=xml --status "$(crm_node --name)"'
 IDLE = ('state="S_IDLE"', 'state="S_NOT_DC"')
+#: The states of a DC that computes a transition or carries it out.
+_WORKING = ("S_POLICY_ENGINE", "S_TRANSITION_ENGINE")
 #: What a monitor operation returns for a resource that runs (OCF Resource Agent API, exit codes).
 RUNNING = (0, 8)
 
@@ -161,6 +164,21 @@ def nothing_follows(lab: Lab, views: dict[str, View]) -> bool:
         return all(lab.each(stays, with_pacemaker).values())
     except HalabError:
         return False
+
+
+def _let_transition_end(node: Node) -> None:
+    """Wait a while for the DC to finish its transition. A cluster that has no DC is not waited for.
+
+    During a transition, the CIB and what the nodes run belong to different moments.
+    """
+    if answers.recording.replays:
+        return
+    with answers.recording.paused(), suppress(HalabError):
+        eventually(
+            lambda: pacemaker.controller(node),
+            lambda state: state not in _WORKING,
+            within="resource",
+        )
 
 
 #: The lab whose checks run in this process. Elsewhere, each wait lasts until its deadline.

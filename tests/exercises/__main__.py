@@ -6,8 +6,8 @@
    This step is left out when names are given: the test of the chain covers it.
 2. For each exercise, the lab goes back to the start of the chapter. The chapter runs with this one
    cell blank, up to the cell where the exercise is checked. Cells after the blank one may raise
-   errors, as they do for a student. One of the checks that the exercise names must fail. Others
-   may pass: they guard against what a wrong answer breaks.
+   errors, as they do for a student. One of the checks that the exercise names must fail, and only
+   those in `GUARDS` may pass.
 3. The cell is filled in and runs twice, like the second try of a student. The checks must pass.
 
 Exit status: 1 when an exercise does not behave like this.
@@ -35,6 +35,12 @@ from halab.lab.lab import Lab, current
 
 #: Factor for the timeouts of the checks. A blank exercise stays blank, so half the time is enough.
 TIMEOUT_FACTOR = 0.5
+#: Exercise -> its checks that a blank cell passes. They find what a wrong answer breaks.
+GUARDS: dict[str, set[str]] = {
+    "members": {"same_configuration"},
+    "consensus": {"same_configuration"},
+    "key": {"same_configuration"},
+}
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
 
 
@@ -120,6 +126,8 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     if "failed" not in when_blank.values():
         found.append(f"no check failed: {when_blank}")
     for check in one.checks:
+        if when_blank[check] == "passed" and check.split("/")[-1] not in GUARDS.get(one.name, ()):
+            found.append(f"{check} passed although the exercise is blank")
         if when_filled_in[check] != "passed":
             found.append(f"{check} is {when_filled_in[check]} at the second try: {raised_again}")
     return found

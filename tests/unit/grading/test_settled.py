@@ -245,3 +245,14 @@ def test_only_checks_on_a_real_lab_end_early(lab: FakeLab, monkeypatch: pytest.M
     assert settled.judge()
     monkeypatch.setattr(settled.answers.recording, "_known", {})
     assert settled.judge() is None
+
+
+@pytest.mark.parametrize(
+    "states",
+    [["S_POLICY_ENGINE", "S_TRANSITION_ENGINE", "S_IDLE"], ["S_IDLE"], ["S_ELECTION"], [""]],
+)
+def test_a_check_reads_the_cib_after_the_transition(lab, monkeypatch, states):
+    left = [*states, "never asked"]
+    monkeypatch.setattr(settled.pacemaker, "controller", lambda node: left.pop(0))
+    settled._let_transition_end(lab[0])
+    assert left == ["never asked"]
