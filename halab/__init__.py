@@ -16,6 +16,7 @@ from halab import _moved
 if TYPE_CHECKING:
     from halab.access.addresses import Sight
     from halab.core.errors import StudentError
+    from halab.course import incident
     from halab.course.begin import begin, remove_nodes, reset, tools
     from halab.course.checking import check, points, solution
     from halab.course.questions import predict
@@ -43,6 +44,7 @@ __all__ = [
     "eventually",
     "faults",
     "figures",
+    "incident",
     "lab",
     "points",
     "predict",
@@ -68,6 +70,7 @@ _IMPORTED_ON_USE = {
     "detection_time": "lab.predictions:detection_time",
     "faults": "drills.faults",
     "figures": "desk.figures",
+    "incident": "course.incident",
     "lab": "lab.lab:current",
     "load_ipython_extension": "desk._extension:load",
     "points": "course.checking:points",

@@ -83,7 +83,7 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
     passed = None  # the chapter before, if the student passed it
     for chapter in job.notebooks:
         print(chapter, flush=True)
-        if not passed or passed != chapters._records()[chapter].after:
+        if not chapters._goes_on(chapter, passed):
             _begin_in_new_lab(lab, chapter)
         passed = None
         _run_notebook(lab, chapter, job.notebooks[chapter])

@@ -39,6 +39,13 @@ def fill_cache(host: Host, chapter: str) -> None:
             remove(host)
 
 
+def fill_cache_to_end(host: Host, chapter: str) -> None:
+    """The same for the end of a chapter, if another chapter starts there."""
+    following = [one.name for one in chapters._records().values() if one.after == chapter]
+    if following:
+        fill_cache(host, following[0])
+
+
 def remove(host: Host) -> None:
     """End the second lab of this one, if there is one. Needs root."""
     second = _second(host)

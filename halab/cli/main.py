@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 
 import click
 
-from halab.cli import class_commands, course_commands, lab_commands, machine_commands
+from halab.cli import _incident, class_commands, course_commands, lab_commands, machine_commands
 from halab.cli.lab_host_entry import INTERRUPTED, end_at_once, handle_signals, screen
 from halab.core.errors import HalabError, LabError, UsageError, unknown
 
@@ -112,3 +112,4 @@ def main() -> None:
 for module in (machine_commands, lab_commands, course_commands, class_commands):
     for command in module.COMMANDS:
         main.add_command(command)
+main.add_command(_incident.incident)

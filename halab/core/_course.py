@@ -54,6 +54,7 @@ class Record(BaseModel):
     capabilities: tuple[str, ...] = ()
     nodes: int = Field(2, ge=2, le=16)
     breaks: bool = False
+    fresh: bool = False
     evidence: tuple[NodePath, ...] = ()
     shortcuts: tuple[str, ...] = ()
     renamed: dict[str, str] = {}

@@ -117,9 +117,19 @@ def reset(chapter: str) -> None:
     UsageError for an unknown chapter, LabError when the reset fails.
     """
     chapter = chapters.named(chapter)
+    if _halab("reset", chapter):
+        raise LabError(
+            f"the lab did not reach the start of {chapter}; the lines above say why",
+            fix="halab status",
+        )
+    print("Run this chapter from its top now.")
+
+
+def _halab(*words: str) -> int:
+    """Run a command of halab from a cell, show its lines, and return its exit status."""
     current()  # refuses a notebook outside the lab host
     with subprocess.Popen(
-        python("halab", "reset", chapter),
+        python("halab", *words),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -133,9 +143,4 @@ def reset(chapter: str) -> None:
             with suppress(ProcessLookupError):
                 work.terminate()
             raise
-    if work.returncode:
-        raise LabError(
-            f"the lab did not reach the start of {chapter}; the lines above say why",
-            fix="halab status",
-        )
-    print("Run this chapter from its top now.")
+    return work.returncode

@@ -23,7 +23,7 @@ from jupyter_client.utils import run_sync
 from nbclient.exceptions import CellTimeoutError, DeadKernelError
 from papermill.exceptions import PapermillExecutionError
 
-from halab.core import errors
+from halab.core import _course, errors
 from halab.core.errors import LabError, StudentError
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
@@ -94,7 +94,7 @@ class Run:
         with ExitStack() as stack:
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks)
             for k, name in enumerate(self.names):
-                if k and chapters._records()[name].after != self.names[k - 1]:
+                if k and not chapters._goes_on(name, self.names[k - 1]):
                     self.on_branch(name)
                     os.environ["HALAB_REPORT"] = str(self.path)  # a reset has a run of its own
                 line(f"{name} …")
@@ -155,9 +155,11 @@ class Run:
         """The notebook of a chapter that this run executes, or its path."""
         if self.notebooks:
             return _plain(self.notebooks / f"{name}.ipynb")
-        node_name = self.lab.settings.node_name
-        if node_name != Settings.model_fields["node_name"].default:
-            return student_edition.read(name, node_name)
+        settings = self.lab.settings
+        solutions = _solutions(name, settings)
+        if solutions or settings.node_name != Settings.model_fields["node_name"].default:
+            notebook = student_edition.read(name, settings.node_name)
+            return student_edition._with_solutions(notebook, solutions)
         return _plain(chapters.path(name))
 
     def _ended_early(self, name: str, kind: str, message: str) -> int:
@@ -188,6 +190,13 @@ class Run:
             new = RUNS / f"{self.folder.name}.link"  # another run may do the same at this moment
             new.symlink_to(self.folder.name)
             new.replace(RUNS / "latest")
+
+
+def _solutions(name: str, settings: Settings) -> dict[str, str]:
+    """Exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
+    record = chapters._records().get(name)
+    code = _course.code(record.code) if record and record.code.exists() else None
+    return code.solutions(settings) if code and hasattr(code, "solutions") else {}
 
 
 def _new_folder() -> Path:

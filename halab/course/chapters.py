@@ -110,6 +110,12 @@ def _way_to(name: str) -> list[Record]:
     return way
 
 
+def _goes_on(name: str, previous: str | None) -> bool:
+    """True if a chapter can begin on the cluster that the chapter `previous` has left."""
+    record = _records()[name]
+    return previous is not None and record.after == previous and not record.fresh
+
+
 def named(which: str, known: list[str] | None = None) -> str:
     """Return the full name of a chapter from its name or number.
 

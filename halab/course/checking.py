@@ -62,6 +62,8 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
         )
     if graded.exit_code:
         fix = f'try again; halab.solution("{name}") shows one solution'
+        if exercise.kind in ("incident", "exam"):
+            fix = "see the table above"
         raise FellShort(f"{name}: every check passes", _score(graded), fix)
 
 
@@ -87,6 +89,10 @@ def solution(name: str) -> None:
     Raises UsageError before that.
     """
     exercise = exercises.find(name)
+    if exercise.kind == "exam":
+        raise UsageError("an exam shows no solution", fix="chapters 02 to 07 have all you need")
+    if exercise.kind == "incident":
+        raise UsageError("an incident has a debriefing instead", fix="halab.incident.give_up()")
     if not exercises.tried(exercise.name, current().settings):
         raise UsageError(
             f'the exercise "{name}" has not been checked yet; its solution is shown after a try',

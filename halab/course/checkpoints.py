@@ -12,6 +12,7 @@ other.
 from __future__ import annotations
 
 import hashlib
+import json
 import secrets
 import shutil
 import time
@@ -136,8 +137,18 @@ def _renew(lab: Lab, path: str) -> bytes:
 
 
 def name_of(done: list[Path]) -> str:
-    """The name of the kept disks. An edit of these chapters changes it, so none is found then."""
+    """The name of the kept disks. An edit of these chapters' code changes it, so none is found."""
     records = chapters._records()
     code = [records[path.stem].code for path in done if path.stem in records]
-    text = b"".join(path.read_bytes() for path in [*done, *code] if path.exists())
+    text = b"".join(_what_runs(path) for path in [*done, *code] if path.exists())
     return f"{done[-1].stem}-{hashlib.sha256(text).hexdigest()[:12]}"
+
+
+def _what_runs(path: Path) -> bytes:
+    """A file; of a notebook only the code cells, because prose and outputs change no disk."""
+    content = path.read_bytes()
+    try:
+        cells = [cell for cell in json.loads(content)["cells"] if cell["cell_type"] == "code"]
+        return json.dumps([(one["source"], one["metadata"].get("halab")) for one in cells]).encode()
+    except (ValueError, LookupError, TypeError):
+        return content

@@ -54,7 +54,7 @@ class Marker(BaseModel):
     exercise: str
     checks: tuple[str, ...]
     after: str = ""
-    kind: Literal["", "copy", "adapt", "outcome", "diagnose"] = ""
+    kind: Literal["", "copy", "adapt", "outcome", "diagnose", "incident", "exam"] = ""
     undo: str = ""
     optional: bool = False
 

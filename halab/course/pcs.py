@@ -126,7 +126,7 @@ def _text(cell: NotebookNode, solved: bool) -> str:
 
     Also empty if one of them has no pair, as may be in a chapter that a teacher has changed.
     """
-    is_diagnosis = cell.metadata.get("halab", {}).get("kind") == "diagnose"
+    is_diagnosis = cell.metadata.get("halab", {}).get("kind") in ("diagnose", "incident", "exam")
     if cell.cell_type != "code" or (is_diagnosis and not solved):  # a form would name the cause
         return ""
     solution = cell.source.partition(BEGIN)[2].partition(END)[0]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.core.errors import HalabError, LabError
@@ -34,7 +35,14 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     Raises UsageError for an unknown chapter, LabError when a chapter on the way does not pass.
     """
     (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
-    before = [path.stem for path in chapters.up_to(name)[:-1]]
+    _to_end_of(lab, chapters.up_to(name)[:-1], line)
+    lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
+    write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
+
+
+def _to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
+    """Bring the lab to the end of the last of these chapters, which are given as notebooks."""
+    before = [path.stem for path in way]
     if lab.settings.capabilities.makes_nodes:
         lab.down()
     else:
@@ -53,12 +61,9 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     run.keeps_disks = True
     if run.names and run.execute(line):
         raise LabError(
-            f"the lab did not reach the start of {chapter}: a chapter before it does not pass; "
-            f"see {folder}",
+            f"the lab did not reach the end of {before[-1]}: a chapter does not pass; see {folder}",
             fix=ANEW,
         )
-    lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
-    write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
 
 
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:

@@ -101,6 +101,17 @@ def read(name: str, node_name: str | None = None) -> nbformat.NotebookNode:
     return adapted(notebook, node_name) if node_name else notebook
 
 
+def _with_solutions(
+    notebook: nbformat.NotebookNode, solutions: dict[str, str]
+) -> nbformat.NotebookNode:
+    """Put other solutions into the cells of these exercises, and return the notebook."""
+    for cell in notebook.cells:
+        if text := solutions.get(cell.metadata.get("halab", {}).get("exercise")):
+            before, after = cell.source.partition(BEGIN)[0], cell.source.partition(END)[2]
+            cell.source = f"{before}{BEGIN}\n{text}\n{END}{after}"
+    return notebook
+
+
 def student_chapter(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
     """Return a chapter as students get it: with cells that check, without solutions."""
     return without_solutions(with_check_cells(notebook, chapter))

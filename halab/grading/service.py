@@ -12,6 +12,7 @@ import signal
 import sys
 import threading
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
 
 from halab.core.errors import HalabError, LabError
@@ -27,12 +28,21 @@ def grade(arguments: list[str]) -> Answer:
     """Run the checks, keep the verdicts of whole chapters, and return the verdicts."""
     chapters = [word for word in arguments if not word.startswith(ONLY)]
     only = [word.removeprefix(ONLY) for word in arguments if word.startswith(ONLY)]
-    try:
+
+    def verdicts() -> dict:
         with runner.temporary_folder() as folder:
             report = runner.run(chapters, folder / "report.json", only=only)
         if not only:
             report.keep(current().settings.paths.report)
-        return Answer(result=report.model_dump(mode="json", by_alias=True))
+        return report.model_dump(mode="json", by_alias=True)
+
+    return _answer(verdicts)
+
+
+def _answer(work: Callable[[], object]) -> Answer:
+    """The result of some work, or its error."""
+    try:
+        return Answer(result=work())
     except HalabError as error:
         return Answer(problem=Problem.of(error))
     except Exception:
@@ -50,10 +60,14 @@ def _interrupt_without_client() -> None:
 
 def main() -> None:
     """Answer one request."""
+    _serve(lambda: grade(sys.argv[1:]))
+
+
+def _serve(answer: Callable[[], Answer]) -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a caller may ignore it (nohup(1))
     threading.Thread(target=_interrupt_without_client, daemon=True).start()
     with suppress(KeyboardInterrupt):
-        print(grade(sys.argv[1:]).model_dump_json(), flush=True)
+        print(answer().model_dump_json(), flush=True)
 
 
 if __name__ == "__main__":

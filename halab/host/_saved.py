@@ -5,6 +5,8 @@
     records/stopped         exists from a new start of the lab host until the cluster runs again
     records/untouched       exists until somebody enters the lab, or runs notebooks of their own
     records/confined        exists in a lab that grades a hand-in
+    records/practice        exists while the nodes belong to an incident, and need not be kept
+    records/incidents.json  the attempts at incidents (`halab.lab._incident_record`)
     replaced/N/             a cluster that a reset or a run replaced, in the same form
 
 Only root writes these files. `halab.lab._keeper` moves and boots the clusters.
@@ -21,6 +23,8 @@ from halab.core.paths import LabPaths
 from halab.core.records import read_record
 
 CLUSTER, ABOUT = "cluster.json", "about.json"
+#: What replaces a cluster for the time of incidents.
+INCIDENT = "halab incident"
 
 
 class Cluster(BaseModel):
@@ -66,6 +70,11 @@ def untouched(paths: LabPaths) -> Path:
 def confined(paths: LabPaths) -> Path:
     """The mark of a lab that grades a hand-in, which must not get our solutions."""
     return paths.records / "confined"
+
+
+def practice(paths: LabPaths) -> Path:
+    """The mark of a cluster that halab built for an incident."""
+    return paths.records / "practice"
 
 
 def replaced_folder(paths: LabPaths) -> Path:

@@ -23,6 +23,7 @@ from halab.core.records import write_record
 from halab.host import _saved, student_side
 from halab.host._saved import ABOUT, CLUSTER, Cluster, Replaced
 from halab.host.network import Network
+from halab.lab import _incident_record
 from halab.lab.fence_daemon import KEY, FenceDaemon
 
 if TYPE_CHECKING:
@@ -150,7 +151,10 @@ class Keeper:
         anything, if it cannot keep the cluster.
         """
         with self.lock:
-            return self._move_out(by, chapters) + self._drop_oldest()
+            lines = self._move_out(by, chapters) + self._drop_oldest()
+            if by == _saved.INCIDENT:
+                _saved.practice(self._paths).touch()
+            return lines
 
     def bring_back(self, number: int, chapters: int = 0) -> list[str]:
         """Exchange the cluster for a replaced one, which `resume` then boots.
@@ -185,6 +189,8 @@ class Keeper:
             folder = new.rename(new.with_name(str(number)))
             _move_all(self._paths.nodes, folder / "nodes")
             lines.append(f"the old cluster is kept; `halab restore {folder.name}` brings it back")
+        _incident_record.abandon(self._paths)
+        _saved.practice(self._paths).unlink(missing_ok=True)
         self._fence.remove()
         _saved.stopped(self._paths).unlink(missing_ok=True)
         self.save()

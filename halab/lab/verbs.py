@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import Base64Bytes, Field
 
@@ -28,7 +28,7 @@ from halab.core.timeouts import SCALE
 from halab.host.broker import Broker, Program
 from halab.host.lab_host import INSIDE, Host
 from halab.host.supervisor import recorded
-from halab.lab import _reference, predictions
+from halab.lab import _incident_record, _reference, predictions
 from halab.lab._keeper import Keeper, Resumed
 from halab.lab.disk_files import disk_files
 from halab.lab.engines.selection import engine_for
@@ -53,7 +53,7 @@ ChapterName = Annotated[str, Field(max_length=40, pattern=r"^[0-9]{2}-[a-z-]+$")
 CheckName = Annotated[str, Field(max_length=100, pattern=r"^[0-9]{2}-[a-z-]+/[a-z0-9_/-]+$")]
 #: The largest number of copies of the nodes' disks, and the free space that the machine must have
 #: before another copy, in bytes. Without these limits, a notebook could fill the machine's disk.
-MOST_KEPT, ROOM = 10, 10 * 10**9
+MOST_KEPT, ROOM = 16, 10 * 10**9
 #: The name of a process. It begins like no option.
 ProgramName = Annotated[str, Field(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")]
 #: The fence device's key, in base64 (fence_xvm(8): at most 4096 bytes).
@@ -98,6 +98,7 @@ class Verbs:
     def remove_disk(self, node: str) -> None:
         """Forget what the node wrote."""
         with self._disks:
+            _incident_record.abandon(self._settings.paths)
             self._engine.remove_disk(self._node(node))
 
     def keep_disks(self, name: KeptName) -> None:
@@ -118,6 +119,7 @@ class Verbs:
     def restore_disks(self, name: KeptName) -> None:
         """Replace all nodes' disks by kept ones."""
         with self._disks:
+            _incident_record.abandon(self._settings.paths)
             self._engine.restore_disks(name)
 
     def define(self, node: str) -> None:
@@ -245,6 +247,15 @@ class Verbs:
         some = [f"--only={check}" for check in only]
         return Program(python("halab.grading.service", *chapters, *some))
 
+    def incident(
+        self,
+        action: Literal["after", "start", "ticket", "hint", "check", "explain", "give-up"],
+        name: Annotated[str, Field(max_length=40, pattern=r"^([a-z][a-z0-9-]*)?$")],
+        seed: Annotated[int, Field(ge=0, le=10**9)],
+    ) -> Program:
+        """Cause, judge or explain an incident, and print a text."""
+        return Program(python("halab.course._incident_service", action, name, str(seed)))
+
     # -- the fence device (`FenceDaemon`) -------------------------------------------------------
 
     def fence_start(self, key: FenceKey | None) -> None:
@@ -301,9 +312,10 @@ def main() -> None:
     host = Host(settings)
     verbs = Verbs(host)
     if settings.capabilities.makes_nodes:
-        over = threading.Event()  # never set: both threads end with this process
+        over = threading.Event()  # never set: the threads end with this process
         threading.Thread(target=verbs.keeper.watch, args=(over,), daemon=True).start()
         threading.Thread(target=watch, args=(engine_for(host), over), daemon=True).start()
+        threading.Thread(target=_incident_record.watch, args=(settings, over), daemon=True).start()
     with Broker(paths.starting_broker, record.student, _by_name(verbs)) as broker:
         broker.serve_forever()
 

@@ -1,0 +1,96 @@
+"""Crash each node once, and see whether the cluster fences it, goes on, and takes it back."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+
+from halab.cluster import pacemaker
+from halab.core.errors import DeadlinePassed, HalabError, StudentError
+from halab.core.timeouts import eventually
+from halab.grading import settled
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+#: A transient attribute: the student's configuration stays as it is (crm_attribute(8)).
+STANDBY = "crm_attribute --node %s --name standby --lifetime reboot"
+#: Seconds that each step may take on a busy machine.
+STEP = 45
+
+
+def happens(state: Callable[[], object], within: float = STEP) -> bool:
+    """Wait for a state, until the cluster has settled without it at the latest."""
+    with suppress(DeadlinePassed):
+        eventually(state, within=within, every=0.2, retry=(HalabError,), give_up=settled.judge())
+        return True
+    return False
+
+
+def all_ready(lab: Lab) -> bool:
+    """Whether every node sees all nodes ready, and the DC has nothing left to do."""
+    names = tuple(node.name for node in lab)
+    statuses = lab.each(pacemaker.status).values()
+    return all(one.ready == names and one.quorum for one in statuses) and pacemaker.idle(lab[1])
+
+
+@contextmanager
+def steered(lab: Lab, *allowed: Node) -> Iterator[None]:
+    """Let only these nodes run resources for a while. The last one must stay up."""
+    others = [node.name for node in lab if node not in allowed]
+    try:
+        for name in others:
+            allowed[-1].check_output(f"{STANDBY} --update on", name)
+        yield
+    finally:
+        for name in others:
+            with suppress(HalabError):  # a node that was fenced has lost the attribute anyway
+                allowed[-1].run(f"{STANDBY} --delete", name)
+
+
+def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) -> str:
+    """Kill corosync on a node. Returns the first thing that did not happen; empty if all did.
+
+    The node keeps its resources until it is fenced, so only real fencing ends this well.
+    """
+    machine = lab.hypervisor.pid(victim.name)
+
+    def fenced() -> bool:
+        return lab.hypervisor.pid(victim.name) != machine
+
+    try:
+        with steered(lab, victim, heir):
+            happens(lambda: pacemaker.idle(heir))
+            victim.check_output("killall -KILL corosync")
+            victim.close()
+            if not happens(fenced, STEP / 2):
+                return f"when {victim.name} crashed, it was not fenced"
+            if not happens(lambda: serves(heir)):
+                return f"when {victim.name} crashed, {heir.name} did not take over"
+        if not happens(lambda: victim.answers and all_ready(lab)):
+            return f"after its reboot, {victim.name} did not return as a node that can serve"
+        return ""
+    finally:
+        _power_cycle(victim, heir, unless=fenced())
+
+
+def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
+    """Do what the fence device has not done, so that no half-dead node stays behind."""
+    if not unless:
+        victim.power_off()
+        with suppress(HalabError):
+            peer.run("stonith_admin --confirm %s", victim.name, timeout=10)
+    with suppress(HalabError):  # the device may start it at this moment
+        victim.start()
+    with suppress(DeadlinePassed):
+        victim.wait_for_ssh()
+
+
+def crash_each(lab: Lab, serves: Callable[[Node], bool]) -> str:
+    """Crash the node that serves, until each has served once. Returns as `crash` does."""
+    home = lab.nodes.index(next((node for node in lab if serves(node)), lab.nodes[0]))
+    victims = lab.nodes[home:] + lab.nodes[:home]
+    for victim, heir in zip(victims, victims[1:] + victims[:1], strict=True):
+        try:
+            if missing := crash(lab, victim, heir, serves):
+                return missing
+        except StudentError as error:
+            return f"{victim.name} could not be tested: {error.one_line}"
+    return ""

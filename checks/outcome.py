@@ -1,0 +1,153 @@
+"""When an incident counts as solved. No verdict names a cause unless the student asks for it.
+
+`halab.course._incident_service` calls this module on the machine's side of the lab host.
+"""
+
+import textwrap
+from contextlib import suppress
+
+from crash_test import all_ready, crash_each, happens
+
+from halab.access.http import ask
+from halab.cluster import corosync, effective, pacemaker
+from halab.core.errors import HalabError
+from halab.drills import until
+from halab.grading import runner, settled
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+#: The checks that change nothing, by chapter; None: all of them.
+QUIET_CHECKS = {
+    "02-corosync": None,
+    "03-pacemaker": None,
+    "04-virtual-ip": None,
+    "05-apache": None,
+    "06-drills": ("watched", "threshold"),
+    "07-fencing": ("agent", "key", "key_is_secret", "watched", "own_machine", "status", "enabled"),
+}
+FILES = "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/log/apache2/*.log"
+#: The drills of the chapters have left lines that would mislead.
+EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
+MOVE = """crm_resource --move --resource WebSite --node %s
+crm_resource --wait; crm_resource --clear --resource WebSite"""
+#: Prints the first two lines that match; those of a file begin with its name.
+SEARCH = f"journalctl --quiet | grep -E -m 2 -e %s || grep -E -s -H -m 2 -e %s {FILES}"
+NO = ("false", "no", "off", "n", "0")
+
+
+def prepare(lab: Lab, after: str, active: Node) -> None:
+    """Let this node serve, and empty the logs."""
+    if until.held(lab) != active.name:
+        active.check_output(MOVE, active.name)
+        until.held(lab, by=active)
+    lab.each(lambda node: node.check_output(EMPTY_LOGS))
+
+
+def logged(node: Node, pattern: str) -> list[str]:
+    """The first lines in a node's logs that match an extended regular expression."""
+    lines = node.run(SEARCH, pattern, pattern).stdout.splitlines()[:2]
+    return [f"{node.name}:{line}" if line.startswith("/") else line for line in lines]
+
+
+def has_page(lab: Lab) -> bool:
+    """Whether a client outside the nodes gets the page."""
+    return ask(f"http://{lab.virtual_ip}/", 1) is not None
+
+
+def serves(node: Node) -> bool:
+    """Whether this node alone holds the address, and a client gets its page."""
+    lab = node.lab
+    return lab.holder() == node.name == ask(f"http://{lab.virtual_ip}/", 2)
+
+
+def judge(lab: Lab, after: str, *, explain: bool) -> tuple[bool, str]:
+    """Return whether the incident is solved, and the verdicts as text."""
+    settled.watched = lab
+    sacrificed, down = _sacrificed(lab), _down(lab)
+    remains, details = None, ""
+    if not sacrificed and not down:
+        remains = crash_each(lab, serves) or _down(lab)
+    if explain or remains == "":
+        details = _findings(lab)
+    if remains == "" and details:
+        remains = "each node took over, but something in the setup will fail another time"
+    verdicts = {
+        "the service is back, and the cluster is healthy": down,
+        "nothing was sacrificed": sacrificed,
+        "the cause is gone: the service survives a crash of each node": remains,
+    }
+    lines = []
+    for title, seen in verdicts.items():
+        word = "not tried" if seen is None else "failed" if seen else "passed"
+        lines += [f"{word:10}{title}", *([f"{'':10}seen: {seen}"] if seen else [])]
+    if explain and details:
+        lines += ["", "What the checks of the chapters say:", textwrap.indent(details, "  ")]
+    return remains == "", "\n".join(lines)
+
+
+def _down(lab: Lab) -> str:
+    """What a user or a monitor would complain about; empty if nothing."""
+
+    def complaint() -> str:
+        if not has_page(lab):
+            return "a client gets no page"
+        if not any(serves(node) for node in lab):
+            return "the page does not come from one node that alone holds the address"
+        try:
+            if not all_ready(lab):
+                return "not every node is online and ready to serve, or the cluster is still busy"
+            if pacemaker.status(lab[1]).failures:
+                return "the status lists a failure; clean it up once its cause is gone"
+        except HalabError:
+            return "the cluster does not answer on every node"
+        return ""
+
+    return "" if happens(lambda: not complaint(), 25) else complaint()
+
+
+def _sacrificed(lab: Lab) -> str:
+    """What the student has given up to get the page back. No incident's fault does any of this."""
+    found: list[str] = []
+    for node in lab:
+        with suppress(HalabError):  # a node that does not answer fails the first verdict
+            found += _sacrificed_on(node)
+    return "; ".join(dict.fromkeys(found))
+
+
+def _sacrificed_on(node: Node) -> list[str]:
+    cib = pacemaker.cib(node)
+    options = effective.options(node, cib)
+    fencing = options.get("fencing-enabled", options.get("stonith-enabled", "true"))
+    names = [one.get("id") for one in cib.iterfind("./configuration//primitive")]
+    votes = corosync.needed(node)
+    majority = len(node.lab.nodes) // 2 + 1
+    signs = {
+        "fencing is off": fencing.lower() in NO,
+        "no fence device is left": cib.find(".//primitive[@class='stonith']") is None,
+        "the cluster ignores quorum": options.get("no-quorum-policy") == "ignore",
+        "a minority would have quorum": votes is not None and votes < majority,
+        "the resource ClusterIP is gone": "ClusterIP" not in names,
+        "the resource WebSite is gone": "WebSite" not in names,
+        f"systemd runs Apache on {node.name}, behind the cluster's back": (
+            node.run("systemctl is-active apache2").ok
+        ),
+    }
+    return [text for text, seen in signs.items() if seen]
+
+
+def _findings(lab: Lab) -> str:
+    """What the quiet checks of the chapters find; empty if nothing. Raises LabError."""
+    whole = [name for name, some in QUIET_CHECKS.items() if not some]
+    parts = [name for name in QUIET_CHECKS if name not in whole]
+    only = [f"{name}/{check}" for name in parts for check in QUIET_CHECKS[name] or ()]
+    with runner.temporary_folder() as folder:
+        runner.run(whole, folder / "report.json")
+        report = runner.run(parts, folder / "report.json", only=only, separately=True)
+    found = []
+    for chapter in report.chapters:
+        for check in chapter.checks:
+            if check.verdict == "error":
+                raise HalabError(f"the check {check.id} has no verdict: {check.message}")
+            if check.verdict == "failed":
+                found.append(f"{check.title}\n{textwrap.indent(check.message, '  ')}")
+    return "\n".join(found)

@@ -1,0 +1,218 @@
+"""`halab incident`: repair a cluster that was broken in a way that nobody tells you."""
+
+import json
+import os
+import random
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from functools import wraps
+
+import click
+
+from halab.cli import _reference_lab
+from halab.cli.course_commands import _run_and_publish
+from halab.cli.lab_host_entry import only_run, printer, rerun_inside, started_host
+from halab.core.errors import UsageError
+from halab.host import _saved
+from halab.host.broker import Client, read_answer
+from halab.lab import _incident_record as record
+from halab.lab.lab import Lab, current
+
+stay = click.option("--stay", is_flag=True, help="keep the incident's cluster, not your own")
+
+
+@click.group()
+def incident() -> None:
+    """Repair a cluster from a ticket that gives only the symptom.
+
+    halab keeps your own cluster meanwhile, and brings it back afterwards.
+
+    Example: halab incident start --level 1
+    """
+
+
+def inside(command: Callable[..., None]) -> Callable[..., int]:
+    """Run a command in the lab host, and give it the lab."""
+
+    @wraps(command)
+    def run(**options: object) -> int:
+        lab = current()
+        if not lab.host.inside:
+            return rerun_inside()
+        _resume_practice(lab)
+        command(lab, **options)
+        return 0
+
+    return run
+
+
+def _resume_practice(lab: Lab) -> None:
+    """Boot an incident's cluster, if the machine was rebooted meanwhile."""
+    if _saved.practice(lab.settings.paths).exists() and _saved.stopped(lab.settings.paths).exists():
+        from halab.course import _resume
+
+        _resume.resume(lab, printer())
+
+
+def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
+    """Ask the machine's side (`halab.course._incident_service`)."""
+    talk = Client(lab.settings.paths.broker).talk("incident", action=action, name=name, seed=seed)
+    with talk as link, link.makefile("rb") as answers:
+        return read_answer(answers, "incident")
+
+
+def _alone(lab: Lab) -> AbstractContextManager[object]:
+    """Hold the lab, unless the run that executes this notebook holds it."""
+    return nullcontext() if "HALAB_REPORT" in os.environ else only_run(lab)
+
+
+@incident.command(name="list")
+@click.option("--json", "as_json", is_flag=True, help="print JSON")
+def list_(as_json: bool) -> int:
+    """List the incidents, with their levels and your results in this lab."""
+    from halab.course._incident_files import catalogue
+
+    states = {one.name: one.state for one in record.attempts(current().settings.paths)}
+    rows = []
+    for one in sorted(catalogue().values(), key=lambda one: (one.after, one.level)):
+        state = states.get(one.name, "")
+        rows.append({"name": one.name, "level": one.level, "after": one.after, "state": state})
+    lines = ["{name:14}level {level}  after {after:19}{state}".format(**row) for row in rows]
+    click.echo(json.dumps(rows, indent=1) if as_json else "\n".join(map(str.rstrip, lines)))
+    return 0
+
+
+@incident.command()
+@click.argument("name", required=False)
+@click.option("--level", type=click.IntRange(1, 3), help="1: plain; 2: hidden; 3: two causes")
+@click.option("--seed", type=click.IntRange(0, 10**9), help="the same seed gives the same incident")
+def start(name: str | None, level: int | None, seed: int | None) -> int:
+    """Break a healthy cluster, and show the ticket.
+
+    Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
+    prefers one that you have not tried.
+    """
+    from halab.course import _resume, chapters, checkpoints, reset
+    from halab.course._incident_files import find
+
+    lab, line = current(), printer()
+    if name and level:
+        raise UsageError("an incident has its level", fix="give either NAME or --level")
+    name = name or _draw(lab, level, seed)
+    seed = random.randrange(10_000) if seed is None else seed
+    confined = lab.host.inside and _saved.confined(lab.settings.paths).exists()
+    after = _ask(lab, "after", name) if confined else find(name).after
+    chapters.require_nodes(chapters.possible([after], lab.settings), lab.settings.nodes)
+    chapters.refuse_strangers_folder()
+    way = chapters.up_to(after)
+    if not lab.host.inside:
+        host = started_host()
+        _reference_lab.fill_cache_to_end(host, after)
+        return _run_and_publish(host)
+    with _alone(lab):
+        _resume_practice(lab)
+        if attempt := record.current(lab.settings.paths):
+            fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
+            raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
+        if confined and checkpoints.newest(lab, way) < len(way):
+            checkpoints.keep(lab, way, line)  # a hand-in cannot run our chapters
+        if not _saved.practice(lab.settings.paths).exists():
+            _resume.set_aside(lab, _saved.INCIDENT, lambda text: None)
+            line("your own cluster is kept; it comes back afterwards")
+        quick = checkpoints.newest(lab, way) == len(way)
+        line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
+        try:
+            reset._to_end_of(lab, way, (lambda text: None) if quick else line)
+            click.echo(f"\n{_ask(lab, 'start', name, seed)}")
+        except BaseException:
+            line("the incident has not begun; `halab incident leave` brings your own cluster back")
+            raise
+    return 0
+
+
+def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
+    from halab.core import _course
+    from halab.course._incident_files import catalogue
+
+    records = _course.records()
+    fit = [one for one in catalogue().values() if not records[one.after].optional]
+    names = [one.name for one in fit if level in (None, one.level)]
+    if seed is None:
+        tried = [one.name for one in record.attempts(lab.settings.paths)]
+        names = [name for name in names if name not in tried] or names
+    return random.Random(seed).choice(names)
+
+
+@incident.command()
+@inside
+def ticket(lab: Lab) -> None:
+    """Show the ticket again."""
+    click.echo(_ask(lab, "ticket"))
+
+
+@incident.command()
+@inside
+def hint(lab: Lab) -> None:
+    """Show one more of three hints."""
+    click.echo(_ask(lab, "hint"))
+
+
+@incident.command()
+@click.option("--explain", is_flag=True, help="say all that the check saw, even the cause")
+@stay
+@inside
+def check(lab: Lab, explain: bool, stay: bool) -> None:
+    """Test your repair. This crashes each node once, and takes a minute or two."""
+    with _alone(lab):
+        if record.current(lab.settings.paths):
+            click.echo("checking; if the service is back, each node crashes once")
+        click.echo(_ask(lab, "explain" if explain else "check"))
+        if not stay:
+            _leave(lab)
+
+
+@incident.command(name="give-up")
+@stay
+@inside
+def give_up(lab: Lab, stay: bool) -> None:
+    """End the incident, and show its debriefing."""
+    with _alone(lab):
+        click.echo(_ask(lab, "give-up"))
+        if not stay:
+            _leave(lab)
+
+
+@incident.command()
+def debrief() -> int:
+    """Show the cause, the log lines, a repair and the timeline of your last incident."""
+    found = record.attempts(current().settings.paths)
+    if not found or not found[-1].debriefing:
+        fix = "solve an incident, or run `halab incident give-up`"
+        raise UsageError("there is no debriefing yet", fix=fix)
+    click.echo(found[-1].debriefing)
+    return 0
+
+
+@incident.command()
+@inside
+def leave(lab: Lab) -> None:
+    """Bring your own cluster back, after --stay or an interruption. An open incident ends."""
+    with _alone(lab):
+        _leave(lab)
+
+
+def _leave(lab: Lab) -> None:
+    from halab.course import _resume
+
+    paths = lab.settings.paths
+    if not _saved.practice(paths).exists():
+        click.echo("the lab has your own cluster")
+        return
+    own = [one.number for one in _saved.replaced(paths) if one.by == _saved.INCIDENT]
+    lab.down()
+    if own:
+        _resume.restore(lab, own[-1], lambda text: None)
+        click.echo("your own cluster is back")
+    else:
+        _resume.set_aside(lab, "halab incident leave", lambda text: None)
+        click.echo("the lab has no nodes, as before the incident")

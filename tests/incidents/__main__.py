@@ -1,0 +1,109 @@
+"""`make incidents`: prove each incident on a real lab, with the commands that a student types.
+
+    python -m tests.incidents [NAME…] [--labs N] [--seed N]
+
+For each incident: it starts, so its symptom shows; the check fails, and names no cause; the
+reference repair runs; the check passes; and the debriefing quotes the logs. Good results go to
+RESULT.json. Exit status: 1 if an incident does not behave like this.
+"""
+
+import argparse
+import json
+import os
+import random
+import shlex
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from threading import Lock
+
+from halab.core.command import python
+from halab.core.settings import load
+from halab.course._incident_files import catalogue, filled, find
+
+RESULT = Path(__file__).parent / "RESULT.json"
+_writing = Lock()
+
+
+def halab(lab, *words):
+    """Run a command on a lab. Both streams of its output are in `stdout`."""
+    return subprocess.run(
+        python("halab", *words),
+        env=os.environ | {"HALAB_NAME": lab},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=3000,
+    )
+
+
+def on_first_node(lab, commands):
+    """Run commands as a cell does: they stop at the first one that fails."""
+    return halab(lab, "ssh", load().identities[0].name, f"bash -e -c {shlex.quote(commands)}")
+
+
+def repair(name, seed):
+    incident = find(name)
+    return filled(incident.repair, incident.drawn(seed, load()))
+
+
+def expect(status, done):
+    assert done.returncode == status, f"{done.args[-4:]}: {done.returncode}\n{done.stdout}"
+    return done.stdout
+
+
+def prove(lab, name, seed):
+    """Return what was measured. Raises AssertionError."""
+    began = time.monotonic()
+    expect(0, halab(lab, "incident", "start", name, f"--seed={seed}"))
+    start = time.monotonic() - began
+    before = expect(1, halab(lab, "incident", "check"))
+    assert "passed    nothing was sacrificed" in before, f"the verdict reveals the fault:\n{before}"
+    expect(0, on_first_node(lab, repair(name, seed)))
+    expect(0, halab(lab, "incident", "check", "--stay"))
+    debriefing = expect(0, halab(lab, "incident", "debrief"))
+    assert "pointed to it:\n  none" not in debriefing, debriefing
+    seen = [line.partition("seen: ")[2] for line in before.splitlines() if "seen: " in line]
+    return {"seed": seed, "start_seconds": round(start, 1), "before_repair": seen[0]}
+
+
+def work(lab, names, seed):
+    """Take incidents from the list until it is empty. Returns whether all were good."""
+    good = True
+    try:
+        while names:
+            name, began = names.pop(0), time.monotonic()
+            try:
+                found = prove(lab, name, seed)
+            except AssertionError as error:
+                good = False
+                print(f"WRONG {name}, seed {seed}: {error}", flush=True)
+                print(halab(lab, "incident", "check", "--explain", "--stay").stdout, flush=True)
+                halab(lab, "incident", "give-up", "--stay")
+                continue
+            print(f"ok    {name} ({time.monotonic() - began:.0f} s): {found}", flush=True)
+            with _writing:
+                results = json.loads(RESULT.read_text()) if RESULT.exists() else {}
+                RESULT.write_text(json.dumps(results | {name: found}, indent=1, sort_keys=True))
+    finally:
+        halab(lab, "down", "--yes")
+    return good
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="python -m tests.incidents")
+    parser.add_argument("names", nargs="*", choices=[[], *catalogue()])
+    parser.add_argument("--labs", type=int, default=2)
+    parser.add_argument("--seed", type=int, default=random.randrange(10_000))
+    asked = parser.parse_args()
+    names = asked.names or list(catalogue())
+    labs = [f"incidents-{os.getpid()}-{k}" for k in range(asked.labs)]
+    with ThreadPoolExecutor(asked.labs) as pool:
+        return 0 if all(list(pool.map(lambda lab: work(lab, names, asked.seed), labs))) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
