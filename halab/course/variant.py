@@ -44,6 +44,11 @@ class Variant(BaseModel):
         )
 
     @classmethod
+    def _of_lab(cls, settings: Settings) -> Variant:
+        """The variant that a lab has. Chapters draw their tasks from it."""
+        return cls(**settings.model_dump(mode="json", include=set(cls.model_fields)))
+
+    @classmethod
     def in_notebook(cls, notebook: NotebookNode) -> Variant:
         """The variant for which a notebook was made; the default for values that no lab takes."""
         about = notebook.metadata.get("halab")

@@ -16,13 +16,15 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from halab.access.addresses import Sight
+from halab.core.paths import CHECKS
 from halab.grading import runner
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 Break = Callable[[Lab], Iterator[None]]
 #: Stage -> the numbers of the chapters whose checks are graded there.
-GRADED = {"05": ("01", "02", "03", "04", "05"), "06": ("06",), "07": ("07",)}
+GRADED = {"05": ("01", "02", "03", "04", "05")}
+GRADED |= {name[:2]: (name[:2],) for name in runner.chapters(CHECKS) if name > "06"}
 #: The first stage, and the default of a mutant.
 FIRST = min(GRADED)
 
@@ -195,3 +197,4 @@ def everywhere(lab: Lab, command: str, *args: object) -> None:
 # Each module registers its own mutants.
 from tests.mutants import environment, corosync, pacemaker, virtual_ip, apache  # noqa: E402, F401, I001
 from tests.mutants import boot, spares, operations, reported, drills, fencing  # noqa: E402, F401
+from tests.mutants import incidents, exam  # noqa: E402, F401

@@ -36,7 +36,7 @@ from tests.mutants import FIRST, MUTANTS, Mutant, affected, graded_at, stages
 GOLDEN = Path(__file__).parent / "golden"
 #: Stage -> the factor for all timeouts while a mutant is graded. What is broken stays broken, so
 #: half of a grader's timeouts is enough. The faults that checks inject themselves need all of it.
-TIMEOUT_FACTOR = {"05": 0.5, "06": 1.0, "07": 1.0}
+TIMEOUT_FACTOR = dict.fromkeys(stages(), 1.0) | {FIRST: 0.5}
 #: What differs from run to run in a message, and the word that stands for it in a golden file.
 #: Times that follow HALAB_TIMEOUT_SCALE are among the numbers.
 PLACEHOLDERS = {

@@ -40,6 +40,8 @@ def at_stage(stage: str) -> list[str]:
 
 def injects(name: str) -> bool:
     """Whether a check injects a fault: such a check needs a healthy cluster, `all_ready`, first."""
+    if hasattr(_check(name)[0], "FAULTS"):  # or its module names the fixtures that do
+        return bool(_faults(name))
     needs = _check(name)[2].get("needs", ())
     chapter = name.split("/")[0]
     return "all_ready" in needs or any(injects(f"{chapter}/{need}") for need in needs)
@@ -48,7 +50,8 @@ def injects(name: str) -> bool:
 def _faults(name: str) -> set[str]:
     """Return the fixtures of its own module that a check uses: faults shared by several checks."""
     module, function, _ = _check(name)
-    return {word for word in inspect.signature(function).parameters if word in vars(module)}
+    faults = getattr(module, "FAULTS", vars(module))
+    return {word for word in inspect.signature(function).parameters if word in faults}
 
 
 def quick(stage: str) -> list[str]:

@@ -13,6 +13,7 @@ from tests.mutants import (
     mutant,
     spare,
 )
+from tests.mutants.incidents import fault_of
 from tests.mutants.pacemaker import (
     BEGUN,
     OVER,
@@ -39,9 +40,8 @@ def nobody_watches_apache(lab: Lab) -> Iterator[None]:
 @mutant("05/systemd_lets_go")
 def systemd_starts_it_too(lab: Lab) -> Iterator[None]:
     """Apache is still enabled in systemd on one node."""
-    spare(lab).check_output("systemctl -q enable apache2")
-    yield
-    spare(lab).check_output("systemctl -q disable apache2")
+    with fault_of(lab, "santos"):
+        yield
 
 
 @mutant("05/runs_with_the_address", AFTER_APACHE)
@@ -84,10 +84,8 @@ def it_answers_itself_only(lab: Lab) -> Iterator[None]:
 @mutant("05/every_node_could_serve")
 def a_broken_site_on_a_spare(lab: Lab) -> Iterator[None]:
     """Apache's configuration has a mistake on a node that does not serve now."""
-    node, conf = spare(lab), "/etc/apache2/conf-enabled/broken.conf"
-    node.put("Lisen 80\n", conf)
-    yield
-    node.check_output("rm %s", conf)
+    with fault_of(lab, "odesa"):
+        yield
 
 
 @mutant("05/every_node_could_serve")
@@ -259,7 +257,7 @@ def monitors_without_end(lab: Lab) -> Iterator[None]:
 @mutant("05/no_leftovers")
 def banned_and_forgotten(lab: Lab) -> Iterator[None]:
     """A ban from an earlier experiment is still in the configuration."""
-    with configured(lab, f"crm_resource --ban --resource WebSite --node {spare(lab).name}"):
+    with fault_of(lab, "malaga"):
         yield
 
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from queue import Empty, Queue
 
 from halab.core.settings import load
-from halab.course import chain
+from halab.course import chain, chapters
 from halab.grading.report import LabFacts, Report
 from tests import listing
 from tests.mutants import ALTERNATIVES, MUTANTS, affected, at_stage, graded_at, results, stages
@@ -29,7 +29,7 @@ from tests.mutants import ALTERNATIVES, MUTANTS, affected, at_stage, graded_at, 
 TABLE = Path(__file__).parent / "MATRIX.md"
 #: Stage -> how often the healthy cluster is graded. No check may change its verdict.
 #: From chapter 06 on the checks inject faults, so each grading takes minutes.
-HEALTHY = {"05": 20, "06": 3, "07": 3}
+HEALTHY = dict.fromkeys(stages(), 3) | {"05": 20}
 #: Exit status of `halab exec` after Ctrl-C.
 INTERRUPTED = 130
 #: Stage -> what is left to try: names of mutants, and `healthy-STAGE`.
@@ -77,7 +77,7 @@ def try_on_lab(lab: str, work: Work, good: Callable[[str], None], options: list[
                 if first == "01":  # also for what an earlier call or a broken lab left behind
                     halab("down")
                 if first <= stage:
-                    code = halab("run", "--from", first, "--to", stage)
+                    code = _reach(halab, first, stage)
                     if code:
                         return code
                     first = f"{int(stage) + 1:02d}"
@@ -98,6 +98,13 @@ def try_on_lab(lab: str, work: Work, good: Callable[[str], None], options: list[
         return worst
     finally:
         halab("down")
+
+
+def _reach(halab: Callable[..., int], first: str, stage: str) -> int:
+    """Run the chapters up to a stage. An optional one does not need all that come before it."""
+    if chapters._records()[chapters.named(stage)].optional:
+        return halab("reset", stage) or halab("run", "--from", stage, "--to", stage)
+    return halab("run", "--from", first, "--to", stage)
 
 
 def without_mutant(checks: list[str]) -> list[str]:

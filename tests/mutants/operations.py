@@ -8,6 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from tests.mutants import AFTER_IP, alternative, mutant, spare
+from tests.mutants.incidents import fault_of
 from tests.mutants.pacemaker import add, configured
 
 IPADDR2 = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
@@ -114,7 +115,7 @@ def together_in_one_site(lab: Lab) -> Iterator[None]:
 @mutant("03/starts_at_boot")
 def a_node_that_starts_in_standby(lab: Lab) -> Iterator[None]:
     """/etc/default/pacemaker of a node lets it start in standby."""
-    with appended(spare(lab), "/etc/default/pacemaker", "PCMK_node_start_state=standby"):
+    with fault_of(lab, "tampico"):
         yield
 
 

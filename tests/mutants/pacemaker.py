@@ -22,6 +22,7 @@ from tests.mutants import (
     mutant,
     spare,
 )
+from tests.mutants.incidents import fault_of
 
 
 def settled(lab: Lab) -> None:
@@ -134,7 +135,7 @@ def standby(lab: Lab) -> Iterator[None]:
 @mutant("03/unhindered 04/resource 05/resource", f"{AFTER_IP} {AFTER_WEB}")
 def maintenance_mode(lab: Lab) -> Iterator[None]:
     """The cluster was left in maintenance mode: everything answers, but nothing is monitored."""
-    with configured(lab, "crm configure property maintenance-mode=true"):
+    with fault_of(lab, "falmouth"):
         yield
 
 
@@ -192,9 +193,8 @@ def two_configurations(lab: Lab) -> Iterator[None]:
 @mutant("03/starts_at_boot")
 def pacemaker_not_enabled(lab: Lab) -> Iterator[None]:
     """pacemaker runs, but one node does not start it at boot."""
-    spare(lab).check_output("systemctl -q disable pacemaker")
-    yield
-    spare(lab).check_output("systemctl -q enable pacemaker")
+    with fault_of(lab, "cadiz"):
+        yield
 
 
 @mutant("04/no_cores 05/no_cores")

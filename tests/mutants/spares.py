@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from halab.lab.lab import Lab
 from tests.mutants import everywhere, mutant, spare
 from tests.mutants.boot import file
+from tests.mutants.incidents import fault_of
 from tests.mutants.pacemaker import configured, set_parameter
 
 AGENT = "/usr/lib/ocf/resource.d/heartbeat/apache"
@@ -43,10 +44,8 @@ def requests_dropped_on_a_spare(lab: Lab) -> Iterator[None]:
 @mutant("05/every_node_could_serve")
 def no_http_client_on_a_spare(lab: Lab) -> Iterator[None]:
     """A node has neither curl nor wget, and the agent asks Apache with one of them."""
-    node = spare(lab)
-    node.check_output("mkdir /root/clients; mv /usr/bin/curl /usr/bin/wget /root/clients")
-    yield
-    node.check_output("mv /root/clients/* /usr/bin; rmdir /root/clients")
+    with fault_of(lab, "palermo"):
+        yield
 
 
 @mutant("05/every_node_could_serve")

@@ -15,6 +15,7 @@ from tests.mutants import (
     mutant,
     spare,
 )
+from tests.mutants.incidents import fault_of
 from tests.mutants.pacemaker import (
     BEGUN,
     OVER,
@@ -236,12 +237,8 @@ def the_address_at_boot(lab: Lab) -> Iterator[None]:
     """The virtual IP was "made permanent" in a node's interface file: after its next boot two nodes
     hold it.
     """
-    node, file = spare(lab), "/etc/network/interfaces"
-    text = node.get(file)
-    added = f"auto eth0:0\niface eth0:0 inet static\n  address {lab.virtual_ip}/24\n"
-    node.put(text + added.encode(), file)
-    yield
-    node.put(text, file)
+    with fault_of(lab, "ulsan"):
+        yield
 
 
 @mutant("04/well_placed")

@@ -1,0 +1,58 @@
+"""What chapter 08 does behind its cells: it draws three incidents for each edition."""
+
+import random
+
+from halab.core.settings import Settings
+from halab.course import incident
+from halab.course._incident_files import filled, find
+from halab.course.variant import Variant
+from halab.lab import _incident_record as record
+from halab.lab.lab import Lab
+
+#: The incidents that each exercise draws from. A change of these lists changes every edition. No
+#: cause is in two lists.
+POOLS = {
+    "first": ("aarhus", "dakar", "esbjerg", "halifax", "izmir", "riga", "walvis"),
+    "second": ("jakarta", "malaga", "santos", "ulsan", "xiamen", "zadar"),
+    "third": ("bristol", "callao", "durban", "emden", "funchal"),
+}
+
+
+def drawn(settings: Settings, exercise: str) -> tuple[str, int]:
+    """The name and the seed of an exercise's incident, for the edition that has these settings."""
+    draw = random.Random(f"{exercise} {Variant._of_lab(settings).toml}")  # not for secrets
+    return draw.choice(POOLS[exercise]), draw.randrange(10_000)
+
+
+def start(lab: Lab, exercise: str) -> None:
+    """Start the incident of an exercise. An open one ends, so the cell can run again."""
+    name, seed = drawn(lab.settings, exercise)
+    begin(lab, name, seed)
+
+
+def begin(lab: Lab, name: str, seed: int) -> None:
+    """Start this incident in place of an open one."""
+    if attempt := record.current(lab.settings.paths):
+        print(f"{attempt.name} ends unsolved")
+        lab.down()
+    lab.close()
+    incident.start(name, seed=seed)
+
+
+def debrief(lab: Lab) -> None:
+    """Show the debriefing of an incident that has ended. An open one keeps its secret."""
+    if record.current(lab.settings.paths):
+        print("This incident is still open. halab.incident.give_up() ends it, and explains it.")
+    else:
+        incident.debrief()
+
+
+def solutions(settings: Settings) -> dict[str, str]:
+    """Exercise -> the reference repair of its incident."""
+    found = {}
+    for exercise in POOLS:
+        name, seed = drawn(settings, exercise)
+        one = find(name)
+        nodes = {k: v for k, v in one.drawn(seed, settings).items() if k not in settings.names}
+        found[exercise] = filled(one.repair, nodes)
+    return found

@@ -1,0 +1,122 @@
+"""The exam's specification. The notebook shows it, and the checks read it."""
+
+import random
+import secrets
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+
+from halab.core.errors import StudentError
+from halab.core.paths import NOTEBOOKS
+from halab.core.settings import Settings
+from halab.course._incident_files import filled
+from halab.course.variant import Variant
+from halab.lab.fence_device import FenceDevice
+from halab.lab.lab import Lab
+
+#: Where the first node gets the key of the fence device.
+KEY = "/root/fence_xvm.key"
+CUSTOMERS = "archive billing catalog clinic library museum payroll portal shop tickets".split()
+TEXT = """\
+Specification: the site of the {s.cluster} team
+
+ 1. All nodes form one cluster called {s.cluster}. Each node has one vote. Nodes without quorum run
+    no resource.
+ 2. The nodes encrypt and authenticate the cluster's traffic.
+ 3. The cluster manages and monitors two resources: the address {s.address_resource}, and the
+    Apache server {s.web_resource}.
+ 4. Clients get the page at {s.url} from exactly one node. The page names that
+    node, and no other.
+ 5. Apache runs only where the address is. It starts after the address, and stops before it.
+ 6. When all nodes start together, the site runs on {s.preferred}.
+ 7. If Apache dies, {crash}.
+    The page is back within {s.outage} s, whenever that happens.
+ 8. If the serving node loses its power, the page is back within {s.outage} s.
+ 9. When {s.preferred} returns after a failure, {failback}.
+10. A node that stops answering is fenced before another takes over. Two nodes never hold the
+    address. A fenced node returns by itself. Every node can serve.
+11. After a power failure of the whole site, everything starts by itself, with no failed action.
+
+The fence device answers fence_xvm, and knows each machine by its node's name. Its key is in
+{key} on the first node. The nodes' package source has crmsh and pcs."""
+
+
+@dataclass(frozen=True)
+class Specification:
+    """What one student has to build. `outage` is in seconds."""
+
+    cluster: str
+    address_resource: str
+    web_resource: str
+    address: IPv4Address
+    port: int
+    preferred: str
+    outage: int
+    failback: bool
+    moves_after_crash: bool
+
+    @property
+    def url(self) -> str:
+        """Where clients get the page."""
+        return f"http://{self.address}:{self.port}/"
+
+    def __str__(self) -> str:
+        crash = "the site moves to another node, and stays there until a cleanup"
+        if not self.moves_after_crash:
+            crash = "the cluster starts it again on the same node"
+        failback = "the site moves back to it" if self.failback else "the site stays where it is"
+        return TEXT.format(s=self, crash=crash, failback=failback, key=KEY)
+
+
+def specification(settings: Settings) -> Specification:
+    """The specification of the edition that has these settings."""
+    draw = random.Random(f"exam {Variant._of_lab(settings).toml}")  # not for secrets
+    name = draw.choice(CUSTOMERS)
+    taken = [settings.host_address, settings.virtual_ip]
+    taken += [node.address for node in settings.identities]
+    free = [address for address in settings.subnet.hosts() if address not in taken]
+    return Specification(
+        cluster=name,
+        address_resource=f"{name}-{draw.choice(('ip', 'vip', 'address'))}",
+        web_resource=f"{name}-{draw.choice(('web', 'http', 'site'))}",
+        address=draw.choice(free[-50:]),
+        port=draw.randrange(8010, 9000, 10),
+        preferred=draw.choice(settings.identities).name,
+        outage=draw.choice((10, 12, 15)),
+        failback=draw.choice((True, False)),
+        moves_after_crash=draw.choice((True, False)),
+    )
+
+
+def hand_out(lab: Lab) -> None:
+    """Start the fence device, and print the specification. Safe to repeat."""
+    first = lab.nodes[0]
+    if not first.run("test -e %s", KEY).ok:
+        if first.run("command -v corosync").ok:
+            fix = 'halab.reset("09-exam") makes new ones, and keeps yours for `halab restore`'
+            raise StudentError("nodes with a network and nothing else", "they have corosync", fix)
+        first.put(secrets.token_bytes(4096), KEY, 0o600)
+    if not FenceDevice(lab).running:
+        FenceDevice(lab).start(first.get(KEY))
+    print(specification(lab.settings))
+
+
+def reference(spec: Specification, tool: str) -> str:
+    """A solution with `crm` or `pcs`, for a cell on the first node."""
+    values = {
+        "TOOL": {"crm": "crmsh", "pcs": "pcs"}[tool],
+        "CLUSTER": spec.cluster,
+        "IP": spec.address_resource,
+        "WEB": spec.web_resource,
+        "ADDRESS": spec.address,
+        "PORT": spec.port,
+        "PREFERRED": spec.preferred,
+        "STICKINESS": 0 if spec.failback else 100,
+        "THRESHOLD": 1 if spec.moves_after_crash else 3,
+    }
+    text = "".join((NOTEBOOKS / "exam" / f"{name}.sh").read_text() for name in ("nodes", tool))
+    return filled(text, {name: str(value) for name, value in values.items()})
+
+
+def solutions(settings: Settings) -> dict[str, str]:
+    """The solution of the one exercise."""
+    return {"exam": reference(specification(settings), "crm")}

@@ -1,0 +1,54 @@
+cat > /root/prepare.sh <<'EOF'
+set -e
+apt-get -qq update
+apt-get -qq install corosync pacemaker pacemaker-cli-utils resource-agents fence-virt apache2 $TOOL
+systemctl -q disable apache2
+sed -i 's/^Listen 80$/Listen $PORT/' /etc/apache2/ports.conf
+sed -i 's/:80>/:$PORT>/' /etc/apache2/sites-available/000-default.conf
+uname -n > /var/www/html/index.html
+mkdir -p /etc/cluster
+cat > /etc/systemd/system/corosync-delay.service <<END
+[Unit]
+Before=corosync.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sleep 6
+[Install]
+WantedBy=multi-user.target
+END
+systemctl -q enable corosync-delay corosync pacemaker
+EOF
+for node in $NODES; do ssh $node bash -c "$(printf %q "$(cat /root/prepare.sh)")" > /root/$node.log 2>&1 & done
+wait
+
+names=($NODES) addresses=($ADDRESSES)
+entry='  node {\n    ring0_addr: %s\n    name: %s\n    nodeid: %s\n  }\n'
+list=$(for k in ${!names[@]}; do printf "$entry" ${addresses[k]} ${names[k]} $((k + 1)); done)
+cat > /etc/corosync/corosync.conf <<EOF
+totem {
+  version: 2
+  cluster_name: $CLUSTER
+  token: 1000
+  crypto_cipher: aes256
+  crypto_hash: sha256
+}
+nodelist {
+$list
+}
+quorum {
+  provider: corosync_votequorum
+}
+system {
+  allow_knet_handle_fallback: yes
+}
+EOF
+corosync-keygen > /dev/null
+cp -p /root/fence_xvm.key /etc/cluster/
+for node in $OTHERS; do
+    scp -p /etc/corosync/{corosync.conf,authkey} $node:/etc/corosync/
+    scp -p /etc/cluster/fence_xvm.key $node:/etc/cluster/
+done
+for node in $NODES; do ssh $node systemctl start pacemaker; done
+until crmadmin --dc_lookup > /dev/null 2>&1; do sleep 1; done
+

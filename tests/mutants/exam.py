@@ -1,0 +1,113 @@
+"""Chapter 09: clusters that miss one item of their specification."""
+
+from contextlib import contextmanager
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+from halab.drills import until
+from tests.mutants import everywhere, mutant
+from tests.mutants.pacemaker import configured
+
+STAGE = "09"
+FILE = "/etc/corosync/corosync.conf"
+AFTER_PAGE = (
+    "09/together 09/preferred 09/apache_dies 09/power_cut 09/failback 09/fenced 09/cold_start"
+)
+
+
+def spec(lab):
+    return _course.code(CHECKS / "chapter_09.py").specification(lab.settings)
+
+
+@contextmanager
+def corosync_with(lab, script):
+    everywhere(lab, f"cp {FILE} /root/before.conf; sed -i %s {FILE}", script)
+    lab.nodes[0].check_output("corosync-cfgtool -R")
+    yield
+    everywhere(lab, f"cp /root/before.conf {FILE}")
+    lab.nodes[0].check_output("corosync-cfgtool -R")
+
+
+@mutant("09/cluster", f"09/encrypted 09/resources 09/page {AFTER_PAGE}")
+def an_exam_without_quorum(lab):
+    """Nodes without quorum keep their resources."""
+    with configured(lab, "crm configure property no-quorum-policy=ignore"):
+        yield
+
+
+@mutant("09/encrypted")
+def an_exam_in_clear_text(lab):
+    """The traffic is authenticated, but not encrypted."""
+    with corosync_with(lab, "s/aes256/none/"):
+        yield
+
+
+@mutant("09/resources", f"09/page {AFTER_PAGE}")
+def an_exam_with_an_unmanaged_server(lab):
+    """Apache was left unmanaged."""
+    with configured(lab, f"crm resource unmanage {spec(lab).web_resource}"):
+        yield
+
+
+@mutant("09/page", AFTER_PAGE)
+def an_exam_with_a_nameless_page(lab):
+    """The page does not name its node."""
+    everywhere(lab, "echo hello > /var/www/html/index.html")
+    yield
+    everywhere(lab, "uname -n > /var/www/html/index.html")
+
+
+@mutant("09/together")
+def an_exam_without_an_order(lab):
+    """Nothing says that the address starts first."""
+    with configured(lab, "crm configure delete address-first"):
+        yield
+
+
+@mutant("09/preferred")
+def an_exam_with_another_favourite(lab):
+    """The preference names the wrong node."""
+    other = next(node.name for node in lab if node.name != spec(lab).preferred)
+    with configured(lab, f"crm configure location wrong {spec(lab).address_resource} 60: {other}"):
+        yield
+
+
+@mutant("09/apache_dies")
+def an_exam_with_the_other_threshold(lab):
+    """After a death of Apache, the site moves if it should stay, and the other way round."""
+    limit = 3 if spec(lab).moves_after_crash else 1
+    command = f"crm resource meta {spec(lab).web_resource} set migration-threshold {limit}"
+    with configured(lab, command):
+        yield
+
+
+@mutant("09/power_cut")
+def an_exam_with_a_long_token(lab):
+    """The token alone takes longer than the outage may."""
+    with corosync_with(lab, "s/token: 1000/token: 7000/"):
+        yield
+    until.all_ready(lab)
+
+
+@mutant("09/failback")
+def an_exam_with_the_other_stickiness(lab):
+    """The site moves back if it should stay, and the other way round."""
+    value = 100 if spec(lab).failback else 0
+    with configured(lab, f"crm configure rsc_defaults resource-stickiness={value}"):
+        yield
+
+
+@mutant("09/fenced")
+def an_exam_without_fencing(lab):
+    """Fencing is off."""
+    with configured(lab, "crm configure property stonith-enabled=false"):
+        yield
+
+
+@mutant("09/cold_start")
+def an_exam_that_does_not_boot(lab):
+    """No node starts pacemaker at boot."""
+    everywhere(lab, "systemctl -q disable pacemaker")
+    yield
+    everywhere(lab, "systemctl -q enable --now pacemaker")
+    until.all_ready(lab)
