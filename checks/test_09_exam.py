@@ -51,10 +51,11 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
     count = len(lab.nodes)
 
     def view(node: Node) -> dict[str, object]:
-        options = effective.options(node, pacemaker.cib(node))
+        ready = pacemaker.status(node).ready
+        options = effective.options(node, pacemaker.cib(node)) if ready else {}
         return {
             "name": corosync.cmap(node).get("totem.cluster_name"),
-            "nodes ready": len(pacemaker.status(node).ready),
+            "nodes ready": len(ready),
             "votes for quorum": corosync.needed(node),
             "stops without quorum": options.get("no-quorum-policy") not in ("ignore", "freeze"),
         }

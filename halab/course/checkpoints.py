@@ -20,11 +20,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from halab.cluster import corosync, stonith
+from halab.cluster import corosync, pacemaker, stonith
 from halab.core import _course
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
 from halab.course import _resume, chapters, prerequisites
+from halab.drills import until
 from halab.host.broker import Client
 from halab.lab.fence_device import FenceDevice
 
@@ -34,6 +35,17 @@ if TYPE_CHECKING:
 
 #: A virtual machine without this file unpacks its keys again (`halab.lab.images.machine_disk`).
 UNPACKED = "/etc/.identity"
+#: Prints dc-deadtime, shortens it and starts the cluster, unless the node has started it already.
+#: A node that is late for this short election must not be fenced.
+_HURRY = f"""set -e; test "$(systemctl is-active corosync)" = inactive
+export CIB_file={pacemaker.SAVED}
+crm_attribute --name dc-deadtime --query --quiet
+crm_attribute --name startup-fencing --update false
+crm_attribute --name dc-deadtime --update 2s
+systemctl start --job-mode=ignore-dependencies corosync
+systemctl start --job-mode=ignore-dependencies pacemaker"""
+_AS_BEFORE = """crm_attribute --name dc-deadtime --update %s &&
+crm_attribute --name startup-fencing --delete"""
 
 
 def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
@@ -97,6 +109,7 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     lab.up(line)
     if key := _renew(lab, stonith.KEY):
         FenceDevice(lab).start(key)
+        _start_at_once(lab)
     records = chapters._way_to(done[-1].stem)
     eventually(
         lambda: not any(prerequisites._result_of(one).missing(lab) for one in records),
@@ -111,6 +124,14 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
         _resume.until_settled(lab)
     if "corosync" in daemons and _renew(lab, corosync.key_file(lab.nodes[0])):
         lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
+
+
+def _start_at_once(lab: Lab) -> None:
+    """Spare a cluster with fencing the half minute that it waits for slow nodes after a boot."""
+    before = lab.each(lambda node: node.run(_HURRY).stdout.strip())
+    if deadtime := max(before.values()):
+        until.all_ready(lab)
+        lab.nodes[0].check_output(_AS_BEFORE, deadtime)
 
 
 def _in_cache(lab: Lab) -> list[str]:

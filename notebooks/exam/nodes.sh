@@ -50,5 +50,5 @@ for node in $OTHERS; do
     scp -p /etc/cluster/fence_xvm.key $node:/etc/cluster/
 done
 for node in $NODES; do ssh $node systemctl start pacemaker; done
-until crmadmin --dc_lookup > /dev/null 2>&1; do sleep 1; done
+until crm_mon -1 2> /dev/null | grep -q 'partition with quorum'; do sleep 1; done
 

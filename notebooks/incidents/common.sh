@@ -9,13 +9,14 @@ reboot_node() {
     until ssh -o ConnectTimeout=1 $1 test ! -e /run/before-reboot 2> /dev/null; do sleep 0.2; done
 }
 
-# try_on NODE: send the service there, and then remove every trace from the status.
+# try_on NODE: send the service there and back. Then remove every trace from the status.
 try_on() {
     crm_resource --move --resource WebSite --node $1
     crm_resource --wait --timeout 30s || true
-    crm_resource --clear --resource WebSite
+    crm_resource --move --resource WebSite --node $ACTIVE
     crm_resource --cleanup
-    crm_resource --wait --timeout 30s
+    until status "WebSite.*Started $ACTIVE"; do sleep 0.2; done
+    crm_resource --clear --resource WebSite
 }
 
 # status PATTERN: succeeds if the status has such a line.
