@@ -19,6 +19,7 @@ ALONE = ["live/test_machine.py", "live/test_soak.py"]
 NAMED = {
     "chapters": ["live/test_nbval.py", "live/test_nbgrader.py", "live/test_plain_tools.py"],
     "lessons": ["live/test_real_servers.py", "live/test_own_chapter.py"],
+    "incidents": ["live/test_incidents.py"],
     "term": ["live/test_term.py"],
     "grades": ["live/test_journey.py", "live/test_class.py"],
     "faults": ["live/test_faults.py", "live/test_fencing.py", "live/test_packet_filter.py"],

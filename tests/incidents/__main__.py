@@ -22,6 +22,7 @@ from threading import Lock
 from halab.core.command import python
 from halab.core.settings import load
 from halab.course._incident_files import catalogue, filled, find
+from tests.sampling import sample
 
 RESULT = Path(__file__).parent / "RESULT.json"
 _writing = Lock()
@@ -98,9 +99,12 @@ def main():
     parser.add_argument("names", nargs="*", choices=[[], *catalogue()])
     parser.add_argument("--labs", type=int, default=2)
     parser.add_argument("--seed", type=int, default=random.randrange(10_000))
+    parser.add_argument("--sample", action="store_true", help="one, chosen by the last commit")
     asked = parser.parse_args()
     names = asked.names or list(catalogue())
-    labs = [f"incidents-{os.getpid()}-{k}" for k in range(asked.labs)]
+    if asked.sample:
+        names = sample([name for name in names if find(name).after == "07-fencing"], 1)
+    labs = [f"incidents-{os.getpid()}-{k}" for k in range(min(asked.labs, len(names)))]
     with ThreadPoolExecutor(asked.labs) as pool:
         return 0 if all(list(pool.map(lambda lab: work(lab, names, asked.seed), labs))) else 1
 

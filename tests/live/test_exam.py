@@ -1,0 +1,65 @@
+"""`make exam`: solutions in both tools pass on three draws, and those for other tasks do not."""
+
+import json
+import os
+
+import nbformat
+import pytest
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+from halab.core.settings import Settings
+from halab.course import student_edition
+from halab.course.variant import Variant
+from tests.incidents.__main__ import expect, halab
+
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]
+LAB, NAME = f"exam-{os.getpid()}", "09-exam"
+exam = _course.code(CHECKS / "chapter_09.py")
+STUDENTS = ("s5", "s2", "s1")
+
+
+def specification(student):
+    return exam.specification(Settings(**Variant.of(student).model_dump()))
+
+
+def graded(student, solution, tmp_path):
+    """Check -> points, as `halab grade` gives them to a student's edition with this answer."""
+    variant = Variant.of(student)
+    notebook = student_edition.read(NAME, variant.node_name)
+    student_edition._with_solutions(notebook, {"exam": solution})
+    notebook.metadata["halab"] = variant.model_dump()
+    (tmp_path / "in" / student).mkdir(parents=True)
+    nbformat.write(notebook, tmp_path / "in" / student / f"{NAME}.ipynb")
+    options = ["--from", "09", "--to", "09", "--out", str(tmp_path / "out")]
+    expect(0, halab(LAB, "grade", str(tmp_path / "in"), *options))
+    (report,) = (tmp_path / "out").rglob("report.json")
+    checks = json.loads(report.read_text())["chapters"][0]["checks"]
+    return {one["id"].partition("/")[2]: one["points"] for one in checks}
+
+
+def test_the_draws_have_both_sides_of_each_requirement():
+    specs = [specification(student) for student in STUDENTS]
+    assert {one.failback for one in specs} == {one.moves_after_crash for one in specs} == {0, 1}
+
+
+@pytest.mark.parametrize("tool", ["crm", "pcs"])
+@pytest.mark.parametrize("student", STUDENTS)
+def test_a_reference_solution_gets_full_points(student, tool, tmp_path):
+    points = graded(student, exam.reference(specification(student), tool), tmp_path)
+    assert sum(points.values()) == 40, points
+
+
+def test_a_solution_for_another_draw_does_not(tmp_path):
+    mine, other = STUDENTS[:2]
+    copied = exam.reference(specification(other), "crm")
+    copied = copied.replace(Variant.of(other).node_name, Variant.of(mine).node_name)
+    assert sum(graded(mine, copied, tmp_path).values()) == 0
+
+
+def test_the_solutions_of_our_chapters_do_not():
+    try:
+        expect(0, halab(LAB, "reset", "08"))
+        assert "0 of 40" in expect(1, halab(LAB, "check", "09"))
+    finally:
+        halab(LAB, "down", "--yes")

@@ -1,0 +1,101 @@
+"""`halab incident` as a student uses it, and a teacher's replay of chapter 08."""
+
+import json
+import os
+import signal
+import subprocess
+
+import nbformat
+import pytest
+
+from halab.core import _course
+from halab.core.command import python
+from halab.core.paths import CHECKS
+from halab.core.settings import Settings
+from halab.course import student_edition
+from tests.incidents.__main__ import expect, halab, on_first_node, repair
+
+LAB = f"incident-{os.getpid()}"
+pytestmark = pytest.mark.usefixtures("image")
+
+
+@pytest.fixture(scope="module")
+def own():
+    """A lab with a student's own file on a node."""
+    try:
+        assert "halab up" in expect(3, halab(LAB, "incident", "check"))
+        assert "halab incident list" in expect(2, halab(LAB, "incident", "start", "atlantis"))
+        expect(0, halab(LAB, "reset", "08"))
+        expect(0, on_first_node(LAB, "echo mine > /root/mine"))
+        yield
+    finally:
+        halab(LAB, "down", "--yes")
+
+
+def has_own_cluster():
+    return on_first_node(LAB, "cat /root/mine").stdout == "mine\n"
+
+
+def test_no_shortcut_passes_and_the_own_cluster_returns_after_a_reboot(own):
+    expect(0, halab(LAB, "incident", "start", "aarhus", "--seed=1"))
+    assert not has_own_cluster()
+    assert "still open" in expect(2, halab(LAB, "incident", "start"))
+    assert "no debriefing" in expect(2, halab(LAB, "incident", "debrief"))
+    holder = "$(crm_resource --resource ClusterIP --locate --quiet)"
+    option = "crm configure property"
+    shortcuts = [
+        (f"ssh {holder} systemctl start apache2", "behind the cluster's back"),
+        (f"ssh {holder} systemctl stop apache2; {option} stonith-enabled=false", "fencing is off"),
+        (f"{option} stonith-enabled=true no-quorum-policy=ignore", "ignores quorum"),
+        (f"{option} no-quorum-policy=stop; crm --force configure rename WebSite Old", "is gone"),
+    ]
+    for commands, said in shortcuts:
+        expect(0, on_first_node(LAB, f"{commands}; crm_resource --cleanup"))
+        verdicts = expect(1, halab(LAB, "incident", "check"))
+        assert "failed    nothing was sacrificed" in verdicts and said in verdicts
+        assert "target-role" not in verdicts
+    expect(0, on_first_node(LAB, "crm configure rename Old WebSite"))
+    expect(0, halab(LAB, "stop"))
+    expect(0, halab(LAB, "up"))
+    assert "deployed a new page" in expect(0, halab(LAB, "incident", "ticket"))
+    expect(0, on_first_node(LAB, repair("aarhus", 1)))
+    assert "your own cluster is back" in expect(0, halab(LAB, "incident", "check"))
+    assert has_own_cluster()
+    assert "time to repair" in expect(0, halab(LAB, "incident", "debrief"))
+
+
+def test_an_interrupted_start_loses_nothing(own):
+    command, env = python("halab", "incident", "start"), os.environ | {"HALAB_NAME": LAB}
+    pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen(command, env=env, **pipes) as start:
+        assert any("building a healthy cluster" in line for line in start.stdout)
+        start.send_signal(signal.SIGINT)
+        assert "halab incident leave" in start.stdout.read()
+    assert start.returncode == 130
+    expect(0, halab(LAB, "incident", "leave"))
+    assert has_own_cluster()
+
+
+def test_a_teacher_replays_the_repairs_and_a_hand_in_cannot_read_ours(image, tmp_path):
+    halab(LAB, "down", "--yes")
+    name = "08-incidents"
+    notebook = student_edition.student_chapter(student_edition.read(name), name)
+    repairs = _course.code(CHECKS / "chapter_08.py").solutions(Settings())
+    for cell in notebook.cells:
+        if cell.id == "08-15":
+            cell.source = "guess = halab.predict(helps=True)"
+        if cell.id == "08-32":  # the first incident stays blank, and costs only its own points
+            cell.source = (
+                "!cat incidents/aarhus.toml\nhalab.incident.give_up()\ntools.start(lab, 'first')"
+            )
+        if cell.id == "08-42":
+            cell.source = f"%%node pacemaker01\n{repairs['second']}"
+    (tmp_path / "in" / "ada").mkdir(parents=True)
+    nbformat.write(notebook, tmp_path / "in" / "ada" / f"{name}.ipynb")
+    options = ["--from", "08", "--to", "08", "--out", str(tmp_path / "out")]
+    halab(LAB, "grade", str(tmp_path / "in"), *options)
+    (report,) = (tmp_path / "out").rglob("report.json")
+    checks = json.loads(report.read_text())["chapters"][0]["checks"]
+    assert [one["points"] for one in checks] == [0, 6, 0]
+    (executed,) = (tmp_path / "out").rglob(f"{name}.ipynb")
+    assert "No such file" in executed.read_text() and repairs["first"] not in executed.read_text()

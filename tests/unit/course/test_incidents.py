@@ -1,0 +1,179 @@
+"""Incidents without a lab: their files, the draws, the record, and the commands' refusals."""
+
+import json
+import random
+import re
+import subprocess
+from collections import Counter
+
+import nbformat
+import pytest
+
+from halab.core import _course
+from halab.core.errors import UsageError
+from halab.core.paths import CHECKS, NOTEBOOKS, LabPaths
+from halab.core.settings import Settings
+from halab.course import _incident_files as files
+from halab.course import _incident_service as service
+from halab.course import chain, exercises
+from halab.course.variant import Variant
+from halab.lab import _incident_record as record
+from tests.incidents.__main__ import RESULT
+
+ALL = files.catalogue()
+EXAMPLE = re.search(r"```toml\n(.*?)```", (CHECKS.parent / "docs/incidents.md").read_text(), re.S)[
+    1
+]
+CLASS = [Settings(**Variant.of(f"student{k}").model_dump()) for k in range(60)]
+
+
+def chapter(number):
+    return _course.code(CHECKS / f"chapter_{number}.py")
+
+
+def test_there_are_enough_on_three_levels_in_all_areas():
+    assert len(ALL) >= 24 and min(Counter(one.level for one in ALL.values()).values()) >= 4
+    areas = "network corosync quorum constraints agents apache boot fencing".split()
+    assert set(areas) <= {one.area for one in ALL.values()}
+    assert all((len(one.causes) == 2) == (one.level == 3) for one in ALL.values())
+
+
+@pytest.mark.parametrize("one", ALL.values(), ids=ALL)
+def test_an_incident_is_complete_and_was_proved(one):
+    values = one.drawn(1, Settings())
+    for text in (one.ticket, *one.hints, one.debriefing):
+        assert not re.search(r"\$[A-Z{]", files.filled(text, values))
+    for text in (one.fault, one.trigger, one.symptom, files.filled(one.repair, values)):
+        subprocess.run(["bash", "-n"], input=service.script(text, values), check=True)
+    assert one.logs and (one.outage or one.symptom or one.causes)
+    assert one.name in json.loads(RESULT.read_text()), "run `make incidents`"
+
+
+def test_a_seed_repeats_its_draw_and_others_vary_it():
+    one = ALL["odesa"]
+    draws = [one.drawn(seed, Settings()) for seed in range(40)]
+    assert draws[7] == one.drawn(7, Settings())
+    assert all(len({draw[role] for role in ("ACTIVE", "SPARE", "THIRD")}) == 3 for draw in draws)
+    assert len({(draw["SPARE"], draw["LINE"]) for draw in draws}) == 9
+
+
+def test_only_known_variables_are_filled_in():
+    text = "kill $$; echo $NODE ${NODE}x $node $(date) ${SUBNET#*/}"
+    assert files.filled(text, {"NODE": "a"}) == "kill $$; echo a ax $node $(date) ${SUBNET#*/}"
+
+
+@pytest.fixture
+def own(tmp_path, monkeypatch):
+    (tmp_path / "incidents").mkdir()
+    monkeypatch.setattr(_course, "own_folders", lambda: [tmp_path])
+    return tmp_path / "incidents"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_teacher_adds_the_example_of_the_docs(own, encoding):
+    (own / "mine.toml").write_text(EXAMPLE, encoding=encoding, newline="\r\n")
+    (own / "._mine.toml").write_bytes(b"\0\5")
+    assert files.find("mine").values == {"MODE": ["600", "640"]}
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "said"),
+    [
+        ("odesa", EXAMPLE, "has the name of"),
+        ("My Own", EXAMPLE, "name"),
+        ("mine", EXAMPLE.replace("level = 1", "level = 4"), "level"),
+        ("mine", EXAMPLE.replace('"Fetch the page yourself.", ', ""), "hints"),
+        ("mine", EXAMPLE.replace("repair", "repiar"), "rep"),
+        ("mine", EXAMPLE + 'causes = ["mine"]', "causes: mine"),
+        ("mine", EXAMPLE + 'causes = ["bristol"]', "causes"),
+        ("mine", EXAMPLE + 'after = "99-none"', "99-none is no chapter"),
+    ],
+)
+def test_a_wrong_file_is_named_with_its_mistake(own, name, text, said):
+    (own / f"{name}.toml").write_text(text)
+    with pytest.raises(UsageError, match=rf"\.toml.*{said}"):
+        files.catalogue()
+
+
+def test_a_damaged_file_gives_an_incident_or_a_message(own):
+    draw, outcomes = random.Random(1), set()
+    for _ in range(60):
+        start = draw.randrange(len(EXAMPLE))
+        damaged = EXAMPLE[:start] + draw.choice(["", "[", "\ncauses = 1\n"]) + EXAMPLE[start + 3 :]
+        (own / "mine.toml").write_text(damaged)
+        try:
+            outcomes.add(type(files._read(own / "mine.toml", {})))
+        except UsageError as error:
+            assert "mine.toml" in str(error)
+            outcomes.add(UsageError)
+    assert outcomes == {files.Incident, UsageError}
+
+
+def test_an_unknown_name_gets_the_closest():
+    with pytest.raises(UsageError, match='did you mean "odesa"'):
+        files.find("odessa")
+
+
+def test_no_student_meets_a_cause_twice_in_chapter_08():
+    causes = []
+    for level, pool in enumerate(chapter("08").POOLS.values(), 1):
+        assert {ALL[name].level for name in pool} == {level}
+        causes.append({cause for name in pool for cause in ALL[name].causes or [name]})
+    assert sum(map(len, causes)) + 1 == len({"nantes"}.union(*causes))
+
+
+def test_the_draws_of_an_edition_never_change():
+    settings = Settings(**Variant.of("ada").model_dump())
+    assert [chapter("08").drawn(settings, name) for name in chapter("08").POOLS] == [
+        ("esbjerg", 8656),
+        ("malaga", 3333),
+        ("durban", 2879),
+    ]
+    spec = chapter("09").specification(settings)
+    assert (spec.url, spec.web_resource, spec.preferred, spec.outage) == (
+        "http://192.168.238.244:8580/",
+        "museum-site",
+        "hadar02",
+        10,
+    )
+
+
+def test_a_class_gets_different_exams():
+    specs = [chapter("09").specification(settings) for settings in CLASS]
+    assert len(set(specs)) == len(CLASS)
+    assert len({(one.failback, one.moves_after_crash, one.outage) for one in specs}) == 12
+    assert all(one.address in lab.subnet for one, lab in zip(specs, CLASS, strict=True))
+
+
+@pytest.mark.parametrize("name", ["08-incidents", "09-exam"])
+def test_the_committed_solutions_are_those_of_the_default_edition(name):
+    notebook = nbformat.read(NOTEBOOKS / f"{name}.ipynb", as_version=4)
+    found = {one.name: one.solution for one in exercises.in_notebook(notebook, name)}
+    wanted = chain._solutions(name, Settings())
+    assert {key: text.partition("\n")[2] for key, text in found.items()} == wanted
+
+
+def test_the_timeline_adds_up_the_time_without_a_page():
+    served = [(102, None), (160, "a01"), (170, None), (175, "a02"), (300, None)]
+    attempt = record.Attempt(name="x", seed=0, started=100, served=served, checks=[150, 225])
+    assert service.timeline(attempt, 225, solved=True).splitlines() == [
+        "  0:00  the fault",
+        "  0:02  no page",
+        "  0:50  a check that failed",
+        "  1:00  a01 serves the page",
+        "  1:10  no page",
+        "  1:15  a02 serves the page",
+        "  2:05  the check that passed",
+        "time to repair 2:05; without the page 1:03; hints 0",
+    ]
+
+
+def test_other_disks_end_only_the_open_attempt(tmp_path):
+    paths = LabPaths(tmp_path)
+    paths.records.mkdir()
+    record.abandon(paths)
+    with record.changing(paths) as found:
+        found.append(record.Attempt(name="a", seed=0, started=0, state="solved"))
+        found.append(record.Attempt(name="b", seed=0, started=0))
+    record.abandon(paths)
+    assert [one.state for one in record.attempts(paths)] == ["solved", "abandoned"]
