@@ -18,8 +18,6 @@ from halab.core.validation import first_problem
 
 #: Shell functions for the scripts of all incidents.
 COMMON = NOTEBOOKS / "incidents" / "common.sh"
-#: An incident with `causes` has these parts of each cause, before its own.
-INHERITED = ("fault", "trigger", "symptom", "repair", "debriefing")
 Variable = Annotated[str, Field(pattern=r"^[A-Z][A-Z_]*$")]
 
 
@@ -85,8 +83,10 @@ def _read(path: Path, others: dict[str, Path]) -> Incident:
                 raise ValueError(f"causes: {name} is no incident without causes of its own")
             parts.append(_read(others[name], {}))
         for part in reversed(parts):
-            for key in INHERITED:
-                given[key] = f"{getattr(part, key).strip()}\n\n{given.get(key, '')}".strip()
+            fault = f"{part.fault.strip()}\n{part.trigger}"  # its trigger may undo the next fault
+            texts = {"fault": fault, "repair": part.repair, "debriefing": part.debriefing}
+            for key, text in texts.items():
+                given[key] = f"{text.strip()}\n\n{given.get(key, '')}".strip()
             given["logs"] = [*part.logs, *given.get("logs", ())]
             given["values"] = part.values | given.get("values", {})
         found = Incident.model_validate(given | {"name": path.stem})

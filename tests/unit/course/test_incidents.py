@@ -45,7 +45,7 @@ def test_an_incident_is_complete_and_was_proved(one):
         assert not re.search(r"\$[A-Z{]", files.filled(text, values))
     for text in (one.fault, one.trigger, one.symptom, files.filled(one.repair, values)):
         subprocess.run(["bash", "-n"], input=service.script(text, values), check=True)
-    assert one.logs and (one.outage or one.symptom or one.causes)
+    assert one.logs and (one.outage or one.symptom)
     assert one.name in json.loads(RESULT.read_text()), "run `make incidents`"
 
 
