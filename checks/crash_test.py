@@ -1,5 +1,6 @@
 """Crash each node once, and see whether the cluster fences it, goes on, and takes it back."""
 
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
@@ -14,12 +15,19 @@ from halab.lab.node import Node
 STANDBY = "crm_attribute --node %s --name standby --lifetime reboot"
 #: Seconds that each step may take on a busy machine.
 STEP = 45
+#: Seconds before we ask whether the cluster has settled. That takes the nodes' processors.
+PATIENCE = 12
 
 
 def happens(state: Callable[[], object], within: float = STEP) -> bool:
     """Wait for a state, until the cluster has settled without it at the latest."""
+    judge, patient_until = settled.judge(), time.monotonic() + PATIENCE
+
+    def hopeless(answer: object) -> bool:
+        return bool(judge and time.monotonic() > patient_until and judge(answer))
+
     with suppress(DeadlinePassed):
-        eventually(state, within=within, every=0.2, retry=(HalabError,), give_up=settled.judge())
+        eventually(state, within=within, every=0.5, retry=(HalabError,), give_up=hopeless)
         return True
     return False
 
@@ -27,7 +35,7 @@ def happens(state: Callable[[], object], within: float = STEP) -> bool:
 def all_ready(lab: Lab) -> bool:
     """Whether every node sees all nodes ready, and the DC has nothing left to do."""
     names = tuple(node.name for node in lab)
-    statuses = lab.each(pacemaker.status).values()
+    statuses = map(pacemaker.status, lab)  # lazily: most polls end at the first node
     return all(one.ready == names and one.quorum for one in statuses) and pacemaker.idle(lab[1])
 
 
