@@ -9,6 +9,7 @@ compare drawings, but it compares the sentences that describe them (`halab.desk.
 """
 
 import os
+import subprocess
 import sys
 from collections.abc import Sequence
 from itertools import count
@@ -19,6 +20,7 @@ import nbval.kernel
 import pytest
 from jupyter_client.manager import KernelManager
 
+from halab.core.command import python
 from halab.core.errors import HalabError, HostDown, UsageError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
@@ -49,7 +51,17 @@ class Chapters:
 
     def __init__(self, folder: str) -> None:
         self.files = (f"{folder}/kernel-{number}.json" for number in count())
+        self.last = None
         nbval.kernel.KernelManager = self.kernel
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self, item):
+        """Reset the lab before a chapter that does not go on from the one before it."""
+        name, previous = item.path.stem, self.last
+        self.last = name
+        is_branch = name in chapters.names() and chapters._records()[name].optional
+        if is_branch and name != previous and not chapters._goes_on(name, previous):
+            subprocess.run(python("halab", "reset", name), check=True)
 
     def kernel(self, **options: object) -> KernelManager:
         return KernelManager(transport="ipc", connection_file=next(self.files), **options)

@@ -91,7 +91,7 @@ def test_the_solution_is_shown_after_a_try_and_not_before(desk: Desk) -> None:
 def test_the_whole_edition_is_done_in_the_browser(live: Live, desk: Desk) -> None:
     """Each blank cell of every chapter gets its solution; then the chapter gets full points."""
     assert live.halab("reset", "01-environment", timeout=300).ok
-    for name in chapters.names():
+    for name in chapters.pick(None, None):
         desk.chapter(name)
         for answer in answers(name):
             blank = code(desk, "your_answer_is_missing")

@@ -19,6 +19,7 @@ import sys
 import tempfile
 from contextlib import ExitStack
 from copy import deepcopy
+from itertools import pairwise
 from pathlib import Path
 from unittest.mock import patch
 
@@ -37,7 +38,6 @@ from halab.lab.lab import Lab, current
 TIMEOUT_FACTOR = 0.5
 #: Exercise -> its checks that a blank cell passes. They find what a wrong answer breaks.
 GUARDS: dict[str, set[str]] = {
-    "members": {"same_configuration"},
     "consensus": {"same_configuration"},
     "key": {"same_configuration"},
 }
@@ -149,7 +149,9 @@ def main() -> int:
     lab, good = current(), True
 
     if len(names) == len(exercises.known()):
-        for chapter in chapters.names():
+        for previous, chapter in pairwise([None, *chapters.names()]):
+            if previous and not chapters._goes_on(chapter, previous):
+                reset.reset_to(lab, chapter, lambda text: None)
             with ExitStack() as kernels:
                 raised = execute(edition(chapter), chain.start_kernel(kernels))
             good &= report(f"{chapter}, complete", raised)

@@ -75,7 +75,8 @@ def test_the_whole_student_edition_gets_every_point(new_lab, tmp_path):
     live = new_lab()
     done = live.halab("run", "--notebooks", str(hand_ins.filled_in(tmp_path)), timeout=3000)
     assert done.ok, done.stdout + done.stderr
-    assert green_cells(newest(live)) == set(exercises.known())
+    required = {name for name, one in exercises.known().items() if one.chapter in pick(None, None)}
+    assert green_cells(newest(live)) == required
     assert sum(check["points"] for check in all_checks(newest(live) / "report.json")) == 180
 
 

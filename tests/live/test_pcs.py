@@ -33,7 +33,7 @@ LIVE = ("crm node", "crm resource cleanup")
 def typed() -> list[str]:
     """Return the crm commands of all chapters that need no cluster, as a person types them."""
     found = []
-    for name in chapters.names():
+    for name in chapters.pick(None, None):
         for cell in nbformat.read(chapters.path(name), as_version=4).cells:
             if cell.cell_type == "code":
                 found += pcs.commands(cell.source)
@@ -49,7 +49,7 @@ COMMANDS = typed()
 #: of three nodes.
 START = """
 ln -s fence_xvm /usr/sbin/fence_liar
-VIP=192.168.100.100 NODES="pacemaker01 pacemaker02 pacemaker03"
+HOSTNAME=pacemaker02 VIP=192.168.100.100 NODES="pacemaker01 pacemaker02 pacemaker03"
 map=$(for node in $NODES; do printf '%s:%s;' $node $node; done)
 cibadmin --empty > cib.xml
 for node in $NODES; do

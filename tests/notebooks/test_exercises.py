@@ -50,7 +50,7 @@ def edition(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_each_chapter_has_three_to_six_exercises() -> None:
     assert {
         name: 3 <= count <= 6 for name, count in Counter(e.chapter for e in EXERCISES).items()
-    } == dict.fromkeys(runner.chapters(), True)
+    } == dict.fromkeys(runner.chapters(), True) | {"09-exam": False}
 
 
 def test_names_are_unique_over_all_chapters() -> None:
@@ -63,10 +63,9 @@ def test_its_checks_are_checks_of_its_chapter(one: exercises.Exercise) -> None:
 
 
 def test_each_of_its_checks_has_a_hint(one: exercises.Exercise) -> None:
-    text = "".join(path.read_text() for path in runner.CHECKS.glob("*.py"))
     for check in one.checks:
-        before = text.split(f"def test_{check.split('/')[1]}(")[0]
-        assert "hint=" in before[before.rindex("@pytest.mark.check") :], check
+        chapter, name = check.split("/")
+        assert listing.checks(listing.modules()[chapter])[name][1]["hint"], check
 
 
 def test_its_task_stands_right_above_it(one: exercises.Exercise) -> None:
@@ -88,7 +87,7 @@ def test_its_check_follows_within_three_cells(one):
 def test_its_task_has_hints_and_its_cell_names_it_and_cleans_nothing_up(one):
     all_cells = cells(NOTEBOOKS / f"{one.chapter}.ipynb")
     above = all_cells[[c.id for c in all_cells].index(one.cell) - 1]
-    assert "<summary>Hint 1</summary>" in above.source
+    assert ("<summary>Hint 1</summary>" in above.source) == (one.kind != "exam")
     given = one.text.partition(exercises.BEGIN)[0].splitlines()
     assert not given or (len(given) == 1 and given[0].endswith(f" --exercise {one.name}"))
 
@@ -96,13 +95,14 @@ def test_its_task_has_hints_and_its_cell_names_it_and_cleans_nothing_up(one):
 def test_few_exercises_can_be_copied_and_each_chapter_from_02_on_has_a_diagnosis():
     kinds = Counter(e.kind for e in EXERCISES)
     assert "" not in kinds and kinds["copy"] <= len(EXERCISES) / 4
-    assert [e.chapter for e in EXERCISES if e.kind == "diagnose"] == runner.chapters()[1:]
+    lessons = [name for name in runner.chapters()[1:] if name not in ("08-incidents", "09-exam")]
+    assert [e.chapter for e in EXERCISES if e.kind == "diagnose"] == lessons
 
 
 def test_an_optional_diagnosis_is_repaired_by_a_cell_that_a_hand_in_runs(one, edition):
     all_cells = cells(edition / f"{one.chapter}.ipynb")
     after = all_cells[[c.id for c in all_cells].index(f"check-{one.name}") + 1]
-    assert (after.source == "tools.trouble.end(lab)") == one.optional
+    assert (after.source == "tools.trouble.end(lab)") == (one.optional and one.kind == "diagnose")
     assert not (one.optional and "nbgrader" in after.metadata)
 
 
@@ -122,7 +122,7 @@ def test_each_prediction_is_compared_later(path: Path) -> None:
     sources = [c.source for c in cells(path) if c.cell_type == "code"]
     predicted = [k for k, source in enumerate(sources) if "halab.predict(" in source]
     compared = [k for k, source in enumerate(sources) if "guess.against(" in source]
-    assert predicted, "a chapter asks for a prediction"
+    assert predicted or path.stem == "09-exam", "a chapter asks for a prediction"
     assert len(predicted) == len(compared)
     assert sorted([*predicted, *compared])[::2] == predicted, (
         "each is compared before the next one is asked"

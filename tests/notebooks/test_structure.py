@@ -34,6 +34,12 @@ def path(request: pytest.FixtureRequest) -> Path:
     return request.param
 
 
+@pytest.fixture(params=[one for one in NOTEBOOKS if "exam" not in one.stem], ids=lambda p: p.stem)
+def lesson(request):
+    """A chapter that teaches. The exam has only a specification, and one long answer."""
+    return request.param
+
+
 def test_the_chapters_are_numbered_without_a_gap() -> None:
     assert [p.stem[:2] for p in NOTEBOOKS] == [f"{k:02d}" for k in range(1, len(NOTEBOOKS) + 1)]
     assert len(NOTEBOOKS) >= 5
@@ -56,10 +62,8 @@ def test_begins_with_its_goal_and_what_it_needs(path: Path) -> None:
     assert "**What you need.**" in first
 
 
-def test_has_vocabulary_a_break_what_changed_and_what_is_next(
-    path: Path,
-) -> None:
-    text = "\n".join(c.source for c in cells(path, "markdown"))
+def test_has_vocabulary_a_break_what_changed_and_what_is_next(lesson: Path) -> None:
+    text = "\n".join(c.source for c in cells(lesson, "markdown"))
     for part in (
         "**Vocabulary.**",
         "## On real servers",
@@ -71,9 +75,11 @@ def test_has_vocabulary_a_break_what_changed_and_what_is_next(
         assert part in text, part
 
 
-def test_each_word_of_the_vocabulary_has_its_source(path: Path) -> None:
+def test_each_word_of_the_vocabulary_has_its_source(lesson: Path) -> None:
     """A link, or `there` and `the same page` for one that was named already."""
-    (text,) = [c.source for c in cells(path, "markdown") if c.source.startswith("**Vocabulary.**")]
+    (text,) = [
+        c.source for c in cells(lesson, "markdown") if c.source.startswith("**Vocabulary.**")
+    ]
     sentences = re.split(r"(?<=\.) (?=An? \*|\*|The \*)", text.removeprefix("**Vocabulary.** "))
     assert len(sentences) >= 4
     assert not [
@@ -105,7 +111,8 @@ def test_ends_with_its_own_checks(path: Path) -> None:
     assert (last.metadata.deletable, last.metadata.editable) == (False, False)
 
 
-def test_prose_and_code_cells_are_short(path: Path) -> None:
+def test_prose_and_code_cells_are_short(lesson: Path) -> None:
+    path = lesson
     long = [
         c.source[:50]
         for c in cells(path, "markdown")
@@ -130,7 +137,7 @@ def test_links_lead_to_chapters_that_exist(path: Path) -> None:
 def test_outputs_are_committed(path: Path) -> None:
     code = cells(path, "code")
     assert [c.execution_count for c in code] == list(range(1, len(code) + 1))
-    assert sum(bool(c.outputs) for c in code) >= 10
+    assert sum(bool(c.outputs) for c in code) >= (2 if path.stem == "09-exam" else 10)
     assert "passed" in texts(code[-1])
     assert not [o for c in code for o in c.outputs if o.output_type == "error"]
 
@@ -165,7 +172,7 @@ def test_outputs_hold_no_machine_name_and_no_stderr(path: Path) -> None:
 def test_pictures_are_there(path: Path) -> None:
     outputs = [o.get("data", {}) for c in cells(path, "code") for o in c.outputs]
     drawn = [data for data in outputs if "<img " in data.get("text/html", "")]
-    assert drawn or path.stem == "02-corosync"
+    assert drawn or path.stem in ("02-corosync", "09-exam")
 
 
 def test_a_picture_has_a_sentence_with_its_numbers(path: Path) -> None:
@@ -178,9 +185,9 @@ def test_a_picture_has_a_sentence_with_its_numbers(path: Path) -> None:
                 assert re.search(r"\d", data["text/plain"])
 
 
-def test_no_shell_line_spells_an_address_of_the_lab(path: Path) -> None:
+def test_no_shell_line_spells_an_address_of_the_lab(lesson: Path) -> None:
     assert not [
-        c.source for c in cells(path, "code") if re.search(r"192\.168\.|203\.0\.113\.", c.source)
+        c.source for c in cells(lesson, "code") if re.search(r"192\.168\.|203\.0\.113\.", c.source)
     ]
 
 

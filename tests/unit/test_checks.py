@@ -43,7 +43,8 @@ def test_a_check_needs_only_checks_that_come_before_it_in_its_chapter(
 
 
 def test_every_chapter_has_eight_checks_or_more(modules: dict[str, ModuleType]) -> None:
-    assert all(len(checks(module)) >= 8 for module in modules.values())
+    few = [name for name, module in modules.items() if len(checks(module)) < 8]
+    assert few == ["08-incidents"]  # one for each incident
 
 
 @pytest.mark.parametrize("exercise", exercises.known().values(), ids=lambda one: one.name)

@@ -10,6 +10,7 @@ from tools import reference
 CELLS = [
     cell
     for name in chapters.names()
+    if name != "09-exam"  # it has a whole solution with pcs
     for cell in nbformat.read(chapters.path(name), as_version=4).cells
 ]
 COMMANDS = [c for cell in CELLS if cell.cell_type == "code" for c in pcs.commands(cell.source)]
@@ -116,7 +117,8 @@ def test_a_students_chapter_has_a_fold_below_each_cell_with_crm(name: str) -> No
     cells = student_edition.student_chapter(complete, name).cells
     folds = [cell.id for cell in cells if "<summary>With pcs</summary>" in cell.source]
     code = [cell for cell in complete.cells if cell.cell_type == "code"]
-    code = [cell for cell in code if cell.metadata.get("halab", {}).get("kind") != "diagnose"]
+    secret = ("diagnose", "incident", "exam")
+    code = [cell for cell in code if cell.metadata.get("halab", {}).get("kind") not in secret]
     assert folds == [f"pcs-{cell.id}" for cell in code if pcs.commands(cell.source)]
 
 
