@@ -52,7 +52,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
 
     def view(node: Node) -> dict[str, object]:
         ready = pacemaker.status(node).ready
-        options = effective.options(node, pacemaker.cib(node)) if ready else {}
+        options = effective.options(node, pacemaker.cib(node)) if ready else {}  # no nodes yet
         return {
             "name": corosync.cmap(node).get("totem.cluster_name"),
             "nodes ready": len(ready),

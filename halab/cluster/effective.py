@@ -112,6 +112,12 @@ def _at_first(cib: Element, place: str) -> Element:
         for element in changed.findall(f"./configuration/{section}/*"):
             scheduler.remove(element)
     scheduler.set_option(changed, "stonith-enabled", "false")
+    for known in changed.findall("./configuration/nodes/node"):
+        # Without a DC, or apart from this node, the status may not have it.
+        for status in changed.findall("status"):
+            if known.get("uname") not in [one.get("uname") for one in status]:
+                names = {"id": known.get("id", ""), "uname": known.get("uname", "")}
+                etree.SubElement(status, "node_state", names)
     for path, state in (("./configuration/nodes/node", {}), ("./status/node_state", ONLINE)):
         for element in changed.findall(path):
             if element.get("uname") == place:

@@ -161,3 +161,10 @@ def test_a_location_counts_if_it_changes_a_score(cib: Element) -> None:
     assert effective.locations(Scores(), cib, "ClusterIP") == []
     etree.SubElement(constraints, "rsc_location", id="x")
     assert effective.locations(Scores(), cib, "ClusterIP") == ["x"]
+
+
+def test_a_node_that_the_status_does_not_know_can_start_resources(captured):
+    cib = pacemaker.parse(captured("cib.xml"), "cib")
+    cib.find("status").clear()
+    (state,) = effective._at_first(cib, "pacemaker02").iter("node_state")
+    assert (state.get("uname"), state.get("crmd")) == ("pacemaker02", "online")
