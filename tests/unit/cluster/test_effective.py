@@ -164,7 +164,7 @@ def test_a_location_counts_if_it_changes_a_score(cib: Element) -> None:
 
 
 def test_a_node_that_the_status_does_not_know_can_start_resources(captured):
-    cib = pacemaker.parse(captured("cib.xml"), "cib")
+    cib = etree.fromstring(captured("cib.xml").encode())
     cib.find("status").clear()
     (state,) = effective._at_first(cib, "pacemaker02").iter("node_state")
     assert (state.get("uname"), state.get("crmd")) == ("pacemaker02", "online")

@@ -80,7 +80,7 @@ def test_the_chapters_run_again_if_the_kept_disks_fail(lab: Any) -> None:
 
 def test_a_replay_that_falls_short_is_a_lab_error(lab: Any) -> None:
     lab.ends = 1
-    with pytest.raises(LabError, match="did not reach the start of 03"):
+    with pytest.raises(LabError, match="did not reach the end of 02"):
         reset.reset_to(lab, "03", print)
 
 

@@ -197,7 +197,7 @@ def test_a_text_that_is_no_key_reaches_no_disk(lab: Lab, engine: Recorder) -> No
 
 @pytest.mark.parametrize(
     ("copies", "free", "refused"),
-    [(9, 11, None), (10, 11, "10 copies of its disks"), (0, 9, "less than 10 GB")],
+    [(15, 11, None), (16, 11, "16 copies of its disks"), (0, 9, "less than 10 GB")],
 )
 def test_a_notebook_cannot_fill_the_disk_with_copies(
     lab: Lab,
@@ -226,7 +226,7 @@ def test_the_student_side_has_a_method_of_its_own_for_each_verb() -> None:
     about_nodes = {name for name in named if hasattr(Engine, name)}
     assert own - about_nodes == {"domain_xml", "disk", "hypervisor"}
     others = {name for name in named - own if "fence" not in name and "stranger" not in name}
-    # `halab.grading.client` and `halab.drills.prediction` ask for these.
-    asked = {"check", "predict"}
+    # `halab.grading.client`, `halab.drills.prediction` and `halab incident` ask for these.
+    asked = {"check", "predict", "incident"}
     # The commands about whole clusters, and `halab.course.checkpoints`, ask for the rest.
     assert {name for name in others if "cluster" not in name and "reference" not in name} == asked
