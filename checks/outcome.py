@@ -3,6 +3,7 @@
 `halab.course._incident_service` calls this module on the machine's side of the lab host.
 """
 
+import re
 import textwrap
 from contextlib import suppress
 
@@ -32,6 +33,8 @@ MOVE = """crm_resource --move --resource WebSite --node %s
 crm_resource --wait; crm_resource --clear --resource WebSite"""
 #: Prints the first two lines that match; those of a file begin with its name.
 SEARCH = f"journalctl --quiet | grep -E -m 2 -e %s || grep -E -s -H -m 2 -e %s {FILES}"
+#: Characters of a log line in a debriefing.
+LONGEST = 260
 NO = ("false", "no", "off", "n", "0")
 
 
@@ -46,7 +49,16 @@ def prepare(lab: Lab, after: str, active: Node) -> None:
 def logged(node: Node, pattern: str) -> list[str]:
     """The first lines in a node's logs that match an extended regular expression."""
     lines = node.run(SEARCH, pattern, pattern).stdout.splitlines()[:2]
-    return [f"{node.name}:{line}" if line.startswith("/") else line for line in lines]
+    lines = [f"{node.name}:{line}" if line.startswith("/") else line for line in lines]
+    return [_shortened(" ".join(line.split()), pattern) for line in lines]
+
+
+def _shortened(line: str, pattern: str) -> str:
+    """A change of the CIB is one long line. Keep its start, and the part that matches."""
+    found = re.search(pattern, line) if len(line) > LONGEST else None
+    if not found:
+        return line[:LONGEST]
+    return f"{line[:90]} … {line[max(90, found.start() - 60) :][: LONGEST - 90]}"
 
 
 def has_page(lab: Lab) -> bool:
@@ -96,8 +108,11 @@ def _down(lab: Lab) -> str:
         try:
             if not all_ready(lab):
                 return "not every node is online and ready to serve, or the cluster is still busy"
-            if pacemaker.status(lab[1]).failures:
+            status = pacemaker.status(lab[1])
+            if status.failures:
                 return "the status lists a failure; clean it up once its cause is gone"
+            if not all(status.resources.values()):
+                return "the cluster does not run all its resources"
         except HalabError:
             return "the cluster does not answer on every node"
         return ""

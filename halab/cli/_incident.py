@@ -6,6 +6,7 @@ import random
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from functools import wraps
+from itertools import groupby
 
 import click
 
@@ -77,8 +78,11 @@ def list_(as_json: bool) -> int:
     for one in sorted(catalogue().values(), key=lambda one: (one.after, one.level)):
         state = states.get(one.name, "")
         rows.append({"name": one.name, "level": one.level, "after": one.after, "state": state})
-    lines = ["{name:14}level {level}  after {after:19}{state}".format(**row) for row in rows]
-    click.echo(json.dumps(rows, indent=1) if as_json else "\n".join(map(str.rstrip, lines)))
+    lines = []
+    for after, some in groupby(rows, key=lambda row: row["after"]):
+        lines.append(f"on the cluster of {after}:")
+        lines += ["  {name:14}level {level}  {state}".format(**row).rstrip() for row in some]
+    click.echo(json.dumps(rows, indent=1) if as_json else "\n".join(lines))
     return 0
 
 
@@ -127,6 +131,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         except BaseException:
             line("the incident has not begun; `halab incident leave` brings your own cluster back")
             raise
+    line("\nFind the cause, and repair it. Then ask for `check`, or before that for a `hint`.")
     return 0
 
 
@@ -165,7 +170,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
     """Test your repair. This crashes each node once, and takes a minute or two."""
     with _alone(lab):
         if record.current(lab.settings.paths):
-            click.echo("checking; if the service is back, each node crashes once")
+            click.echo("checking; if the service is back, nodes crash for about two minutes")
         click.echo(_ask(lab, "explain" if explain else "check"))
         if not stay:
             _leave(lab)

@@ -78,11 +78,17 @@ def hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
 
 def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = False) -> str:
     """Return the verdicts if all are good. Raises StudentError with them otherwise."""
+    began, logged = time.time(), attempt.logged or _logged(lab, incident, attempt)
     with record.changing(lab.settings.paths) as found:
-        found[-1].checks.append(time.time())
-    solved, verdicts = outcome().judge(lab, incident.after, explain=explain)
+        found[-1].checks.append(began)
+        found[-1].logged, found[-1].checking = logged, True
+    try:
+        solved, verdicts = outcome().judge(lab, incident.after, explain=explain)
+    finally:
+        with record.changing(lab.settings.paths) as found:
+            found[-1].checking = False
     if not solved:
-        fix = "go on, or ask `halab incident hint`; `halab incident check --explain` says more"
+        fix = "repair it, and check again; `halab incident hint` and `check --explain` say more"
         raise StudentError(f"{incident.name} is not solved yet\n{verdicts}", fix=fix)
     _close(lab, incident, solved=True)
     return f"{verdicts}\n\n{incident.name} is solved. `halab incident debrief` explains it."
@@ -96,15 +102,25 @@ def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     return _close(lab, incident, solved=False)
 
 
+def _logged(lab: Lab, incident: Incident, attempt: Attempt) -> list[str]:
+    """The lines in the nodes' logs that point to the cause: at most three for each pattern."""
+    values = incident.drawn(attempt.seed, lab.settings)
+    lines = []
+    for pattern in incident.logs:
+        found: dict[str, str] = {}
+        for node in lab:
+            with suppress(HalabError):  # the node may be off
+                for line in outcome().logged(node, filled(pattern, values)):
+                    found.setdefault(line[-50:], line)  # all nodes log a change of the CIB
+        lines += list(found.values())[:3]
+    return lines
+
+
 def _close(lab: Lab, incident: Incident, *, solved: bool) -> str:
     """Write the debriefing while the nodes still have their logs, and return it."""
     attempt = _open(lab)
     values = incident.drawn(attempt.seed, lab.settings)
-    lines = []
-    for pattern in incident.logs:
-        for node in lab:
-            with suppress(HalabError):  # the node may be off
-                lines += outcome().logged(node, filled(pattern, values))
+    lines = attempt.logged or _logged(lab, incident, attempt)
     end = attempt.checks[-1] if solved else time.time()
     parts = {
         f"What was wrong in {incident.name}": _wrap(filled(incident.debriefing, values)),

@@ -32,6 +32,9 @@ class Attempt(BaseModel):
     checks: list[float] = []
     #: From when on which node served the page; None: no node did.
     served: list[tuple[float, str | None]] = []
+    #: A check crashes nodes. So its outages do not count, and the logs are read before the first.
+    checking: bool = False
+    logged: list[str] = []
     debriefing: str = ""
 
 
@@ -68,7 +71,7 @@ def watch(settings: Settings, ended: threading.Event) -> None:
     while not ended.wait(1):
         with suppress(HalabError, OSError):
             attempt = current(settings.paths)
-            if not attempt or _saved.stopped(settings.paths).exists():
+            if not attempt or attempt.checking or _saved.stopped(settings.paths).exists():
                 continue
             node = ask(f"http://{settings.virtual_ip}/", 2)
             if not attempt.served or attempt.served[-1][1] != node:
