@@ -87,8 +87,9 @@ def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
             peer.run("stonith_admin --confirm %s", victim.name, timeout=10)
     with suppress(HalabError):  # the device may start it at this moment
         victim.start()
-    with suppress(DeadlinePassed):
+    with suppress(HalabError):
         victim.wait_for_ssh()
+        victim.run("systemctl is-system-running --wait", timeout=STEP)
 
 
 def crash_each(lab: Lab, serves: Callable[[Node], bool]) -> str:
