@@ -31,8 +31,8 @@ FILES = "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/lo
 EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
 MOVE = """crm_resource --move --resource WebSite --node %s
 crm_resource --wait; crm_resource --clear --resource WebSite"""
-#: Prints the first two lines that match; those of a file begin with its name.
-SEARCH = f"journalctl --quiet | grep -E -m 2 -e %s || grep -E -s -H -m 2 -e %s {FILES}"
+IN_JOURNAL = "journalctl --quiet | grep -E -m 2 -e %s"
+IN_FILES = f"grep -E -s -H -m 2 -e %s {FILES}"
 #: Characters of a log line in a debriefing.
 LONGEST = 260
 NO = ("false", "no", "off", "n", "0")
@@ -46,11 +46,18 @@ def prepare(lab: Lab, after: str, active: Node) -> None:
     lab.each(lambda node: node.check_output(EMPTY_LOGS))
 
 
-def logged(node: Node, pattern: str) -> list[str]:
-    """The first lines in a node's logs that match an extended regular expression."""
-    lines = node.run(SEARCH, pattern, pattern).stdout.splitlines()[:2]
-    lines = [f"{node.name}:{line}" if line.startswith("/") else line for line in lines]
-    return [_shortened(" ".join(line.split()), pattern) for line in lines]
+def logged(lab: Lab, pattern: str) -> list[str]:
+    """A few lines that match an extended regular expression: from the journals, else from files."""
+    found: dict[str, str] = {}
+    for search in (IN_JOURNAL, IN_FILES):
+        for node in lab:
+            with suppress(HalabError):  # the node may be off
+                for line in node.run(search, pattern).stdout.splitlines()[:2]:
+                    named = f"{node.name}:{line}" if search is IN_FILES else line
+                    found.setdefault(line[-50:], named)  # all nodes log a change of the CIB
+        if found:
+            break
+    return [_shortened(" ".join(line.split()), pattern) for line in found.values()][:3]
 
 
 def _shortened(line: str, pattern: str) -> str:

@@ -10,16 +10,15 @@ import shlex
 import sys
 import textwrap
 import time
-from contextlib import suppress
 from functools import partial
 from types import ModuleType
 
 from halab.core import _course
-from halab.core.errors import HalabError, LabError, StudentError, UsageError, as_lab_errors
+from halab.core.errors import LabError, StudentError, UsageError, as_lab_errors
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from halab.course._incident_files import COMMON, Incident, filled, find
-from halab.grading import service
+from halab.grading import service, settled
 from halab.host import _saved
 from halab.lab import _incident_record as record
 from halab.lab._incident_record import Attempt
@@ -55,6 +54,7 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
         return gone and third.run("bash", input=script(incident.symptom, values)).ok
 
     eventually(shows, within="resource", every=0.3, what=f"the symptom of {incident.name} shows")
+    settled._let_transition_end(third)
     with record.changing(lab.settings.paths) as found:
         found[:] = [one for one in found if one.name != incident.name]
         found.append(Attempt(name=incident.name, seed=seed, started=started))
@@ -103,17 +103,9 @@ def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
 
 
 def _logged(lab: Lab, incident: Incident, attempt: Attempt) -> list[str]:
-    """The lines in the nodes' logs that point to the cause: at most three for each pattern."""
+    """The lines in the nodes' logs that point to the cause."""
     values = incident.drawn(attempt.seed, lab.settings)
-    lines = []
-    for pattern in incident.logs:
-        found: dict[str, str] = {}
-        for node in lab:
-            with suppress(HalabError):  # the node may be off
-                for line in outcome().logged(node, filled(pattern, values)):
-                    found.setdefault(line[-50:], line)  # all nodes log a change of the CIB
-        lines += list(found.values())[:3]
-    return lines
+    return [line for one in incident.logs for line in outcome().logged(lab, filled(one, values))]
 
 
 def _close(lab: Lab, incident: Incident, *, solved: bool) -> str:
