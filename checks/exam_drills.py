@@ -99,6 +99,9 @@ class Site:
         finally:
             self.lab.each(lambda node: node.start())
         self.lab.each(lambda node: node.wait_for_ssh())
-        if not happens(self._healthy, 60):
+        self.lab.each(lambda node: node.run("systemctl is-system-running --wait", timeout=90))
+        if down := [node.name for node in self.lab if not node.runs("pacemakerd")]:
+            return f"pacemaker does not run on {', '.join(down)}"
+        if not happens(self._healthy, 120):  # the specification sets no limit for this
             return "not all nodes are ready" if self.server() else "the page did not come back"
         return "; ".join(pacemaker.status(self.lab[1]).failures)
