@@ -13,8 +13,10 @@ reboot_node() {
 try_on() {
     crm_resource --move --resource WebSite --node $1
     crm_resource --wait --timeout 30s || true
+    crm_resource --clear --resource WebSite
     crm_resource --move --resource WebSite --node $ACTIVE || true  # it may be back already
     crm_resource --cleanup
+    crm_resource --wait --timeout 30s || true
     until status "WebSite.*Started $ACTIVE"; do sleep 0.2; done
     crm_resource --clear --resource WebSite
 }

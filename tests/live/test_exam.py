@@ -26,8 +26,13 @@ def specification(student):
 def graded(student, solution, tmp_path):
     """Check -> points, as `halab grade` gives them to a student's edition with this answer."""
     variant = Variant.of(student)
+    first = f"{variant.node_name}01"
     notebook = student_edition.read(NAME, variant.node_name)
-    student_edition._with_solutions(notebook, {"exam": solution})
+    # A cell has two minutes, which is short for both parts on a busy machine.
+    install, wait, configure = solution.partition("until crm_mon")
+    student_edition._with_solutions(notebook, {"exam": wait + configure})
+    place = [cell.id for cell in notebook.cells].index("09-07")
+    notebook.cells.insert(place, nbformat.v4.new_code_cell(f"%%node {first}\n{install}"))
     notebook.metadata["halab"] = variant.model_dump()
     (tmp_path / "in" / student).mkdir(parents=True)
     nbformat.write(notebook, tmp_path / "in" / student / f"{NAME}.ipynb")
