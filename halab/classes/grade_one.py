@@ -132,7 +132,7 @@ def _run_notebook(lab: Commands, chapter: str, notebook: str) -> None:
         status = lab.run(
             *("run", "--from", chapter, "--to", chapter),
             *("--notebooks", str(scratch / "in"), "--results", str(scratch / "out")),
-            limit=NOTEBOOK,
+            limit=60 * chapters._records()[chapter].minutes or NOTEBOOK,
             confined=True,
         )
         with suppress(OSError), open_file(scratch / "out" / file, os.O_RDONLY) as result:

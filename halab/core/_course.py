@@ -55,6 +55,7 @@ class Record(BaseModel):
     nodes: int = Field(2, ge=2, le=16)
     breaks: bool = False
     fresh: bool = False
+    minutes: int = Field(0, ge=0, le=120)
     evidence: tuple[NodePath, ...] = ()
     shortcuts: tuple[str, ...] = ()
     renamed: dict[str, str] = {}

@@ -7,6 +7,7 @@ from halab.core.paths import CHECKS
 from halab.course import incident
 from halab.course._incident_files import filled, find
 from halab.course._incident_service import script
+from halab.lab import _incident_record as record
 from tests.mutants import holder, mutant, spare
 
 STAGE = "08"
@@ -24,43 +25,36 @@ def fault_of(lab, name, victim=None):
     lab.nodes[0].check_output("bash", input=script(filled(one.repair, values), values))
 
 
-def solved_afterwards(lab, exercise):
-    chapter = _course.code(CHECKS / "chapter_08.py")
-    chapter.start(lab, exercise)
-    repair = chapter.solutions(lab.settings)[exercise]
-    values = {name: str(value) for name, value in lab.settings.names.items()}
-    lab.nodes[0].check_output("bash", input=script(repair, values))
-    incident.check()
-
-
-def drawn(lab, exercise):
-    return _course.code(CHECKS / "chapter_08.py").drawn(lab.settings, exercise)
+@contextmanager
+def started_again(lab, exercise, other_seed=False):
+    """Start the incident of an exercise. Afterwards the record has the solved attempt again."""
+    name, seed = _course.code(CHECKS / "chapter_08.py").drawn(lab.settings, exercise)
+    before = record.attempts(lab.settings.paths)
+    incident.start(name, seed=seed + other_seed)
+    yield
+    lab.down()
+    with record.changing(lab.settings.paths) as found:
+        found[:] = before
 
 
 @mutant("08/first")
 def an_incident_given_up(lab):
     """The student gave the first incident up."""
-    name, seed = drawn(lab, "first")
-    incident.start(name, seed=seed)
-    incident.give_up()
-    yield
-    solved_afterwards(lab, "first")
+    with started_again(lab, "first"):
+        incident.give_up()
+        yield
 
 
 @mutant("08/second")
 def an_incident_with_another_seed(lab):
     """The student started the second incident with a classmate's seed."""
-    name, seed = drawn(lab, "second")
-    incident.start(name, seed=seed + 1)
-    yield
-    solved_afterwards(lab, "second")
+    with started_again(lab, "second", other_seed=True):
+        yield
 
 
 @mutant("08/third")
-def an_incident_replaced_by_a_healthy_cluster(lab):
-    """The student left the third incident, so that the lab has a healthy cluster again."""
-    name, seed = drawn(lab, "third")
-    incident.start(name, seed=seed)
-    incident.leave()
-    yield
-    solved_afterwards(lab, "third")
+def an_incident_whose_nodes_were_removed(lab):
+    """The student removed the nodes of the third incident, instead of repairing them."""
+    with started_again(lab, "third"):
+        lab.down()
+        yield
