@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import subprocess
+import tarfile
 
 import nbformat
 import pytest
@@ -97,5 +98,6 @@ def test_a_teacher_replays_the_repairs_and_a_hand_in_cannot_read_ours(image, tmp
     (report,) = (tmp_path / "out").rglob("report.json")
     checks = json.loads(report.read_text())["chapters"][0]["checks"]
     assert [one["points"] for one in checks] == [0, 6, 0]
-    (executed,) = (tmp_path / "out").rglob(f"{name}.ipynb")
-    assert "No such file" in executed.read_text() and repairs["first"] not in executed.read_text()
+    with tarfile.open(report.with_name("evidence.tar.xz")) as evidence:
+        executed = evidence.extractfile(f"executed/{name}.ipynb").read().decode()
+    assert "No such file" in executed and repairs["first"] not in executed
