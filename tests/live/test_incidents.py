@@ -99,5 +99,5 @@ def test_a_teacher_replays_the_repairs_and_a_hand_in_cannot_read_ours(image, tmp
     checks = json.loads(report.read_text())["chapters"][0]["checks"]
     assert [one["points"] for one in checks] == [0, 6, 0]
     with tarfile.open(report.with_name("evidence.tar.xz")) as evidence:
-        executed = evidence.extractfile(f"executed/{name}.ipynb").read().decode()
+        executed = evidence.extractfile(f"./executed/{name}.ipynb").read().decode()
     assert "No such file" in executed and repairs["first"] not in executed
