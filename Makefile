@@ -131,7 +131,7 @@ book: ## build a web site with the executed chapters, in build/book/html
 	$(PY) -m tools.book
 
 exercises: setup ## leave every exercise blank, one at a time, and verify that its checks notice
-	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec -- \
+	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec --root -- \
 		$(PY) -m tests.exercises; code=$$?; HALAB_NAME=exercises $(HALAB) down; exit $$code
 
 incidents: setup ## prove each incident: its symptom shows, its check fails, and passes after its repair (NAMES="a b": only these)

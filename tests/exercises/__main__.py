@@ -1,6 +1,6 @@
 """`make exercises`: leave every exercise blank, and then fill it in. Runs in the lab host.
 
-    halab exec -- python -m tests.exercises [NAME…]
+    halab exec --root -- python -m tests.exercises [NAME…]
 
 1. Every chapter of the student edition runs with all its solutions. No cell may raise an error.
    This step is left out when names are given: the test of the chain covers it.
@@ -40,6 +40,7 @@ TIMEOUT_FACTOR = 0.5
 GUARDS: dict[str, set[str]] = {
     "consensus": {"same_configuration"},
     "key": {"same_configuration"},
+    "colocation": {"runs_with_the_address"},
 }
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
 
