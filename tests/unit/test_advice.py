@@ -27,7 +27,12 @@ def wrong(text):
                 found.append(name)
             continue
         options = ["--help"]
-        for parameter in main.commands[name].params:
+        command = main.commands[name]
+        if hasattr(command, "commands") and (words := rest.split()):
+            if words[0] not in command.commands:
+                found.append(words[0])
+            command = command.commands.get(words[0], command)
+        for parameter in command.params:
             options += parameter.opts + parameter.secondary_opts
         own = "" if name == "ssh" else re.split(" -- | halab ", rest)[0]
         found += [one for one in re.findall(r"--[a-z-]+", own) if one not in options]

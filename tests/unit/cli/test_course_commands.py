@@ -27,9 +27,9 @@ from tests.unit.cli.invoke import halab, inside_of
     "argv",
     [
         ["check", "09-nothing"],
-        ["reset", "9"],
+        ["reset", "99"],
         ["run", "--from", "corosync"],
-        ["run", "--to", "8"],
+        ["run", "--to", "88"],
         ["run", "--from", "3", "--to", "1"],
     ],
 )

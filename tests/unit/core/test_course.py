@@ -80,7 +80,7 @@ def test_root_runs_no_checks_from_a_folder_that_others_can_change(tmp_path):
 def test_every_chapter_of_ours_has_its_record_and_knows_its_result():
     for record in _course.records().values():
         assert record.notebook.with_suffix(".toml").exists()
-        assert callable(_course.code(record.code).missing)
+        assert record.optional or callable(_course.code(record.code).missing)
 
 
 def test_halab_names_no_resource_of_the_course():

@@ -122,12 +122,13 @@ def test_the_page_must_come_from_the_holder(
 
 
 def test_every_chapter_but_the_first_calls_begin() -> None:
-    for path in (chapters.path(name) for name in chapters.names()[1:]):
+    """Chapter 08 needs nothing: each incident builds its own cluster."""
+    for path in (chapters.path(name) for name in chapters.names()[1:] if name != "08-incidents"):
         assert f'halab.begin(\\"{path.stem}\\"' in path.read_text(), path.stem
 
 
 def test_each_chapter_has_a_result_that_the_next_one_needs() -> None:
-    assert len(prerequisites.PREREQUISITES) >= len(chapters.names()) - 1
+    assert len(prerequisites.PREREQUISITES) == len(chapters.pick(None, None))
 
 
 @pytest.mark.parametrize(
