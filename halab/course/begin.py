@@ -1,5 +1,6 @@
 """The start of a chapter in a notebook: `halab.begin`, `halab.remove_nodes` and `halab.reset`."""
 
+import os
 import subprocess
 from contextlib import suppress
 from types import ModuleType
@@ -13,6 +14,7 @@ from halab.core.timeouts import eventually, seconds
 from halab.course import _resume, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
+from halab.host import _saved
 from halab.lab import _mutual_ssh
 from halab.lab.lab import Lab, current
 
@@ -106,7 +108,10 @@ def remove_nodes(lab: Lab) -> None:
             raise UsageError("your nodes are kept", fix="go on with the next cell")
     else:
         print("there are no nodes to remove")
-    _resume.set_aside(lab, "chapter 01", print)
+    # The first incident runs the chapters for its cluster, which must remain the incident's.
+    for_incident = "HALAB_REPORT" in os.environ and _saved.practice(lab.settings.paths).exists()
+    if nodes or not for_incident:
+        _resume.set_aside(lab, "chapter 01", print)
     lab.down()
 
 
