@@ -11,9 +11,11 @@ from crash_test import all_ready, crash_each, happens
 
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
+from halab.core import _course
 from halab.core.errors import HalabError
 from halab.drills import until
 from halab.grading import runner, settled
+from halab.grading.report import Report
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -26,7 +28,10 @@ QUIET_CHECKS = {
     "06-drills": ("watched", "threshold"),
     "07-fencing": ("agent", "key", "key_is_secret", "watched", "own_machine", "status", "enabled"),
 }
-FILES = "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/log/apache2/*.log"
+FILES = (
+    "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/log/apache2/*.log "
+    "/var/lib/postgresql/*/main/log/*.log"
+)
 #: The drills of the chapters have left lines that would mislead.
 EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
 MOVE = """crm_resource --move --resource WebSite --node %s
@@ -39,8 +44,8 @@ NO = ("false", "no", "off", "n", "0")
 
 
 def prepare(lab: Lab, after: str, active: Node) -> None:
-    """Let this node serve, and empty the logs."""
-    if until.held(lab) != active.name:
+    """Let this node serve, and empty the logs. An optional chapter keeps its roles."""
+    if not _course.records()[after].optional and until.held(lab) != active.name:
         active.check_output(MOVE, active.name)
         until.held(lab, by=active)
     lab.each(lambda node: node.check_output(EMPTY_LOGS))
@@ -82,6 +87,8 @@ def serves(node: Node) -> bool:
 def judge(lab: Lab, after: str, *, explain: bool) -> tuple[bool, str]:
     """Return whether the incident is solved, and the verdicts as text."""
     settled.watched = lab
+    if _course.records()[after].optional:
+        return _judge_by_checks(lab, after, explain=explain)
     sacrificed, down = _sacrificed(lab), _down(lab)
     remains, details = None, ""
     if not sacrificed and not down:
@@ -95,13 +102,32 @@ def judge(lab: Lab, after: str, *, explain: bool) -> tuple[bool, str]:
         "nothing was sacrificed": sacrificed,
         "the cause is gone: the service survives a crash of each node": remains,
     }
+    return remains == "", _text(verdicts, details if explain else "")
+
+
+def _judge_by_checks(lab: Lab, chapter: str, *, explain: bool) -> tuple[bool, str]:
+    """An optional chapter has another service, and its own checks know how to test that."""
+    sacrificed, remains, details = _sacrificed(lab, website=False), None, ""
+    if not sacrificed:
+        with runner.temporary_folder() as folder:
+            details = _failures(runner.run([chapter], folder / "report.json"))
+        remains = "some of them fail" if details else ""
+    verdicts = {
+        "nothing was sacrificed": sacrificed,
+        f"the cause is gone: the checks of {chapter} pass": remains,
+    }
+    return remains == "", _text(verdicts, details if explain else "")
+
+
+def _text(verdicts: dict[str, str | None], details: str) -> str:
+    """Each verdict is what was seen: empty if it passed, and None if it was not tried."""
     lines = []
     for title, seen in verdicts.items():
         word = "not tried" if seen is None else "failed" if seen else "passed"
         lines += [f"{word:10}{title}", *([f"{'':10}seen: {seen}"] if seen else [])]
-    if explain and details:
+    if details:
         lines += ["", "What the checks of the chapters say:", textwrap.indent(details, "  ")]
-    return remains == "", "\n".join(lines)
+    return "\n".join(lines)
 
 
 def _down(lab: Lab) -> str:
@@ -127,16 +153,16 @@ def _down(lab: Lab) -> str:
     return "" if happens(lambda: not complaint(), 25) else complaint()
 
 
-def _sacrificed(lab: Lab) -> str:
+def _sacrificed(lab: Lab, *, website: bool = True) -> str:
     """What the student has given up to get the page back. No incident's fault does any of this."""
     found: list[str] = []
     for node in lab:
         with suppress(HalabError):  # a node that does not answer fails the first verdict
-            found += _sacrificed_on(node)
+            found += _sacrificed_on(node, website=website)
     return "; ".join(dict.fromkeys(found))
 
 
-def _sacrificed_on(node: Node) -> list[str]:
+def _sacrificed_on(node: Node, *, website: bool) -> list[str]:
     cib = pacemaker.cib(node)
     options = effective.options(node, cib)
     fencing = options.get("fencing-enabled", options.get("stonith-enabled", "true"))
@@ -149,7 +175,7 @@ def _sacrificed_on(node: Node) -> list[str]:
         "the cluster ignores quorum": options.get("no-quorum-policy") == "ignore",
         "a minority would have quorum": votes is not None and votes < majority,
         "the resource ClusterIP is gone": "ClusterIP" not in names,
-        "the resource WebSite is gone": "WebSite" not in names,
+        "the resource WebSite is gone": website and "WebSite" not in names,
         f"systemd runs Apache on {node.name}, behind the cluster's back": (
             node.run("systemctl is-active apache2").ok
         ),
@@ -165,11 +191,19 @@ def _findings(lab: Lab) -> str:
     with runner.temporary_folder() as folder:
         runner.run(whole, folder / "report.json")
         report = runner.run(parts, folder / "report.json", only=only, separately=True)
-    found = []
+    return _failures(report)
+
+
+def _failures(report: Report) -> str:
+    """The checks that failed, or could not look. Raises HalabError for one without a verdict."""
+    found, skipped = [], []
     for chapter in report.chapters:
         for check in chapter.checks:
             if check.verdict == "error":
                 raise HalabError(f"the check {check.id} has no verdict: {check.message}")
+            text = f"{check.title}\n{textwrap.indent(check.message, '  ')}"
             if check.verdict == "failed":
-                found.append(f"{check.title}\n{textwrap.indent(check.message, '  ')}")
-    return "\n".join(found)
+                found.append(text)
+            elif check.verdict == "skipped":
+                skipped.append(text)
+    return "\n".join(found or skipped)

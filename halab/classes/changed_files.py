@@ -46,7 +46,7 @@ def checksums(image: Path) -> dict[str, str]:
     lists = {}
     for path in (image / "rootfs/var/lib/dpkg/info").glob("*.md5sums"):
         lists[path.stem.partition(":")[0]] = path.read_text()
-    for path in (image / "repo").glob("*.deb"):
+    for path in (image / "repo").rglob("*.deb"):
         package = path.name.partition("_")[0]
         if package not in lists:
             done = run_here("dpkg-deb", "--info", str(path), "md5sums", timeout=60)

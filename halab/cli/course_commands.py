@@ -220,11 +220,12 @@ def _run_inside(
     from halab.grading.report import summary
 
     left_out = [name for name in asked if name not in names]
-    if left_out:
-        screen.print(
-            "left out, because this lab has no hypervisor and network of its own: "
-            + ", ".join(left_out)
-        )
+    because: dict[str, list[str]] = {}
+    for name in left_out:
+        lacks = chapters._other_settings(name, lab.settings) or "hypervisor and network of its own"
+        because.setdefault(lacks, []).append(name)
+    for lacks, some in because.items():
+        screen.print(f"left out, because this lab has no {lacks}: {', '.join(some)}")
     with only_run(lab):
         anew = asked[0] == chapters.names()[0] and lab.settings.capabilities.makes_nodes
         if anew:

@@ -29,6 +29,7 @@ from halab.core.errors import HalabError, UsageError
 from halab.core.files import full_path
 from halab.core.locks import held
 from halab.core.settings import load
+from halab.course import _packages
 from halab.host import _saved, student_side
 from halab.host.broker import Client
 from halab.host.lab_host import Host
@@ -298,6 +299,9 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
     """
     if start and not current().host.inside and (code := _resume_inside(started_host())):
         sys.exit(code)
+    if not current().host.inside:
+        as_root()
+        _packages.serve(current().host)
     enter(machine=machine)
     _papermill_paths.check(command)
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])

@@ -25,6 +25,7 @@ from halab.core.files import caller
 from halab.core.locks import only_one
 from halab.core.paths import IN_CHECKOUT, WRITABLE
 from halab.core.settings import PREFIX, Settings, load
+from halab.course import _packages
 from halab.desk import proxy
 from halab.host import _saved, student_side, system_host
 from halab.host.lab_host import Host, readable
@@ -161,6 +162,7 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     nsenter ignores it; the command inside handles it again (`handle_signals`).
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    _packages.serve(host)
     command = _command_inside(host, *argv, machine=machine)
     with subprocess.Popen(command, pass_fds=host.lock) as nsenter:
         received = forward_signals(nsenter.pid)

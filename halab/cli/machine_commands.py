@@ -17,9 +17,10 @@ from halab.core.errors import ImageError, UsageError
 from halab.core.files import caller
 from halab.core.paths import IN_CHECKOUT, ROOT
 from halab.core.settings import PREFIX, Settings, load
+from halab.course import chapters
 from halab.host.lab_host import Host, readable
 from halab.lab.engines.selection import engine_for
-from halab.lab.images import archive
+from halab.lab.images import _chapter_packages, archive
 from halab.lab.images.root_file_system import Image
 from halab.lab.lab import current
 
@@ -98,19 +99,23 @@ def _print_settings(settings: Settings, *, as_json: bool) -> None:
     "--export", "target", type=FILE, help="write the image to this file, for other machines"
 )
 @click.option("--import", "source", type=FILE, help="take the image from this file")
-def image(as_json: bool, target: Path | None, source: Path | None) -> int:
+@click.option("--chapter", help='also download the packages of this optional chapter, or of "all"')
+def image(as_json: bool, target: Path | None, source: Path | None, chapter: str = "") -> int:
     """Build the image that the nodes start from.
 
     Does nothing if the image is built already. In a checkout, an exported file also holds all that
-    `make setup` downloads. With it, a machine without a network can set up a lab.
+    `make setup` and the chapters download. With it, a machine without a network can set up a lab.
 
     Example: halab image --export class.tar.gz
     """
     if target and not target.absolute().parent.is_dir():
         raise UsageError(f"no such folder: {target.parent}", fix="name another FILE")
+    golden = Image(load())
+    names = [chapters.named(chapter)] if chapter and chapter != "all" else []
+    if target or chapter == "all":
+        names = [one for one in chapters.names() if not chapters._other_settings(one, load())]
     as_root()
     screen.stderr = as_json
-    golden = Image(load())
     engine = engine_for(Host(golden.settings))
     with readable():
         if source:
@@ -119,6 +124,9 @@ def image(as_json: bool, target: Path | None, source: Path | None) -> int:
             require_for_image(golden.settings)
             build(golden)
         engine.prepare(golden, build)
+        for name in names:
+            record = chapters._records()[name]
+            _chapter_packages.fetch(golden.folder, golden.settings, record, printer())
         if target:
             _export(golden, target.absolute())
     about = {"folder": str(golden.folder), **golden.about}

@@ -43,6 +43,8 @@ class Status:
     `devices`: ids of the resources that are fence devices.
     `known`: names of all nodes in the configuration, online or not.
     `unclean`: names of the nodes that may still run resources, as far as the cluster knows.
+    `promoted`: (resource id, node) for each instance of a clone that has the promoted role.
+    `promotable`: ids of the resources whose instances have such roles.
     """
 
     dc: str | None
@@ -57,6 +59,14 @@ class Status:
     devices: tuple[str, ...] = ()
     known: tuple[str, ...] = ()
     unclean: tuple[str, ...] = ()
+    promoted: tuple[tuple[str, str], ...] = ()
+    promotable: tuple[str, ...] = ()
+
+    def _label(self, resource: str, node: str) -> str:
+        """What a picture calls a resource on a node: with its role, if it has one."""
+        if resource not in self.promotable:
+            return resource
+        return f"{resource} ({'promoted' if (resource, node) in self.promoted else 'unpromoted'})"
 
     @property
     def ready(self) -> tuple[str, ...]:
@@ -153,7 +163,17 @@ def parse_status(text: str) -> Status:
         devices=_values(root, ".//resource[starts-with(@resource_agent, 'stonith:')]/@id"),
         known=_node_names(root),
         unclean=_node_names(root, "[@unclean='true']"),
+        promoted=_promoted(root),
+        promotable=_values(root, ".//clone[@multi_state='true']//resource/@id"),
     )
+
+
+def _promoted(root: Element) -> tuple[tuple[str, str], ...]:
+    found = []
+    for resource in root.iterfind(".//resource[@role='Promoted']"):
+        for node in resource.iterfind("node"):
+            found.append((resource.get("id", ""), node.get("name", "")))
+    return tuple(sorted(found))
 
 
 def _fail_counts(root: Element) -> list[str]:

@@ -11,7 +11,7 @@ from functools import lru_cache
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
@@ -55,6 +55,8 @@ class Record(BaseModel):
     nodes: int = Field(2, ge=2, le=16)
     breaks: bool = False
     fresh: bool = False
+    rebuilds: bool = False
+    settings: dict[Literal["release", "bridge_type"], str] = {}
     minutes: int = Field(0, ge=0, le=120)
     evidence: tuple[NodePath, ...] = ()
     shortcuts: tuple[str, ...] = ()

@@ -57,7 +57,8 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
     settled._let_transition_end(third)
     with record.changing(lab.settings.paths) as found:
         found[:] = [one for one in found if one.name != incident.name]
-        found.append(Attempt(name=incident.name, seed=seed, started=started))
+        watched = not _course.records()[incident.after].optional
+        found.append(Attempt(name=incident.name, seed=seed, started=started, watched=watched))
     return ticket(lab, incident, found[-1])
 
 
@@ -137,7 +138,8 @@ def timeline(attempt: Attempt, end: float, *, solved: bool) -> str:
     ends = [at for at, _ in served[1:]] + [end]
     gone = sum(until - at for (at, node), until in zip(served, ends, strict=False) if not node)
     took = f"time to repair {_clock(end - attempt.started)}; " if solved else ""
-    return "\n".join([*lines, f"{took}without the page {_clock(gone)}; hints {attempt.hints}"])
+    took += f"without the page {_clock(gone)}; " if attempt.watched else ""
+    return "\n".join([*lines, f"{took}hints {attempt.hints}"])
 
 
 def _clock(length: float) -> str:

@@ -11,7 +11,7 @@ from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
 from halab.core.timeouts import eventually, seconds
-from halab.course import _resume, chapters, prerequisites
+from halab.course import _packages, _resume, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
 from halab.host import _saved
@@ -43,10 +43,16 @@ def begin(
     lab = current(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
         print(SLOW)
+    if own.optional:
+        chapters.possible([own.name], lab.settings)
+    if own.rebuilds and _packages.begun(lab, own):
+        print(f'This chapter has begun here. Go on, or start over with halab.reset("{chapter}").')
+        return lab
     for record in before:
         _require(lab, prerequisites._result_of(record), chapters.number(record.name), chapter)
     if before:
         _mutual_ssh.allow(lab)
+    _packages.offer(lab, own)
     result = prerequisites._result_of(own)
     with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
         if prerequisites._is_observed(own) and not result.missing(lab):

@@ -160,8 +160,13 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
         needs = records[name].capabilities if name in records else ()
         lacks = [need for need in needs if not getattr(capabilities, need)]
         lacking += lacks
-        if not lacks:
+        if not lacks and not _other_settings(name, settings):
             left.append(name)
+    if chosen and not left and not lacking:
+        raise UsageError(
+            f"this lab cannot run {chosen[0]}: it needs {_other_settings(chosen[0], settings)}",
+            fix="start another lab with that setting, or leave this chapter out",
+        )
     if chosen and not left:
         if capabilities.private_host:
             missing = f"{', '.join(lacking)}, which the engine {settings.engine} lacks"
@@ -174,6 +179,14 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
             fix=f"halab run --from {ANYWHERE[0]} --to {ANYWHERE[-1]}",
         )
     return left
+
+
+def _other_settings(name: str, settings: Settings) -> str:
+    """The settings that a chapter needs and this lab lacks, as text."""
+    needs = _records()[name].settings if name in _records() else {}
+    return ", ".join(
+        f"{key}={value}" for key, value in needs.items() if getattr(settings, key) != value
+    )
 
 
 def require_nodes(chosen: list[str], nodes: int) -> None:

@@ -44,6 +44,8 @@ crm_attribute --name startup-fencing --update false
 crm_attribute --name dc-deadtime --update 2s
 systemctl start --job-mode=ignore-dependencies corosync
 systemctl start --job-mode=ignore-dependencies pacemaker"""
+_AUTHKEY = "/etc/corosync/authkey"
+_IF_STARTED = "! pidof corosync || systemctl restart corosync"
 _AS_BEFORE = """crm_attribute --name dc-deadtime --update %s &&
 crm_attribute --name startup-fencing --delete"""
 
@@ -107,22 +109,27 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
         _take_from_cache(lab, name)
     lab.each(lambda node: node.define())
     lab.up(line)
+    records = chapters._way_to(done[-1].stem)
+    code = _course.code(records[-1].code) if records[-1].code.exists() else None
     if key := _renew(lab, stonith.KEY):
         FenceDevice(lab).start(key)
-        _start_at_once(lab)
-    records = chapters._way_to(done[-1].stem)
+        # A new key can split a running cluster for a moment, and this one would then fence a node.
+        # Its nodes wait after a boot, so corosync has seldom started yet.
+        _renew(lab, _AUTHKEY)
+        lab.each(lambda node: node.check_output(_IF_STARTED))
+        getattr(code, "booted", _start_at_once)(lab)
+    lasting = records[-1:] if records[-1].rebuilds else records
     eventually(
-        lambda: not any(prerequisites._result_of(one).missing(lab) for one in records),
+        lambda: not any(prerequisites._result_of(one).missing(lab) for one in lasting),
         within="election",
         retry=(HalabError,),
         what=f"the lab is at the end of {done[-1].stem} again",
     )
-    if records[-1].code.exists():  # a boot may start more than the chapter had started
-        getattr(_course.code(records[-1].code), "restored", lambda lab: None)(lab)
+    getattr(code, "restored", lambda lab: None)(lab)  # a boot may start more than the chapter had
     daemons = {daemon for record in records for daemon in record.daemons}
     if "pacemaker" in daemons:  # before that, its first election would only cost time
         _resume.until_settled(lab)
-    if "corosync" in daemons and _renew(lab, corosync.key_file(lab.nodes[0])):
+    if "corosync" in daemons and not key and _renew(lab, corosync.key_file(lab.nodes[0])):
         lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
 
 

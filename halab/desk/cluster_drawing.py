@@ -35,7 +35,8 @@ STATES = {
 class Box:
     """What the picture shows of a node.
 
-    `state` is a key of STATES. `sight` says whether the node holds the virtual IP.
+    `state` is a key of STATES. `sight` says whether the node holds the virtual IP, and `further`
+    are its addresses besides that one and its own.
     """
 
     name: str
@@ -44,6 +45,7 @@ class Box:
     dc: bool
     resources: tuple[str, ...]
     sight: Sight
+    further: tuple[str, ...] = ()
 
 
 def cluster(lab: Lab, seen: Status | None) -> Picture:
@@ -62,8 +64,10 @@ def _box(node: Node, seen: Status | None, sight: Sight) -> Box:
         state = "no cluster"
         if seen and node.name in seen.online:
             state, dc = "online", seen.dc == node.name
-            resources = [name for name, nodes in seen.resources.items() if node.name in nodes]
-    return Box(node.name, str(node.address), state, dc, tuple(resources), sight)
+            here = [name for name, nodes in seen.resources.items() if node.name in nodes]
+            resources = [seen._label(name, node.name) for name in here]
+    further = node.lab._further_addresses(node)
+    return Box(node.name, str(node.address), state, dc, tuple(resources), sight, further)
 
 
 def describe(boxes: list[Box], virtual_ip: str) -> str:
@@ -84,6 +88,8 @@ def describe(boxes: list[Box], virtual_ip: str) -> str:
         facts.append(f"{name} runs on {' and '.join(nodes)}.")
     for sight, verb in ((Sight.HELD, "holds"), (Sight.UNKNOWN, "may hold")):
         facts += [f"Node {box.name} {verb} {virtual_ip}." for box in boxes if box.sight is sight]
+    held = sorted((address, box.name) for box in boxes for address in box.further)
+    facts += [f"Node {name} holds {address}." for address, name in held]
     return " ".join(facts)
 
 
@@ -154,7 +160,7 @@ def _labels(box: Box, virtual_ip: str, width: float) -> list[tuple[str, str]]:
         labels.append((holds if text_width(holds) < width - 14 else "virtual IP", SERIES[1]))
     elif box.sight is Sight.UNKNOWN:
         labels.append(("IP unknown", OFF))
-    return labels
+    return labels + [(address, SERIES[1]) for address in box.further]
 
 
 def shortened(text: str, width: float, weight: str = "normal") -> str:

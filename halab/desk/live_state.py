@@ -30,7 +30,7 @@ class NodeView:
 
     `power` is libvirt's state or `unknown`, `sight` says whether the node holds the virtual IP,
     `members` and `quorate` are corosync's view on that node, `status` is pacemaker's. `at` is in
-    seconds of the monotonic clock.
+    seconds of the monotonic clock. `further` are its addresses besides its own and the virtual IP.
     """
 
     power: str = "unknown"
@@ -39,6 +39,7 @@ class NodeView:
     quorate: bool | None = None
     status: Status | None = None
     at: float = field(default_factory=time.monotonic)
+    further: tuple[str, ...] = ()
 
 
 NEVER = NodeView(at=float("-inf"))
@@ -56,6 +57,7 @@ def observe(node: Node) -> NodeView:
     sight = node.lab.sight(node)
     if power != "running":
         return NodeView(power, sight)
+    further = node.lab._further_addresses(node)
     members, quorate, status = None, None, None
     try:
         members = tuple(corosync.joined(node))
@@ -63,7 +65,7 @@ def observe(node: Node) -> NodeView:
         status = pacemaker.status(node)
     except HalabError:  # no answer, or the cluster does not run there: what is missing stays None
         pass
-    return NodeView(power, sight, members, quorate, status)
+    return NodeView(power, sight, members, quorate, status, further=further)
 
 
 class Poller:
@@ -161,7 +163,8 @@ def _node(
         silent = round(now - last.at)
     resources = []
     if status:
-        resources = [name for name, nodes in status.resources.items() if node.name in nodes]
+        here = [name for name, nodes in status.resources.items() if node.name in nodes]
+        resources = [status._label(name, node.name) for name in here]
     return {
         "name": node.name,
         "address": str(node.address),
@@ -172,6 +175,7 @@ def _node(
         "members": view.members,
         "quorate": view.quorate,
         "resources": resources,
+        "further": list(view.further),
         "silent": silent,
     }
 

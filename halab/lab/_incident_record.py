@@ -34,6 +34,8 @@ class Attempt(BaseModel):
     served: list[tuple[float, str | None]] = []
     #: A check crashes nodes. So its outages do not count, and the logs are read before the first.
     checking: bool = False
+    #: False on the cluster of an optional chapter, where one node's page is not the service.
+    watched: bool = True
     logged: list[str] = []
     debriefing: str = ""
 
@@ -71,7 +73,9 @@ def watch(settings: Settings, ended: threading.Event) -> None:
     while not ended.wait(1):
         with suppress(HalabError, OSError):
             attempt = current(settings.paths)
-            if not attempt or attempt.checking or _saved.stopped(settings.paths).exists():
+            if not attempt or not attempt.watched or attempt.checking:
+                continue
+            if _saved.stopped(settings.paths).exists():
                 continue
             node = ask(f"http://{settings.virtual_ip}/", 2)
             if not attempt.served or attempt.served[-1][1] != node:

@@ -172,6 +172,15 @@ class Lab:
             return Sight.UNKNOWN
         return Sight.HELD if str(address or self.virtual_ip) in seen else Sight.NOT_HELD
 
+    def _further_addresses(self, node: Node) -> tuple[str, ...]:
+        """A node's addresses besides its own and the virtual IP, observed from outside."""
+        try:
+            seen = node.seen_addresses or {}
+        except HalabError:
+            return ()
+        usual = (str(node.address), str(self.virtual_ip))
+        return tuple(sorted(one for one in seen if one not in usual and not one.startswith("127.")))
+
     def holder(self) -> str | None:
         """Return the name of the one node that holds the virtual IP, observed from outside.
 

@@ -75,7 +75,8 @@ def work(lab, names, seed):
     """Take incidents from the list until it is empty. Returns whether all were good."""
     good = True
     try:
-        expect(0, halab(lab, "reset", "08"))  # so that each start is timed from kept disks
+        if any(find(name).after == "07-fencing" for name in names):
+            expect(0, halab(lab, "reset", "08"))  # so that each start is timed from kept disks
         while names:
             name, began = names.pop(0), time.monotonic()
             try:

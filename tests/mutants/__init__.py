@@ -13,6 +13,7 @@ or more, so they run only at their own stage.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from halab.access.addresses import Sight
@@ -194,7 +195,18 @@ def everywhere(lab: Lab, command: str, *args: object) -> None:
     lab.each(lambda node: node.check_output(command, *args))
 
 
+@contextmanager
+def edited(nodes, path, script, then="true"):
+    """Change a file on these nodes with sed(1) during the block, and run `then` before and after."""
+    for node in nodes:
+        node.check_output(f"cp {path} /root/before; sed -i %s {path}; {then}", script)
+        assert not node.run(f"cmp {path} /root/before").ok, f"{script} changes nothing"
+    yield
+    for node in nodes:
+        node.check_output(f"cp /root/before {path}; {then}")
+
+
 # Each module registers its own mutants.
 from tests.mutants import environment, corosync, pacemaker, virtual_ip, apache  # noqa: E402, F401, I001
 from tests.mutants import boot, spares, operations, reported, drills, fencing  # noqa: E402, F401
-from tests.mutants import incidents, exam  # noqa: E402, F401
+from tests.mutants import incidents, exam, upkeep, balancing, database, membership  # noqa: E402, F401

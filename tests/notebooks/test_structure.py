@@ -16,7 +16,7 @@ WORDS, LINES = 90, 12
 #: Folds, which a reader opens one by one, and blocks of commands.
 NOT_PROSE = re.compile(r"<details>.*?</details>|```.*?```", re.S)
 #: A whole file in a cell.
-FILE = re.compile(r"(?<=<<EOF).*?\nEOF", re.S)
+FILE = re.compile(r"(?:(?<=<<EOF)|(?<=<<'EOF')).*?\nEOF", re.S)
 
 
 def cells(path: Path, kind: str) -> list[nbformat.NotebookNode]:

@@ -32,7 +32,7 @@ BASE = (
     "procps psmisc less vim-tiny nano python3 python3-lxml apt-utils debconf curl tree "
     "ca-certificates sudo man-db manpages"
 ).split()
-#: What the chapters install on the nodes.
+#: What the chapters install on the nodes. Optional chapters have repositories of their own.
 HEADS = [
     name
     for record in _course.read(NOTEBOOKS).values()
@@ -128,13 +128,9 @@ class Image:
     @cached_property
     def script(self) -> str:
         """The shell script that runs in the new root."""
-        course = self.settings.course
-        offered = list(OFFERED[self.settings.release])
-        for record in _course.read(NOTEBOOKS, *([course] if course else [])).values():
-            offered += record.packages if record.optional else ()
         return CUSTOMIZE.format(
             heads=" ".join(HEADS),
-            offered=" ".join(offered),
+            offered=" ".join(OFFERED[self.settings.release]),
             masked=" ".join(MASKED),
             password=CONSOLE_PASSWORD,
         )

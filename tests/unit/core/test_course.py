@@ -10,6 +10,7 @@ from halab.core.paths import PACKAGE, RUNS
 from halab.core.settings import load
 from halab.course import chapters
 from halab.grading import runner
+from halab.lab.images import _chapter_packages
 from halab.lab.images.root_file_system import Image
 
 
@@ -37,7 +38,8 @@ def test_its_record_reaches_every_table(add, settings):
     plain = Image(settings).script
     add('nodes = 5\nbreaks = true\npackages = ["haproxy"]\ncapabilities = ["has_screen"]')
     assert runner._breaks("50-toy/check") and not runner._breaks("05-apache/page")
-    assert "haproxy" in Image(load()).script and "haproxy" not in plain
+    assert Image(load()).script == plain
+    assert _chapter_packages.wanted(chapters._records()["50-toy"])
     with pytest.raises(UsageError, match="at least 5 nodes"):
         chapters.require_nodes(["50-toy"], 3)
     with pytest.raises(UsageError, match="has_screen"):

@@ -1,0 +1,164 @@
+"""What chapter 10 does behind its cells, and the drills of its checks."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from crash_test import happens, steered
+from further import address, all_back, dropped, forget_failures
+
+from halab.access.http import ask, fetch
+from halab.cluster import pacemaker
+from halab.cluster.fencing import clock
+from halab.core.errors import StudentError
+from halab.core.timeouts import eventually
+from halab.drills import until
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from trouble import Trouble
+
+__all__ = ["clock", "missing", "no_pings", "page_goes", "trouble", "until_back", "until_joined"]
+
+LOG = "/var/log/alerts.log"
+HOSTS = "crm_resource --resource Ping --%s-parameter host_list"
+#: Seconds that the exercises allow for a recovery.
+LIMIT = 30
+
+
+def has_files(lab: Lab) -> bool:
+    """Whether the student's program answers at the virtual IP."""
+    return fetch(f"http://{lab.virtual_ip}:8000/", 2)[1]
+
+
+def server(lab: Lab) -> str | None:
+    """The node that alone holds the address, if a client gets that node's page."""
+    holder = lab.holder()
+    return holder if holder == ask(f"http://{lab.virtual_ip}/", 2) else None
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """What the site lacks; empty if it serves its page and its files."""
+    seen = {"the page": bool(server(lab)), "the files at port 8000": has_files(lab)}
+    return {name: there for name, there in seen.items() if not there}
+
+
+def pingd(node: Node) -> str:
+    """The node's attribute `pingd`; empty if it has none."""
+    query = "crm_attribute --node %s --name pingd --lifetime reboot --query --quiet"
+    return node.run(query, node.name).stdout.strip()
+
+
+def until_pinged(lab: Lab) -> None:
+    """Wait until every node has reached the gateway."""
+    eventually(
+        lambda: lab.each(pingd),
+        lambda values: not {"", "0"} & set(values.values()),
+        within="resource",
+        what="every node has a pingd above 0",
+    )
+    until.idle(lab.nodes[0])
+
+
+@contextmanager
+def no_pings(*nodes: Node) -> Iterator[None]:
+    """The gateway does not answer these nodes' pings during the block."""
+    with ExitStack() as stack:
+        for node in nodes:
+            stack.enter_context(dropped(node, "icmp type echo-request"))
+        yield
+
+
+def page_goes(lab: Lab) -> bool:
+    """Wait a while for the cluster to stop the site on all nodes."""
+    first = lab.nodes[0]
+    return happens(lambda: set(lab.each(pingd).values()) == {"0"} and pacemaker.idle(first)) and (
+        not server(lab)
+    )
+
+
+def until_joined(node: Node) -> None:
+    """Wait until a node is online again, in standby or not."""
+    eventually(
+        lambda: node.name in pacemaker.status(node).online and pacemaker.idle(node),
+        within="election",
+        every=0.3,
+        retry=(StudentError,),
+        what=f"{node.name} has joined",
+    )
+
+
+def until_back(lab: Lab) -> None:
+    """Wait until a fenced node has returned."""
+    lab.close()
+    if not all_back(lab):
+        until.all_ready(lab)  # says what is missing
+    until_pinged(lab)
+
+
+# -- drills ----------------------------------------------------------------------------------------
+
+
+def tour(lab: Lab) -> dict[str, str]:
+    """Send the site to every node. Returns node -> the alerts that it wrote meanwhile.
+
+    A node that did not serve is left out.
+    """
+    before = lab.each(lambda node: node.run("cat %s", LOG).stdout)
+    home = lab.nodes.index(lab.node(server(lab) or 1))
+    served = []
+    for node in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
+        with steered(lab, node):
+            if happens(lambda here=node: _settled_on(here), LIMIT):  # type: ignore[misc]
+                served.append(node.name)
+    forget_failures(lab.nodes[0])
+
+    def alerts() -> dict[str, str]:
+        now = {name: lab.node(name).run("cat %s", LOG).stdout for name in served}
+        return {name: text.removeprefix(before[name]) for name, text in now.items()}
+
+    happens(lambda: all("Downloads" in text for text in alerts().values()), 3)
+    return alerts()
+
+
+def _settled_on(node: Node) -> bool:
+    return server(node.lab) == node.name and has_files(node.lab) and pacemaker.idle(node)
+
+
+def lose_gateway(lab: Lab) -> bool:
+    """Whether the site leaves a node whose pings get no answer."""
+    home = lab.node(server(lab) or 1)
+    with no_pings(home):
+        left = happens(lambda: server(lab) not in (None, home.name), LIMIT)
+    happens(lambda: pingd(home) not in ("", "0") and pacemaker.idle(home))
+    return left
+
+
+def kill_program(lab: Lab) -> bool:
+    """Whether the files come back after the death of the program that listens at their port."""
+    home = lab.node(server(lab) or 1)
+    home.run("fuser --kill 8000/tcp")
+    eventually(lambda: not home.run("fuser 8000/tcp").ok, within="fact", what="the program ends")
+    back = happens(lambda: has_files(lab), LIMIT)
+    if not back:
+        home.run("crm_resource --restart --resource Downloads --timeout 30s")
+    forget_failures(home)
+    return back
+
+
+# -- the diagnosis ---------------------------------------------------------------------------------
+
+
+def _ping_nobody(lab: Lab) -> None:
+    lab.nodes[0].check_output(f"{HOSTS} --parameter-value %s", "set", address(lab, 254))
+    page_goes(lab)
+
+
+def _ping_the_gateway(lab: Lab) -> bool:
+    first = lab.nodes[0]
+    broken = first.run(HOSTS, "get").stdout.strip() == address(lab, 254)
+    if broken:
+        first.check_output(f"{HOSTS} --parameter-value %s", "set", lab.settings.host_address)
+    happens(lambda: not missing(lab) and pacemaker.idle(first))
+    return broken
+
+
+trouble = Trouble("stranded", missing, _ping_nobody, _ping_the_gateway)

@@ -1,0 +1,298 @@
+"""What chapter 11 does behind its cells, and the drills of its checks."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from threading import Event
+
+import lanes
+from crash_test import happens
+from further import all_back, at_address, dropped, forget_failures
+
+from halab.access.http import ask
+from halab.cluster import pacemaker
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import eventually, stays
+from halab.desk.colours import BAD, GOOD, OFF
+from halab.desk.picture import Picture
+from halab.drills import until
+from halab.drills.history import History
+from halab.drills.probe import Probe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from trouble import Trouble
+
+#: The last number of keepalived's address.
+VRRP = 200
+PAGE = "/var/www/html/index.html"
+#: Seconds: a client waits so long for a page; a restart keeps a back end away so long.
+PATIENCE, AWAY = 2, 1.5
+#: Who moves an address -> what a client saw there.
+Both = dict[str, History]
+
+
+def servers(lab: Lab) -> set[str | None]:
+    """Who answers a few requests in a row; None stands for a request without a page."""
+    return {ask(f"http://{lab.virtual_ip}/", PATIENCE) for _ in range(3 * len(lab.nodes))}
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """The nodes that get no requests at the virtual IP."""
+    seen = servers(lab)
+    return {node.name: "gets no requests" for node in lab if node.name not in seen}
+
+
+def until_balanced(lab: Lab) -> None:
+    """Wait until every node gets requests."""
+    what = "every node gets requests"
+    eventually(lambda: missing(lab), lambda idle: not idle, within="resource", every=0.3, what=what)
+
+
+def until_everywhere(lab: Lab, resource: str) -> None:
+    """Wait until the cluster runs a resource on every node."""
+    first = lab.nodes[0]
+    eventually(
+        lambda: pacemaker.status(first).resources.get(resource, ()),
+        lambda places: len(places) == len(lab.nodes),
+        within="resource",
+        retry=(StudentError,),
+        what=f"{resource} runs on every node",
+    )
+    until.idle(first)
+
+
+@contextmanager
+def banned(clone: str, node: Node) -> Iterator[None]:
+    """Let the cluster stop a clone on one node during the block."""
+    command = "crm_resource --%s --resource %s --node %s && crm_resource --wait --timeout 30s"
+    try:
+        node.run(command, "ban", clone, node.name)
+        yield
+    finally:
+        node.run(command, "clear", clone, node.name)
+
+
+# -- back ends that fail ---------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Requests:
+    """(seconds, whether it got a page) for each request of a drill."""
+
+    sent: list[tuple[float, bool]]
+
+    def __repr__(self) -> str:
+        return f"{self.failed or 'none'} of {len(self.sent)} requests failed"
+
+    @property
+    def failed(self) -> int:
+        return sum(not good for _, good in self.sent)
+
+    @classmethod
+    def of(cls, history: History) -> "Requests":
+        return cls([(one.sent - history.fault_at, bool(one.node)) for one in history.samples])
+
+    def lane(self, title: str) -> lanes.Lane:
+        return lanes.Lane(title, [(at, "a page" if ok else "failed") for at, ok in self.sent])
+
+
+def restart_each(lab: Lab) -> Requests:
+    """Stop each back end for a moment, while a client sends requests."""
+    until_balanced(lab)
+    with Probe(lab, timeout=PATIENCE) as probe:
+        probe.mark("first stop")
+        for node in lab:
+            with banned("WebClone", node):
+                Event().wait(AWAY)  # the length of the fault
+            happens(lambda back=node: _serves_again(probe, back), 20)  # type: ignore[misc]
+    return Requests.of(probe.history)
+
+
+def _serves_again(probe: Probe, node: Node) -> bool:
+    return any(one.node == node.name for one in probe.history.samples[-6:])
+
+
+def crash_one(lab: Lab) -> Requests:
+    """Let a back end accept requests, and die before it answers them."""
+    victim = lab.nodes[-1]
+    until_balanced(lab)
+    with Probe(lab, timeout=PATIENCE) as probe:
+        probe.mark("Apache hangs, then dies")
+        victim.check_output("killall -STOP apache2; sleep 0.4; killall -KILL apache2")
+    happens(lambda: pacemaker.status(victim).failures, 15)
+    forget_failures(victim)
+    happens(lambda: not missing(lab))
+    return Requests.of(probe.history)
+
+
+def break_a_page(lab: Lab) -> bool:
+    """Whether clients get only good pages soon after one back end has begun to refuse them."""
+    victim = lab.nodes[-1]
+    mode = victim.check_output("stat --format %%a %s", PAGE).strip()
+    try:
+        victim.check_output("chmod 600 %s", PAGE)
+        return happens(lambda: servers(lab) == {node.name for node in lab.nodes[:-1]}, 12)
+    finally:
+        victim.run("chmod %s %s", mode, PAGE)
+        happens(lambda: not missing(lab))
+
+
+def draw_requests(drills: dict[str, Requests]) -> Picture:
+    """Draw one lane of requests for each drill."""
+    titles = {f"{name}: {seen!r}": seen for name, seen in drills.items()}
+    drawn = [seen.lane(title) for title, seen in titles.items()]
+    sentence = f"Each back end restarts once. Requests {'; '.join(titles)}."
+    return lanes.picture(sentence, drawn, {"a page": GOOD, "failed": BAD}, "the first stop")
+
+
+# -- pacemaker's address, and keepalived's ---------------------------------------------------------
+
+
+def addresses(lab: Lab) -> dict[str, Lab]:
+    """Who moves an address -> the lab with that address."""
+    return {"pacemaker": lab, "keepalived": at_address(lab, VRRP)}
+
+
+def both_on_one_node(lab: Lab) -> Node:
+    """Move pacemaker's address to the holder of keepalived's, and return that node."""
+    other = addresses(lab)["keepalived"]
+
+    def steady() -> str | None:
+        """A node that has just returned takes the address back after three packets."""
+        first = other.holder()
+        last = stays(other.holder, lambda name: name == first, samples=10, every=0.5)
+        return first if first == last else None
+
+    name = eventually(steady, within="resource", what=f"one node keeps {other.virtual_ip}")
+    node = lab.node(str(name))
+    if lab.holder() != node.name:
+        node.check_output("crm_resource --move --resource ClusterIP --node %s", node.name)
+        until.held(lab, by=node)
+        node.check_output("crm_resource --clear --resource ClusterIP")
+    until.idle(node)
+    return node
+
+
+@contextmanager
+def _watched(lab: Lab) -> Iterator[dict[str, Probe]]:
+    """Request the page at both addresses. The block begins with its fault."""
+    one, other = (Probe(side, every=0.1, holders=True) for side in addresses(lab).values())
+    with one, other:
+        for probe in (one, other):
+            until.served(probe)
+        Event().wait(1)  # so that the picture shows the time before the fault
+        one.mark("fault")
+        other.mark("fault")
+        yield {"pacemaker": one, "keepalived": other}
+
+
+def _until_whole(lab: Lab) -> None:
+    lab.close()
+    if not all_back(lab):
+        until.all_ready(lab)  # says what is missing
+    until_everywhere(lab, "Proxy")
+    until_balanced(lab)
+
+
+def power_cut(victim: Node) -> Both:
+    """Cut the power of the node that holds both addresses."""
+    lab = victim.lab
+    try:
+        with _watched(lab) as probes:
+            victim.power_off()
+            until.held(lab, other_than=victim)
+            for probe in probes.values():
+                until.served(probe)
+    finally:
+        with suppress(HalabError):  # the fence device may start it at this moment
+            victim.start()
+    _until_whole(lab)
+    return {name: probe.history for name, probe in probes.items()}
+
+
+def partition(victim: Node) -> Both:
+    """Cut the node that holds both addresses off from the other nodes."""
+    lab, alone = victim.lab, [victim.name]
+    others = [node.name for node in lab if node is not victim]
+    with _watched(lab) as probes, lab.network.dropping((alone, others), (others, alone)):
+        until.held(lab, other_than=victim)
+    _until_whole(lab)
+    return {name: probe.history for name, probe in probes.items()}
+
+
+def drop_vrrp(lab: Lab) -> Both:
+    """Drop only the VRRP packets, for some seconds."""
+    other = addresses(lab)["keepalived"]
+    with _watched(lab) as probes, ExitStack() as filters:
+        for node in lab:
+            filters.enter_context(dropped(node, "ip protocol vrrp"))
+        happens(lambda: probes["keepalived"].doubles, 15)
+        Event().wait(3)  # the length of the fault
+    until.held(other)
+    return {name: probe.history for name, probe in probes.items()}
+
+
+def stop_proxy(lab: Lab) -> dict[str, bool]:
+    """For each address: whether it leaves a node on which the cluster stops HAProxy."""
+    sides = addresses(lab)
+    # Without keepalived, we still test the other address.
+    victim = both_on_one_node(lab) if sides["keepalived"].holder() else lab.node(until.held(lab))
+
+    def left() -> dict[str, bool]:
+        return {name: one.holder() not in (None, victim.name) for name, one in sides.items()}
+
+    with banned("ProxyClone", victim):
+        happens(lambda: all(left().values()), 12)
+        found = left()
+    happens(lambda: not missing(lab))
+    return found
+
+
+def gaps(drill: Both) -> dict[str, float]:
+    """The longest time without a page at each address, in seconds."""
+    return {name: history.longest for name, history in drill.items()}
+
+
+def most_holders(drill: Both) -> dict[str, int]:
+    """The largest number of nodes that held each address at one moment."""
+    return {name: max(len(one.holders) for one in h.observations) for name, h in drill.items()}
+
+
+def draw_race(drill: Both) -> Picture:
+    """Draw the requests at both addresses."""
+    titles = {name: f"{name}: no page for {gap:.1f} s" for name, gap in gaps(drill).items()}
+    drawn = [Requests.of(drill[name]).lane(title) for name, title in titles.items()]
+    sentence = f"A power cut of the holder of both addresses. {'; '.join(titles.values())}."
+    return lanes.picture(sentence, drawn, {"a page": GOOD, "failed": BAD}, "the power cut")
+
+
+def draw_holders(drill: Both, fault: str) -> Picture:
+    """Draw how many nodes held each address."""
+    colours = {"no holder": OFF, "one holder": GOOD, "several holders": BAD}
+    drawn = []
+    for name, history in drill.items():
+        events = [(one.at, list(colours)[min(len(one.holders), 2)]) for one in history.observations]
+        double = f"several holders for {history.double_seconds:.1f} s"
+        title = f"{name}: {double if history.doubles else 'never several holders'}"
+        drawn.append(lanes.Lane(title, lanes.since(history.fault_at, events)))
+    sentence = f"The holders of 2 addresses. {'; '.join(lane.title for lane in drawn)}."
+    return lanes.picture(sentence, drawn, colours, fault)
+
+
+# -- the diagnosis ---------------------------------------------------------------------------------
+
+
+def _hide_a_page(lab: Lab) -> None:
+    lab[2].check_output("chmod 600 %s", PAGE)
+    happens(lambda: None not in servers(lab), 12)
+
+
+def _show_the_page(lab: Lab) -> bool:
+    broken = not lab[2].run("runuser -u www-data -- test -r %s", PAGE).ok
+    if broken:
+        lab[2].check_output("chmod 644 %s", PAGE)
+    until_balanced(lab)
+    return broken
+
+
+trouble = Trouble("lopsided", missing, _hide_a_page, _show_the_page)

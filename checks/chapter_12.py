@@ -1,0 +1,234 @@
+"""What chapter 12 does behind its cells, and the drill of its checks."""
+
+import secrets
+import time
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass
+from statistics import median
+from threading import Event
+
+import lanes
+from crash_test import happens
+from further import address, dropped, forget_failures
+from writer import Writer, query
+
+from halab.cluster import pacemaker
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import eventually
+from halab.desk.colours import BAD, GOOD, OFF, SERIES
+from halab.desk.picture import Picture
+from halab.drills import until
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from trouble import Trouble
+
+#: The last number of the primary's address.
+PRIMARY = 201
+BIN, DATA = "/usr/lib/postgresql/17/bin", "/var/lib/postgresql/17/main"
+PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D /etc/postgresql/17/main -l /tmp/postgresql.log"
+#: The agent refuses a server that has crashed. A start recovers its data, and a stop is clean.
+RECOVER = f"cd /; systemctl -q is-active pacemaker || {{ {PG_CTL} start && {PG_CTL} stop; }}"
+#: The old data goes only when the copy is whole.
+COPY = f"""set -e; cd /; rm -rf {DATA}.new
+runuser -u postgres -- pg_basebackup -h %s -D {DATA}.new --checkpoint fast
+runuser -u postgres -- touch {DATA}.new/standby.signal
+rm -rf {DATA}; mv {DATA}.new {DATA}
+systemctl start pacemaker"""
+#: Seconds for which the standbys get nothing before the power cut.
+BEHIND = 2
+#: Seconds in which the client must be able to write again.
+LIMIT = 75
+COLOURS = {"acknowledged": GOOD, "acknowledged, and lost": BAD, "unknown": SERIES[2], "failed": OFF}
+
+
+def streaming(lab: Lab) -> list[str]:
+    """The standbys that follow the primary, as the primary says. Raises StudentError."""
+    sql = "select application_name from pg_stat_replication where state = 'streaming' order by 1"
+    return [row[0] for row in query(address(lab, PRIMARY), sql)]
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """What the database lacks; empty if all other nodes follow the primary."""
+    try:
+        names = streaming(lab)
+    except StudentError as error:
+        return {"the primary": error.seen}
+    return {} if len(names) == len(lab.nodes) - 1 else {"standbys that stream": names}
+
+
+def primary(lab: Lab) -> Node:
+    """The node that answers at the primary's address. Raises StudentError."""
+    return lab.node(query(address(lab, PRIMARY), "show cluster_name")[0][0])
+
+
+def until_whole(lab: Lab) -> None:
+    """Wait until all standbys stream, and the agent would promote each of them."""
+    what = "a primary, and all other nodes stream from it"
+    eventually(lambda: missing(lab), lambda seen: not seen, within="election", every=0.5, what=what)
+    server = primary(lab)
+    score = "crm_attribute --node %s --promotion Db --lifetime forever --query --quiet"
+
+    def scores() -> dict[str, str]:
+        return {node.name: server.run(score, node.name).stdout.strip() for node in lab}
+
+    eventually(
+        scores,
+        lambda seen: all(value.isdigit() and int(value) > 1 for value in seen.values()),
+        within="resource",
+        every=0.5,
+        what="the agent gives every node a score for promotion",
+    )
+    until.idle(server)
+
+
+def rejoin(node: Node) -> None:
+    """Replace the data of a node that stays out by a copy of the primary's, and let it join."""
+    node.wait_for_ssh()
+    if not node.run("systemctl is-active pacemaker").ok:
+        node.check_output(COPY, address(node.lab, PRIMARY), timeout=120)
+    until_whole(node.lab)
+
+
+def cold_start(lab: Lab) -> None:
+    """Start the cluster after all nodes have lost their power."""
+    lab.each(lambda node: node.run(RECOVER, timeout=120))
+    lab.each(lambda node: node.check_output("systemctl start pacemaker", timeout=120))
+    until_whole(lab)
+
+
+#: Kept disks are like those after a power failure.
+booted = cold_start
+
+
+# -- the drill -------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Rows:
+    """What became of a client's rows. Times are in seconds since the power cut.
+
+    `events` has the fate of each row, a key of COLOURS. `gap` is the longest time without an
+    acknowledgement, `latency` that of a usual write before the fault. `heir` is the server that
+    acknowledged afterwards; without one, nothing is known about lost rows.
+    """
+
+    events: list[tuple[float, str]]
+    acknowledged_alone: int
+    gap: float
+    latency: float
+    heir: str
+
+    @property
+    def lost(self) -> int:
+        return sum(fate == "acknowledged, and lost" for _, fate in self.events)
+
+    def __repr__(self) -> str:
+        count = Counter(fate for _, fate in self.events)
+        told = count["acknowledged"] + self.lost
+        return f"{self.lost or 'none'} of {told} acknowledged rows lost"
+
+
+def crash(victim: Node) -> Rows:
+    """Let the standbys fall behind, and cut the primary's power, while a client writes."""
+    lab = victim.lab
+    replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
+    with Writer(address(lab, PRIMARY)) as client:
+        eventually(
+            lambda: len(client.acknowledged()),
+            lambda count: count >= 75,
+            within="resource",
+            what="the primary acknowledges 75 rows",
+        )
+        before = client.acknowledged()
+        try:
+            with dropped(victim, replication):
+                cut = time.monotonic()
+                Event().wait(BEHIND)
+                victim.power_off()
+            off = time.monotonic()
+            happens(lambda: len(client.acknowledged(since=off)) >= 50, LIMIT)
+        finally:
+            with suppress(HalabError):  # the fence device may start it at this moment
+                victim.start()
+    return _fates(client, cut, off, median(one.took for one in before))
+
+
+def _fates(client: Writer, cut: float, off: float, latency: float) -> Rows:
+    """Compare what the client was told with what the new primary has."""
+    later = client.acknowledged(since=off)
+    stored = client.stored() if later else None
+    events: list[tuple[float, str]] = []
+    for one in client.writes:
+        lost = one.told == "acknowledged" and stored is not None and one.number not in stored
+        events.append((one.at - off, "acknowledged, and lost" if lost else one.told))
+    last = max(one.at for one in client.acknowledged() if one.at < off)
+    return Rows(
+        events=events,
+        acknowledged_alone=len(client.acknowledged(since=cut)) - len(later),
+        gap=(later or client.writes[-1:])[0].at - last,
+        latency=latency,
+        heir=later[0].server if later else "",
+    )
+
+
+def crash_and_rejoin(lab: Lab) -> Rows:
+    """The drill of the checks. It leaves the cluster as whole as it can."""
+    with suppress(HalabError):
+        until_whole(lab)
+    old = primary(lab)
+    rows = crash(old)
+    with suppress(HalabError):
+        rejoin(old)
+        forget_failures(old)
+    return rows
+
+
+def draw(drills: dict[str, Rows]) -> Picture:
+    """Draw one lane of rows for each drill."""
+    drawn, facts = [], []
+    for name, rows in drills.items():
+        drawn.append(lanes.Lane(f"{name}: {rows!r}", rows.events))
+        facts.append(f"{name}: {rows!r}, no write for {rows.gap:.1f} s")
+        print(f"{name}: before the fault, a write took {1000 * rows.latency:.1f} ms (median)")
+    return lanes.picture(f"The primary dies. {'; '.join(facts)}.", drawn, COLOURS, "the power cut")
+
+
+def stale(lab: Lab) -> list[str]:
+    """Write a row, and return the nodes that do not show it soon. Raises StudentError."""
+    run = secrets.randbits(60)
+    query(address(lab, PRIMARY), f"insert into rows values ({run}, 0)", "app")
+    waiting = list(lab.nodes)
+
+    def arrived() -> bool:
+        for node in list(waiting):
+            if query(node.address, f"select n from rows where run = {run}"):
+                waiting.remove(node)
+        return not waiting
+
+    happens(arrived, 5)
+    return [node.name for node in waiting]
+
+
+# -- the diagnosis ---------------------------------------------------------------------------------
+
+
+def _standbys(lab: Lab) -> list[Node]:
+    promoted = [name for _, name in pacemaker.status(lab.nodes[0]).promoted]
+    return [node for node in lab if node.name not in promoted]
+
+
+def _pause(lab: Lab) -> None:
+    query(_standbys(lab)[-1].address, "select pg_wal_replay_pause()")
+    query(address(lab, PRIMARY), f"insert into rows values ({secrets.randbits(60)}, 0)", "app")
+
+
+def _resume(lab: Lab) -> bool:
+    sql = "select pg_is_wal_replay_paused()"
+    paused = [node for node in _standbys(lab) if query(node.address, sql)[0][0]]
+    for node in paused:
+        query(node.address, "select pg_wal_replay_resume()")
+    return bool(paused)
+
+
+trouble = Trouble("stale", missing, _pause, _resume)

@@ -1,0 +1,55 @@
+"""A picture of several things over one time axis, each in a lane of its own."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import partial
+
+from matplotlib.figure import Figure
+from matplotlib.patches import Patch
+
+from halab.desk.colours import INK
+from halab.desk.picture import Picture, plot_area
+
+#: The height of a lane with its title, in pixels.
+HEIGHT = 52
+
+
+@dataclass(frozen=True)
+class Lane:
+    """`events` are (seconds since the fault, state). A state lasts until the next event."""
+
+    title: str
+    events: list[tuple[float, str]]
+
+
+def since(zero: float, events: Iterable[tuple[float, str]]) -> list[tuple[float, str]]:
+    """The events, on a clock that begins at `zero`."""
+    return [(at - zero, state) for at, state in events]
+
+
+def picture(sentence: str, lanes: list[Lane], colours: dict[str, str], fault: str) -> Picture:
+    """Draw the lanes. `colours` has every state, and `fault` names what happened at 0 s."""
+    return Picture(sentence, partial(_draw, lanes, colours, fault))
+
+
+def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) -> Figure:
+    seen = {state for lane in lanes for _, state in lane.events}
+    key = {state: Patch(color=colour) for state, colour in colours.items() if state in seen}
+    figure, axes = plot_area(width, HEIGHT * len(lanes), 10, key)
+    for row, lane in enumerate(lanes):
+        for start, end, state in stretches(lane.events):
+            axes.barh(row + 0.65, end - start, 0.45, start, color=colours[state], lw=0)
+        axes.plot([0, 0], [row + 0.38, row + 0.92], color=INK, lw=1.5)
+        axes.text(0, row + 0.33, lane.title, transform=axes.get_yaxis_transform())
+    axes.set(ylim=(len(lanes), 0), yticks=[], xlabel=f"seconds since {fault}")
+    axes.spines["left"].set_visible(False)
+    return figure
+
+
+def stretches(events: list[tuple[float, str]]) -> list[tuple[float, float, str]]:
+    """(start, end, state) of each run of equal states."""
+    found: list[tuple[float, float, str]] = []
+    for (at, state), (following, _) in zip(events, events[1:] + events[-1:], strict=True):
+        start = found.pop()[0] if found and found[-1][2] == state else at
+        found.append((start, following, state))
+    return found

@@ -1,0 +1,121 @@
+"""A client outside the nodes that writes numbered rows, and notes what it was told about each."""
+
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from threading import Event, Thread
+from typing import Any, Literal
+
+from pg8000.native import Connection, DatabaseError, InterfaceError
+
+from halab.access import _guard
+from halab.core import answers
+from halab.core.errors import StudentError
+from halab.core.timeouts import seconds
+
+#: Seconds between two rows; and without an answer, until a row counts as unknown.
+EVERY, PATIENCE = 0.02, 1
+#: What the driver raises. It lets some errors of its socket through.
+ERRORS = (DatabaseError, InterfaceError, OSError)
+Told = Literal["acknowledged", "failed", "unknown"]
+
+
+@dataclass(frozen=True)
+class Write:
+    """One row: when it was sent and how long that took (s), and the server that acknowledged it."""
+
+    number: int
+    at: float
+    took: float
+    told: Told
+    server: str = ""
+
+
+def connect(host: object, user: str, patience: float) -> Connection:
+    _guard.before_connecting(host)
+    return Connection(user, str(host), "app", timeout=seconds(patience), ssl_context=False)
+
+
+def query(host: object, sql: str, user: str = "postgres") -> list[list[Any]]:
+    """The rows of one statement in the database `app`. Raises StudentError."""
+
+    def run() -> list[list[Any]]:
+        try:
+            with _closed(connect(host, user, 10)) as link:
+                return link.run(sql) or []
+        except ERRORS as error:
+            said = error.args[0]["M"] if isinstance(error, DatabaseError) else "no answer"
+            raise StudentError(f"PostgreSQL answers at {host}", said) from None
+
+    return answers.ask(run, list[list[Any]], "SQL", str(host), user, sql)
+
+
+@contextmanager
+def _closed(link: Connection) -> Iterator[Connection]:
+    try:
+        yield link
+    finally:
+        with suppress(*ERRORS):
+            link.close()
+
+
+class Writer:
+    """Writes to the server at `host` while the `with` block runs. Times are monotonic."""
+
+    def __init__(self, host: str) -> None:
+        self.host, self.run = host, secrets.randbits(60)
+        self.writes: list[Write] = []
+        self._ended = Event()
+        self._thread = Thread(target=self._write, daemon=True)
+
+    def __enter__(self) -> "Writer":
+        _guard.before_connecting(self.host)
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        self._thread.join()
+
+    def acknowledged(self, *, since: float = 0) -> list[Write]:
+        return [one for one in self.writes if one.told == "acknowledged" and one.at >= since]
+
+    def stored(self) -> set[int]:
+        """The numbers of our rows that the server has now. Raises StudentError."""
+        return {row[0] for row in query(self.host, f"select n from rows where run = {self.run}")}
+
+    def _write(self) -> None:
+        while not self._ended.wait(EVERY):
+            began = time.monotonic()
+            try:
+                link = connect(self.host, "app", PATIENCE)
+            except ERRORS:
+                self._note(began, "failed")
+                self._ended.wait(0.2)
+                continue
+            with _closed(link):
+                while self._insert(link) and not self._ended.wait(EVERY):
+                    pass
+
+    def _insert(self, link: Connection) -> bool:
+        """Write one row. Returns whether the connection is still of use."""
+        # Without parameters, the driver sends one message. Its answer comes after the commit.
+        row = f"{self.run}, {len(self.writes)}"
+        sql = f"insert into rows values ({row}) returning current_setting('cluster_name')"
+        began = time.monotonic()
+        try:
+            ((server,),) = link.run(sql)
+        except DatabaseError as error:
+            # A server that shuts down says FATAL, and may have committed the row before.
+            self._note(began, "failed" if error.args[0].get("V") == "ERROR" else "unknown")
+        except (*ERRORS, ValueError, TypeError):
+            self._note(began, "unknown")
+        else:
+            self._note(began, "acknowledged", server)
+            return True
+        return False
+
+    def _note(self, began: float, told: Told, server: str = "") -> None:
+        self.writes.append(Write(len(self.writes), began, time.monotonic() - began, told, server))
