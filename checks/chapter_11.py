@@ -13,7 +13,7 @@ from halab.access.http import ask
 from halab.cluster import pacemaker
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually, stays
-from halab.desk.colours import BAD, GOOD, OFF
+from halab.desk.colours import BAD, PALE
 from halab.desk.picture import Picture
 from halab.drills import until
 from halab.drills.history import History
@@ -142,7 +142,7 @@ def draw_requests(drills: dict[str, Requests]) -> Picture:
     titles = {f"{name}: {seen!r}": seen for name, seen in drills.items()}
     drawn = [seen.lane(title) for title, seen in titles.items()]
     sentence = f"Each back end restarts once. Requests {'; '.join(titles)}."
-    return lanes.picture(sentence, drawn, {"a page": GOOD, "failed": BAD}, "the first stop")
+    return lanes.picture(sentence, drawn, {"a page": lanes.WELL, "failed": BAD}, "the first stop")
 
 
 # -- pacemaker's address, and keepalived's ---------------------------------------------------------
@@ -263,12 +263,12 @@ def draw_race(drill: Both) -> Picture:
     titles = {name: f"{name}: no page for {gap:.1f} s" for name, gap in gaps(drill).items()}
     drawn = [Requests.of(drill[name]).lane(title) for name, title in titles.items()]
     sentence = f"A power cut of the holder of both addresses. {'; '.join(titles.values())}."
-    return lanes.picture(sentence, drawn, {"a page": GOOD, "failed": BAD}, "the power cut")
+    return lanes.picture(sentence, drawn, {"a page": lanes.WELL, "failed": BAD}, "the power cut")
 
 
 def draw_holders(drill: Both, fault: str) -> Picture:
     """Draw how many nodes held each address."""
-    colours = {"no holder": OFF, "one holder": GOOD, "several holders": BAD}
+    colours = {"no holder": PALE, "one holder": lanes.WELL, "several holders": BAD}
     drawn = []
     for name, history in drill.items():
         events = [(one.at, list(colours)[min(len(one.holders), 2)]) for one in history.observations]

@@ -16,7 +16,7 @@ from writer import Writer, query
 from halab.cluster import pacemaker
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually
-from halab.desk.colours import BAD, GOOD, OFF, SERIES
+from halab.desk.colours import BAD, OFF, PALE
 from halab.desk.picture import Picture
 from halab.drills import until
 from halab.lab.lab import Lab
@@ -39,7 +39,12 @@ systemctl start pacemaker"""
 BEHIND = 2
 #: Seconds in which the client must be able to write again.
 LIMIT = 75
-COLOURS = {"acknowledged": GOOD, "acknowledged, and lost": BAD, "unknown": SERIES[2], "failed": OFF}
+COLOURS = {
+    "acknowledged": lanes.WELL,
+    "acknowledged, and lost": BAD,
+    "unknown": OFF,
+    "failed": PALE,
+}
 
 
 def streaming(lab: Lab) -> list[str]:

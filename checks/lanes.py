@@ -7,11 +7,13 @@ from functools import partial
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
-from halab.desk.colours import INK
+from halab.desk.colours import INK, SERIES
 from halab.desk.picture import Picture, plot_area
 
 #: The height of a lane with its title, in pixels.
 HEIGHT = 52
+#: The colour of the good state. Many people cannot tell green from the red of a bad one.
+WELL = SERIES[0]
 
 
 @dataclass(frozen=True)
