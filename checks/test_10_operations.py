@@ -90,7 +90,7 @@ def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
 
 @check(
     3,
-    "run `ocf-tester -n test -o port=8001` with your agent, on the node that is named",
+    "run ocf-tester with your agent and a free port, on the node that is named",
     "a second start and a second stop must succeed; monitor returns 7 after a stop",
     AGENTS,
 )

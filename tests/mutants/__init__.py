@@ -197,7 +197,7 @@ def everywhere(lab: Lab, command: str, *args: object) -> None:
 
 @contextmanager
 def edited(nodes, path, script, then="true"):
-    """Change a file on these nodes with sed(1) during the block, and run `then` before and after."""
+    """Change a file on these nodes with sed(1) during the block, and run `then` each time."""
     for node in nodes:
         node.check_output(f"cp {path} /root/before; sed -i %s {path}; {then}", script)
         assert not node.run(f"cmp {path} /root/before").ok, f"{script} changes nothing"

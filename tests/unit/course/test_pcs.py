@@ -24,7 +24,10 @@ ONLY_NAMED = (
     "crm ra list ocf PROVIDER",
     "crm help resource",
     "crm resource restart RESOURCE",
+    "crm configure help COMMAND",
     "crm cluster init",
+    "crm cluster join",
+    "crm cluster remove NODE",
     "crm cluster crash_test",
 )
 

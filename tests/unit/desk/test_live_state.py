@@ -2,11 +2,12 @@
 
 import threading
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from halab.access.addresses import Sight
-from halab.cluster.pacemaker import Status
+from halab.cluster.pacemaker import Status, parse_status
 from halab.core.settings import Settings
 from halab.desk import live_state
 from halab.desk.live_state import OLD, NodeView, picture
@@ -145,3 +146,13 @@ def test_a_node_is_not_silent_while_nobody_asks_it(
     monkeypatch.setattr(live_state, "observe", lambda _: NodeView(str(freed.wait(30))))
     assert {node["silent"] for node in poller.now()["nodes"]} == {None}
     freed.set()
+
+
+def test_it_shows_roles_and_further_addresses(lab):
+    text = (Path(__file__).parents[1] / "captured/trixie/crm_mon-promoted.xml").read_text()
+    view = replace(GOOD, status=parse_status(text))
+    assert view.status.promoted == (("Db", "pacemaker01"),)
+    shown = seen(lab, pacemaker01=replace(view, further=("192.168.100.201",)))
+    roles = [[name for name in node["resources"] if "(" in name] for node in shown["nodes"]]
+    assert roles == [["Db (promoted)"], ["Db (unpromoted)"], ["Db (unpromoted)"]]
+    assert [node["further"] for node in shown["nodes"]] == [["192.168.100.201"], [], []]

@@ -1,0 +1,103 @@
+"""The packages of optional chapters: the request, the download, and a network that fails."""
+
+import os
+import subprocess
+import sys
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from halab.core import _course
+from halab.core.errors import ImageError, MachineLacks
+from halab.core.timeouts import eventually
+from halab.course import _packages
+from halab.lab.images import _chapter_packages
+from halab.lab.images.root_file_system import Image
+
+RECORD = _course.records()["11-load-balancing"]
+#: Stands for apt-get, which would need the network. It downloads what lies in $DEBS.
+APT = '#!/bin/sh\ntouch archives/lock; case "$*" in *install*) cp "$DEBS"/*.deb archives;; esac\n'
+
+
+def package(folder, name):
+    control = folder / name / "DEBIAN" / "control"
+    control.parent.mkdir(parents=True)
+    control.parent.chmod(0o755)
+    fields = f"Package: {name}\nVersion: 1\nArchitecture: all\nMaintainer: a\nDescription: b\n"
+    control.write_text(fields)
+    subprocess.run(["dpkg-deb", "--build", folder / name, folder / f"{name}_1_all.deb"], check=True)
+
+
+@pytest.fixture
+def image(tmp_path, monkeypatch):
+    for name in ("haproxy", "corosync"):
+        package(tmp_path, name)
+    (tmp_path / "apt-get").write_text(APT)
+    (tmp_path / "apt-get").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setenv("DEBS", str(tmp_path))
+    for part in ("rootfs", "repo"):
+        (tmp_path / "image" / part).mkdir(parents=True)
+    (tmp_path / "image/repo/corosync_1_all.deb").touch()
+    return tmp_path / "image"
+
+
+def test_the_image_has_no_package_of_an_optional_chapter(settings):
+    words = set(Image(settings).script.split())
+    optional = [one for one in _course.records().values() if one.optional]
+    assert [name for one in optional for name in one.packages if name in words] == []
+
+
+def test_a_chapter_gets_what_the_image_lacks_once(image, settings):
+    lines = []
+    for _ in range(2):
+        _chapter_packages.fetch(image, settings, RECORD, lines.append)
+    folder = image / "repo" / _chapter_packages.name_of(RECORD)
+    assert sorted(path.name for path in folder.iterdir()) == ["Packages", "haproxy_1_all.deb"]
+    index = (folder / "Packages").read_text()
+    assert f"Size: {(folder / 'haproxy_1_all.deb').stat().st_size}\n" in index
+    assert "corosync" not in index and len(lines) == 1
+
+
+def test_a_failed_download_leaves_nothing_and_says_what_to_do(image, settings):
+    (image.parent / "apt-get").write_text("#!/bin/sh\necho 'E: no route' >&2; exit 100\n")
+    with pytest.raises(ImageError, match=r"(?s)E: no route.*halab image --chapter 11"):
+        _chapter_packages.fetch(image, settings, RECORD)
+    assert [path.name for path in (image / "repo").iterdir()] == ["corosync_1_all.deb"]
+
+
+def test_other_packages_get_another_repository():
+    other = RECORD.model_copy(update={"packages": ("nginx",)})
+    assert _chapter_packages.name_of(other) != _chapter_packages.name_of(RECORD)
+
+
+def test_without_a_download_the_chapter_does_not_begin(settings, monkeypatch):
+    monkeypatch.delenv(_packages.SERVED, raising=False)
+    node = SimpleNamespace(run=lambda *_: SimpleNamespace(ok=False))
+    with pytest.raises(MachineLacks, match="halab image --chapter 11"):
+        _packages.offer(SimpleNamespace(settings=settings, nodes=[node]), RECORD)
+
+
+SERVER = """
+import sys, types
+from halab.core.settings import load
+from halab.course import _packages
+settings = load()
+record = types.SimpleNamespace(image=sys.argv[1])
+_packages.serve(types.SimpleNamespace(settings=settings, paths=settings.paths, record=record))
+sys.stdin.read()
+"""
+
+
+def test_a_request_is_served_as_long_as_the_command_runs(image, settings):
+    request = _packages._request(settings, RECORD)
+    request.parent.mkdir(parents=True)
+    with subprocess.Popen([sys.executable, "-c", SERVER, image], stdin=subprocess.PIPE):
+        request.touch()
+        eventually(lambda: not request.exists(), within=60)
+    assert (image / "repo" / _chapter_packages.name_of(RECORD) / "Packages").exists()
+    time.sleep(0.2)
+    request.touch()
+    time.sleep(1)
+    assert request.exists()

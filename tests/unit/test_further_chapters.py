@@ -1,0 +1,87 @@
+"""The code of chapters 10 to 13, as far as it needs no lab."""
+
+import random
+from itertools import pairwise
+from types import SimpleNamespace
+
+import pytest
+
+from halab.core import _course
+from halab.core.errors import HostDown, UsageError
+from halab.core.paths import CHECKS
+from halab.core.settings import Settings
+from halab.course import chapters
+
+lanes, writer, database = (
+    _course.code(CHECKS / f"{name}.py") for name in ("lanes", "writer", "chapter_12")
+)
+FURTHER = ["10-operations", "11-load-balancing", "12-database", "13-membership"]
+
+
+def client(stored, *writes):
+    made = writer.Writer("nowhere")
+    made.writes = [writer.Write(k, at, 0.001, told, "b") for k, (at, told) in enumerate(writes)]
+    made.stored = lambda: stored
+    return made
+
+
+def test_only_an_acknowledged_row_can_be_lost():
+    told = "acknowledged acknowledged unknown unknown failed acknowledged".split()
+    rows = database._fates(client({0, 3, 5}, *enumerate(told)), cut=0.5, off=3.5, latency=0)
+    assert [fate for _, fate in rows.events] == [told[0], "acknowledged, and lost", *told[2:]]
+    assert (rows.lost, rows.acknowledged_alone, rows.gap, rows.heir) == (1, 1, 4, "b")
+    assert repr(rows) == "1 of 3 acknowledged rows lost"
+
+
+def test_without_a_new_primary_there_is_no_heir():
+    rows = database._fates(client(None, (0, "acknowledged"), (9, "failed")), 1, 2, 0)
+    assert (rows.heir, rows.gap) == ("", 9)
+
+
+@pytest.mark.parametrize(
+    ("error", "told"),
+    [
+        (writer.DatabaseError({"V": "ERROR"}), "failed"),
+        (writer.DatabaseError({"V": "FATAL"}), "unknown"),
+        (writer.InterfaceError("network error"), "unknown"),
+        (TimeoutError(), "unknown"),
+    ],
+)
+def test_a_row_has_failed_only_if_the_server_refused_it(error, told):
+    def run(sql):
+        raise error
+
+    made = writer.Writer("nowhere")
+    assert not made._insert(SimpleNamespace(run=run))
+    assert [one.told for one in made.writes] == [told]
+
+
+def test_the_client_refuses_to_work_outside_the_lab_host(settings, monkeypatch):
+    monkeypatch.setattr(writer, "Connection", lambda *_, **__: pytest.fail("connected"))
+    monkeypatch.setattr(writer._guard, "MARK", settings.state / "missing")
+    with pytest.raises(HostDown):
+        writer.query(settings.virtual_ip, "select 1")
+
+
+def test_stretches_cover_all_events_without_a_gap():
+    draw = random.Random(1)
+    for _ in range(100):
+        events = [(float(at), draw.choice("ab")) for at in range(draw.randint(1, 20))]
+        found = lanes.stretches(events)
+        assert (found[0][0], found[-1][1]) == (0, events[-1][0])
+        assert all(one[1] == later[0] and one[2] != later[2] for one, later in pairwise(found))
+        for at, state in events[:-1]:
+            assert [seen for start, end, seen in found if start <= at < end] == [state]
+
+
+def test_a_lab_that_cannot_run_a_chapter_is_told_why_and_leaves_it_out():
+    older = Settings(release="bookworm")
+    assert chapters.possible(FURTHER, older) == [name for name in FURTHER if name[:2] != "12"]
+    with pytest.raises(UsageError, match="cannot run 12-database: it needs release=trixie"):
+        chapters.possible(["12-database"], older)
+    assert chapters.possible(FURTHER, Settings()) == FURTHER
+
+
+def test_a_chapter_that_rebuilds_has_packages_which_mark_its_begin():
+    rebuilding = [one for one in _course.records().values() if one.rebuilds]
+    assert [one.name for one in rebuilding if one.packages and one.optional] == FURTHER
