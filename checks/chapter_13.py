@@ -86,15 +86,17 @@ def status_complains(node: Node) -> bool:
 
 
 @contextmanager
-def link_cut(node: Node) -> Iterator[None]:
-    """Drop what a node sends on link 0. The block begins when a lost member would be fenced."""
-    lab, machine = node.lab, node.lab.hypervisor.pid(node.name)
+def link_cut(node: Node) -> Iterator[bool]:
+    """Drop what a node sends on link 0. The block begins when the others would have missed it.
+
+    It gets whether the node has stayed a member.
+    """
+    first = node.lab[1]
     eventually(lambda: links(node) > 1, within="membership", what="both links are connected")
-    detection = sum(corosync.timeouts(corosync.cmap(node))) / 1000
+    before = corosync.joined(first)
+    samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
     with dropped(node, f"ip saddr {node.address} meta l4proto udp"):
-        samples = int(2 * (detection + 3))
-        stays(lambda: lab.hypervisor.pid(node.name) == machine, samples=samples, every=0.5)
-        yield
+        yield stays(lambda: corosync.joined(first) == before, samples=samples, every=0.5)
     happens(lambda: links(node) > 1, 20)
 
 
@@ -120,9 +122,10 @@ def until_one_is_fenced(lab: Lab) -> None:
 
 def lose_a_link(lab: Lab) -> bool:
     """Whether all members stay when the last one loses link 0."""
-    machines = [lab.hypervisor.pid(node.name) for node in members(lab)]
-    with link_cut(members(lab)[-1]):
-        stayed = machines == [lab.hypervisor.pid(node.name) for node in members(lab)]
+    with link_cut(members(lab)[-1]) as stayed:
+        if not stayed:  # a node that returns before its fencing would be fenced at any later moment
+            with suppress(HalabError):
+                until_one_is_fenced(lab)
     happens(lambda: not missing(lab), 60)
     return stayed
 

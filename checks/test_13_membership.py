@@ -180,9 +180,9 @@ def link_lost(lab: Lab) -> bool:
     "links",
 )
 def test_link_fails(link_lost: bool) -> None:
-    """When link 0 fails, no member is fenced"""
+    """When link 0 fails, no member is lost"""
     expected = "all members stay"
-    require(link_lost, expected=expected, observed="one was fenced", command="corosync-cfgtool -s")
+    require(link_lost, expected=expected, observed="one has left", command="corosync-cfgtool -s")
 
 
 @pytest.fixture(scope="module")
