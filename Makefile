@@ -13,7 +13,7 @@ SETUP := setup-student
 COURSE := $(HALAB)
 endif
 
-.PHONY: setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises incidents exam upstream pcs clean drills soak pictures
+.PHONY: setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises incidents exam further upstream pcs clean drills soak pictures
 
 setup: ## install what is missing: Debian packages, and .venv with the tools for teachers and developers
 	@sh .ci/setup
@@ -139,6 +139,9 @@ incidents: setup ## prove each incident: its symptom shows, its check fails, and
 
 exam: setup ## grade solutions of the exam with crm and with pcs on three draws, and solutions for other tasks
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_exam.py -m slow
+
+further: setup ## grade our answers to chapters 10 to 13 as hand-ins, with crm and with pcs
+	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_further.py -m slow
 
 upstream: setup ## run the cluster tests of crmsh and pacemaker themselves against the cluster of chapter 07
 	export HALAB_NAME=upstream; $(HALAB) down && $(HALAB) run && \

@@ -1,0 +1,55 @@
+"""`make further`: `halab grade` gives chapters 10 to 13 full points, with crm and with pcs."""
+
+import json
+import os
+import re
+
+import nbformat
+import pytest
+
+from halab.course import chapters, pcs, student_edition
+from halab.course.variant import Variant
+from tests.incidents.__main__ import expect, halab
+
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]
+NAMES = [name for name in chapters.names() if "10" <= name < "14"]
+#: pcs has no such option in all its commands.
+WAIT = "\ncrm_resource --wait"
+
+
+def with_pcs(source):
+    """A shell cell in which the pcs form stands for each crm command."""
+    source = re.sub(r"\\\n *", "", source)
+    source = re.sub(r"(?s)(crm configure load update - <<EOF)\n.*?\nEOF", r"\1", source)
+
+    def other(found):
+        waits = WAIT if "--wait" in found[1] else ""
+        return pcs.find(found[1]).with_words_of(found[1]) + waits
+
+    return pcs.COMMAND.sub(other, source)
+
+
+def hand_in(name, tool):
+    """The student edition of a chapter, with our answers in it."""
+    solved = student_edition.read(name, Variant().node_name)
+    notebook = student_edition.with_check_cells(solved, name)
+    if tool == "pcs":
+        shell = [cell for cell in notebook.cells if cell.source.startswith("%%node")]
+        for cell in shell:
+            cell.source = with_pcs(cell.source)
+        install = "%%node pacemaker01\napt-get -qq install pcs > /dev/null 2>&1"
+        notebook.cells.insert(notebook.cells.index(shell[0]), nbformat.v4.new_code_cell(install))
+    return notebook
+
+
+@pytest.mark.parametrize("tool", ["crm", "pcs"])
+@pytest.mark.parametrize("name", NAMES)
+def test_our_answers_get_full_points(name, tool, tmp_path):
+    (tmp_path / "in" / "ada").mkdir(parents=True)
+    nbformat.write(hand_in(name, tool), tmp_path / "in" / "ada" / f"{name}.ipynb")
+    options = ["--from", name, "--to", name, "--out", str(tmp_path / "out")]
+    expect(0, halab(f"further-{os.getpid()}", "grade", str(tmp_path / "in"), *options))
+    (report,) = (tmp_path / "out").rglob("report.json")
+    checks = json.loads(report.read_text())["chapters"][0]["checks"]
+    assert [(one["id"], one["message"]) for one in checks if one["verdict"] != "passed"] == []
+    assert sum(one["points"] for one in checks) == chapters._points(name)
