@@ -28,6 +28,7 @@ dependencies:
   - papermill>=2.6,<3
   - paramiko>=3.4,<6
   - pexpect>=4.9,<5
+  - pg8000>=1.31,<2
   - pillow>=10,<14
   - psutil>=5.9,<8
   - pydantic>=2.7,<3

@@ -89,7 +89,6 @@ def until_whole(lab: Lab) -> None:
 
 def rejoin(node: Node) -> None:
     """Replace the data of a node that stays out by a copy of the primary's, and let it join."""
-    node.wait_for_ssh()
     if not node.run("systemctl is-active pacemaker").ok:
         node.check_output(COPY, address(node.lab, PRIMARY), timeout=120)
     until_whole(node.lab)
@@ -156,6 +155,7 @@ def crash(victim: Node) -> Rows:
         finally:
             with suppress(HalabError):  # the fence device may start it at this moment
                 victim.start()
+    victim.wait_for_ssh()
     return _fates(client, cut, off, median(one.took for one in before))
 
 

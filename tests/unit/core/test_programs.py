@@ -20,7 +20,7 @@ from tests.unit.core.test_inventory import machine
 ESSENTIAL = {
     "coreutils": (
         "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout".split()
-        + ["chroot", "rmdir", "sync", "truncate"]
+        + ["chroot", "rmdir", "sort", "sync", "truncate", "uniq"]
     ),
     "dash": ["sh"],
     "dpkg": ["dpkg", "dpkg-deb"],

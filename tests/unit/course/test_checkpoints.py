@@ -1,9 +1,11 @@
 """Kept disks, on a lab whose host is this machine and whose nodes only record what they do."""
 
+import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import MagicMock, call
 
 import pytest
 
@@ -11,7 +13,7 @@ from halab.core.capabilities import SSH
 from halab.core.command import quote, run_here
 from halab.core.errors import DeadlinePassed
 from halab.core.settings import Settings, load
-from halab.course import checkpoints
+from halab.course import chapters, checkpoints
 from halab.lab.engines.vm import Vm
 
 CHAPTERS = ("01-environment", "02-corosync", "03-pacemaker")
@@ -157,3 +159,28 @@ def test_no_disks_of_machines_that_exist_are_kept(done: list[Path], said: list[s
     checkpoints.keep(lab, done, said.append)
     assert checkpoints.newest(lab, done) == 0
     assert not lab.diary
+
+
+def test_only_code_changes_the_name_of_kept_disks(done):
+    def name(text, code, outputs):
+        cells = [
+            {"cell_type": "markdown", "source": text, "metadata": {}},
+            {"cell_type": "code", "source": code, "metadata": {}, "outputs": outputs},
+        ]
+        done[-1].write_text(json.dumps({"cells": cells}))
+        return checkpoints.name_of(done)
+
+    assert name("a", "x", []) == name("b", "x", ["output"]) != name("a", "y", [])
+
+
+def test_a_cluster_with_fencing_gets_its_new_key_before_it_starts(monkeypatch):
+    """A reload with a new key can split the cluster, and then a node is fenced."""
+    lab, way = MagicMock(), chapters.up_to("07-fencing")
+    monkeypatch.setattr(checkpoints, "_renew", lambda lab, path: lab.renew(path))
+    monkeypatch.setattr(checkpoints, "_start_at_once", lambda lab: lab.started())
+    for name in ("_take_from_cache", "FenceDevice", "eventually", "_resume"):
+        monkeypatch.setattr(checkpoints, name, MagicMock())
+    checkpoints.restore(lab, way, print)
+    calls = lab.mock_calls
+    assert calls.index(call.renew("/etc/corosync/authkey")) < calls.index(call.started())
+    assert "corosync-cfgtool" not in str(calls)

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from halab.access.addresses import Sight
+from halab.cluster.pacemaker import Status
 from halab.desk import cluster_drawing
 from halab.desk.picture import text_width
 from tests.drawings import faults, words
@@ -30,8 +31,15 @@ class Lab(list):
     def holders(self) -> dict[str, Sight]:
         return {node.name: sight for node, sight in zip(self, self.sights, strict=True)}
 
+    def _further_addresses(self, node):
+        return getattr(node, "further", ())
 
-STATUS = SimpleNamespace(
+
+def status(online, dc, resources, **roles):
+    return Status(dc, True, online, (), (), resources, (), (), (), **roles)
+
+
+STATUS = status(
     online=("pacemaker01", "pacemaker02"),
     dc="pacemaker02",
     resources={"WebSite": ("pacemaker01",), "ClusterIP": ("pacemaker01", "pacemaker03")},
@@ -48,6 +56,19 @@ def test_the_sentence_has_states_resources_and_holders() -> None:
     )
 
 
+def test_it_shows_roles_and_further_addresses():
+    lab = Lab(["running"] * 2, [NOT] * 2)
+    lab[1].further = ("192.168.100.201",)
+    roles = {"promoted": (("Db", "pacemaker02"),), "promotable": ("Db",)}
+    seen = status(STATUS.online, None, {"Db": STATUS.online}, **roles)
+    picture = cluster_drawing.cluster(lab, seen)
+    assert repr(picture).endswith(
+        "Db (promoted) runs on node pacemaker02. Db (unpromoted) runs on node pacemaker01. "
+        "Node pacemaker02 holds 192.168.100.201."
+    )
+    assert {"Db (promoted)", "192.168.100.201"} <= words(picture.wide)
+
+
 def test_without_a_cluster_the_nodes_are_counted() -> None:
     lab = Lab(["running"] * 3, [NOT] * 3)
     assert repr(cluster_drawing.cluster(lab, None)) == "3 nodes: 3 without a cluster."
@@ -59,7 +80,7 @@ def test_the_words_do_not_depend_on_where_resources_run() -> None:
     sentences = set()
     for web, address in ((0, 1), (1, 0)):
         resources = {"WebSite": (lab[web].name,), "ClusterIP": (lab[address].name,)}
-        seen = SimpleNamespace(online=STATUS.online, dc=lab[web].name, resources=resources)
+        seen = status(online=STATUS.online, dc=lab[web].name, resources=resources)
         text = repr(cluster_drawing.cluster(lab, seen))
         sentences.add(text.replace("pacemaker01", "X").replace("pacemaker02", "X"))
     assert len(sentences) == 1
@@ -73,7 +94,7 @@ def test_no_label_covers_another(count: int) -> None:
 
 
 def test_a_narrow_node_shortens_its_labels() -> None:
-    long = SimpleNamespace(
+    long = status(
         online=STATUS.online, dc=None, resources={"a-resource-with-a-long-name": ("pacemaker01",)}
     )
     picture = cluster_drawing.cluster(Lab(["running"] * 3, [HELD, NOT, NOT]), long)

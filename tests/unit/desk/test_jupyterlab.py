@@ -73,7 +73,7 @@ def test_chapters_are_copied_once_and_a_students_work_stays(
     tmp_path: Path, settings: Settings
 ) -> None:
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
-    assert sorted(p.stem for p in tmp_path.glob("0*.ipynb")) == chapters.names()
+    assert sorted(p.stem for p in tmp_path.glob("[0-9]*.ipynb")) == chapters.names()
     mine = tmp_path / f"{chapters.names()[0]}.ipynb"
     mine.write_text("mine")
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
@@ -128,7 +128,7 @@ def test_the_first_page_has_the_points_of_this_lab_only(
 
 def test_graded_cells_stay_locked_in_a_students_copy(tmp_path: Path, settings: Settings) -> None:
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
-    for path in tmp_path.glob("0*.ipynb"):
+    for path in tmp_path.glob("[0-9]*.ipynb"):
         last = [c for c in nbformat.read(path, as_version=4).cells if c.cell_type == "code"][-1]
         assert (last.metadata.deletable, last.metadata.editable) == (False, False)
 
