@@ -20,6 +20,8 @@ __all__ = ["clock", "missing", "no_pings", "page_goes", "trouble", "until_back",
 
 LOG = "/var/log/alerts.log"
 HOSTS = "crm_resource --resource Ping --%s-parameter host_list"
+#: A copy from before the diagnosis, in case the student deletes the rule to get the site back.
+CONSTRAINTS = "/var/lib/halab-constraints.xml"
 #: Seconds that the exercises allow for a recovery.
 LIMIT = 30
 
@@ -113,10 +115,15 @@ def tour(lab: Lab) -> dict[str, str]:
 
     def alerts() -> dict[str, str]:
         now = {name: lab.node(name).run("cat %s", LOG).stdout for name in served}
-        return {name: text.removeprefix(before[name]) for name, text in now.items()}
+        return {name: _added(before[name], text) for name, text in now.items()}
 
     happens(lambda: all("Downloads" in text for text in alerts().values()), 3)
     return alerts()
+
+
+def _added(old: str, new: str) -> str:
+    """What was appended to a log; nothing, if the old lines are gone."""
+    return new.removeprefix(old) if new.startswith(old) else ""
 
 
 def _settled_on(node: Node) -> bool:
@@ -148,6 +155,7 @@ def kill_program(lab: Lab) -> bool:
 
 
 def _ping_nobody(lab: Lab) -> None:
+    lab.nodes[0].check_output(f"cibadmin --query --scope constraints > {CONSTRAINTS}")
     lab.nodes[0].check_output(f"{HOSTS} --parameter-value %s", "set", address(lab, 254))
     page_goes(lab)
 
@@ -157,8 +165,11 @@ def _ping_the_gateway(lab: Lab) -> bool:
     broken = first.run(HOSTS, "get").stdout.strip() == address(lab, 254)
     if broken:
         first.check_output(f"{HOSTS} --parameter-value %s", "set", lab.settings.host_address)
+    unprotected = pacemaker.cib(first).find(".//rsc_location/rule") is None
+    if unprotected:
+        first.check_output(f"cibadmin --replace --scope constraints --xml-file {CONSTRAINTS}")
     happens(lambda: not missing(lab) and pacemaker.idle(first))
-    return broken
+    return broken or unprotected
 
 
 trouble = Trouble("stranded", missing, _ping_nobody, _ping_the_gateway)

@@ -27,6 +27,8 @@ VRRP = 200
 PAGE = "/var/www/html/index.html"
 #: Seconds: a client waits so long for a page; a restart keeps a back end away so long.
 PATIENCE, AWAY = 2, 1.5
+#: Seconds that a cell waits for the effect of an answer.
+SOON = 30
 #: Who moves an address -> what a client saw there.
 Both = dict[str, History]
 
@@ -45,7 +47,7 @@ def missing(lab: Lab) -> dict[str, object]:
 def until_balanced(lab: Lab) -> None:
     """Wait until every node gets requests."""
     what = "every node gets requests"
-    eventually(lambda: missing(lab), lambda idle: not idle, within="resource", every=0.3, what=what)
+    eventually(lambda: missing(lab), lambda idle: not idle, within=SOON, every=0.3, what=what)
 
 
 def until_everywhere(lab: Lab, resource: str) -> None:
@@ -54,7 +56,7 @@ def until_everywhere(lab: Lab, resource: str) -> None:
     eventually(
         lambda: pacemaker.status(first).resources.get(resource, ()),
         lambda places: len(places) == len(lab.nodes),
-        within="resource",
+        within=SOON,
         retry=(StudentError,),
         what=f"{resource} runs on every node",
     )
@@ -153,18 +155,23 @@ def addresses(lab: Lab) -> dict[str, Lab]:
     return {"pacemaker": lab, "keepalived": at_address(lab, VRRP)}
 
 
-def both_on_one_node(lab: Lab) -> Node:
-    """Move pacemaker's address to the holder of keepalived's, and return that node."""
+def vrrp_holder(lab: Lab) -> Node:
+    """Wait until one node keeps keepalived's address, and return it."""
     other = addresses(lab)["keepalived"]
 
     def steady() -> str | None:
-        """A node that has just returned takes the address back after three packets."""
+        """A node that has just returned may take the address back after three packets."""
         first = other.holder()
-        last = stays(other.holder, lambda name: name == first, samples=10, every=0.5)
+        last = first and stays(other.holder, lambda name: name == first, samples=10, every=0.5)
         return first if first == last else None
 
-    name = eventually(steady, within="resource", what=f"one node keeps {other.virtual_ip}")
-    node = lab.node(str(name))
+    what = f"keepalived has put {other.virtual_ip} on one node"
+    return lab.node(str(eventually(steady, within=SOON, what=what)))
+
+
+def both_on_one_node(lab: Lab) -> Node:
+    """Move pacemaker's address to the holder of keepalived's, and return that node."""
+    node = vrrp_holder(lab)
     if lab.holder() != node.name:
         node.check_output("crm_resource --move --resource ClusterIP --node %s", node.name)
         until.held(lab, by=node)

@@ -1,5 +1,6 @@
 """What chapter 12 does behind its cells, and the drill of its checks."""
 
+import re
 import secrets
 import time
 from collections import Counter
@@ -30,7 +31,7 @@ PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D /etc/postgresql/17/main -l /tm
 #: The agent refuses a server that has crashed. A start recovers its data, and a stop is clean.
 RECOVER = f"cd /; systemctl -q is-active pacemaker || {{ {PG_CTL} start && {PG_CTL} stop; }}"
 #: The old data goes only when the copy is whole.
-COPY = f"""set -e; cd /; rm -rf {DATA}.new
+COPY = f"""set -e; cd /; systemctl stop pacemaker; rm -rf {DATA}.new
 runuser -u postgres -- pg_basebackup -h %s -D {DATA}.new --checkpoint fast
 runuser -u postgres -- touch {DATA}.new/standby.signal
 rm -rf {DATA}; mv {DATA}.new {DATA}
@@ -56,10 +57,25 @@ def streaming(lab: Lab) -> list[str]:
 def missing(lab: Lab) -> dict[str, object]:
     """What the database lacks; empty if all other nodes follow the primary."""
     try:
-        names = streaming(lab)
+        names, server = streaming(lab), primary(lab)
     except StudentError as error:
         return {"the primary": error.seen}
-    return {} if len(names) == len(lab.nodes) - 1 else {"standbys that stream": names}
+    silent = [node.name for node in lab if node.name not in (*names, server.name)]
+    return dict.fromkeys(silent, "does not stream")
+
+
+def flaw_of(setting: str, standbys: list[str]) -> str:
+    """What is wrong with a value of synchronous_standby_names; empty if nothing.
+
+    Its forms are `NAME, …` and `[ANY | FIRST] COUNT (NAME, …)`.
+    """
+    counted = re.fullmatch(r"(?is)\s*(?:any|first)?\s*(\d+)\s*\((.*)\)\s*", setting)
+    count, listed = (int(counted[1]), counted[2]) if counted else (1, setting)
+    names = {name.strip().strip('"').lower() for name in listed.split(",")} - {""}
+    able = [name for name in standbys if name in names or "*" in names]
+    if not names:
+        return "it names no synchronous standby"
+    return "" if count < len(able) else "the loss of one standby could stop all writes"
 
 
 def primary(lab: Lab) -> Node:
@@ -87,9 +103,18 @@ def until_whole(lab: Lab) -> None:
     until.idle(server)
 
 
+def left_out(lab: Lab) -> Node:
+    """The first standby that does not stream. Raises StudentError if all do."""
+    lacks = missing(lab)
+    for node in lab:
+        if node.name in lacks:
+            return node
+    raise StudentError("an old primary that stays out", lacks or "none", "run the drill above")
+
+
 def rejoin(node: Node) -> None:
-    """Replace the data of a node that stays out by a copy of the primary's, and let it join."""
-    if not node.run("systemctl is-active pacemaker").ok:
+    """Give a standby that does not stream a copy of the primary's data, and let it join."""
+    if node.name in missing(node.lab):
         node.check_output(COPY, address(node.lab, PRIMARY), timeout=120)
     until_whole(node.lab)
 
@@ -128,6 +153,8 @@ class Rows:
         return sum(fate == "acknowledged, and lost" for _, fate in self.events)
 
     def __repr__(self) -> str:
+        if not self.heir:
+            return "no new primary acknowledged a row"
         count = Counter(fate for _, fate in self.events)
         told = count["acknowledged"] + self.lost
         return f"{self.lost or 'none'} of {told} acknowledged rows lost"

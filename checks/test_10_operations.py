@@ -66,7 +66,7 @@ def cut_off(lab: Lab) -> bool:
 @check(
     3,
     "the rule must cover two cases: an attribute that is 0, and one that is missing",
-    "only the score -INFINITY wins against every stickiness",
+    "either case alone must be enough, and only -INFINITY wins against every stickiness",
     RULES,
     "group",
     "ping",
@@ -175,7 +175,7 @@ def test_every_node(lab: Lab, toured: dict[str, str]) -> None:
 
 @check(
     3,
-    "pacemaker runs the agent as hacluster, on the node where the event happens",
+    "the agent must append its line; it runs as hacluster, on the node where the event happens",
     "the journal of that node says why an alert failed: `journalctl -u pacemaker -g alert`",
     "Pacemaker Explained, Alerts",
     "every_node",
@@ -189,7 +189,7 @@ def test_alerts(toured: dict[str, str]) -> None:
     silent = {}
     for name, text in toured.items():
         if not any(tells(name, line) for line in text.splitlines()):
-            silent[name] = "no line with node, resource and action" if text else "no new line"
+            silent[name] = "no line with node, resource and action" if text else "nothing appended"
     expected = "a new line for the start of Downloads"
     require(not silent, expected=expected, observed=silent, command=f"tail {chapter_10.LOG}")
 
@@ -214,7 +214,7 @@ def test_viewer_reads(lab: Lab) -> None:
 @check(
     2,
     "are ACLs switched on, and does a role of this user allow writing?",
-    "without the cluster property enable-acl, every member of haclient may write",
+    "the property enable-acl must be true, and the roles of viewer may only read",
     ACLS,
     "viewer_reads",
 )

@@ -5,7 +5,7 @@ import pytest
 from chapter_11 import Requests
 from further import HEALTHY, check, drilled, require_healthy
 
-from halab.access.http import ask
+from halab.access.http import ask, fetch
 from halab.cluster import effective, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import holder_names, require, require_on_every_node, require_soon
@@ -52,6 +52,11 @@ def _require_clone(lab: Lab, cib: Element, name: str, unit: str) -> None:
     )
 
 
+def _page_of(node: Node) -> str:
+    server, answered = fetch(f"http://{node.address}:8080/", 2)
+    return "its page" if server == node.name else "something else" if answered else "no answer"
+
+
 @HEALTHY
 def test_healthy(lab: Lab) -> None:
     """All nodes are ready, nothing has failed, and fencing is on"""
@@ -60,7 +65,7 @@ def test_healthy(lab: Lab) -> None:
 
 @check(
     3,
-    "`crm_mon -1 --inactive` shows on which nodes the clone runs, and why it failed",
+    "does the clone run on that node, and what does its Apache answer at port 8080?",
     "Apache must listen at the new port, and the agent must ask for its status page there",
     CLONES,
 )
@@ -69,8 +74,8 @@ def test_back_ends(lab: Lab, cib: Element) -> None:
     _require_clone(lab, cib, "Web", "apache2")
     require_on_every_node(
         lab,
-        lambda node: ask(f"http://{node.address}:8080/", 2) == node.name,
-        True,
+        _page_of,
+        "its page",
         expected="the node's own page at its port 8080",
         command="curl http://NODE:8080/",
     )
@@ -101,8 +106,8 @@ def test_configured(lab: Lab) -> None:
 
 @check(
     2,
-    "`journalctl --unit haproxy` on a node says why HAProxy did not start",
-    "port 80 must be free, and only the cluster may start the unit",
+    "either a constraint keeps HAProxy off a node, or `journalctl --unit haproxy` there says why",
+    "the address follows the clone, not the other way round; and port 80 must be free",
     CLONES,
     "configured",
 )
@@ -196,7 +201,7 @@ def crashed(lab: Lab) -> Requests:
 @check(
     2,
     "by default, HAProxy repeats only a connection that failed, not a request that it has sent",
-    "`retry-on` lists the failures after which HAProxy tries again",
+    "`retry-on` lists the failures after which HAProxy tries again; reload it after a change",
     MANUAL,
     "balanced",
 )
@@ -208,7 +213,7 @@ def test_crash(crashed: Requests) -> None:
 @check(
     2,
     "`journalctl --unit keepalived` shows the state that each node has chosen",
-    "all nodes need the same virtual_router_id, and the unit must run and be enabled",
+    "all nodes need the same virtual_router_id; restart keepalived after each change of its file",
     "keepalived.conf(5)",
     "proxies",
 )
@@ -258,7 +263,7 @@ def test_with_proxy(proxy_stopped: dict[str, bool]) -> None:
 @check(
     1,
     "keepalived knows nothing of HAProxy, unless a test tells it",
-    "the instance must name the script in its section track_script",
+    "the instance must name the script in its section track_script; restart after a change",
     "keepalived.conf(5)",
     "vrrp",
 )

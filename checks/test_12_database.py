@@ -9,7 +9,7 @@ from writer import query
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
-from halab.grading.expect import holder_names, require, require_on_every_node, require_soon
+from halab.grading.expect import hinted, holder_names, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -38,7 +38,10 @@ def test_copies(lab: Lab) -> None:
     identifier = f"cd /; runuser -u postgres -- {BIN}/pg_controldata {DATA} | grep 'system ident'"
     found = lab.each(lambda node: node.run(identifier).stdout.split()[-1:])
     first = found[lab.nodes[0].name]
-    others = {name: "another one" if seen else "none" for name, seen in found.items()}
+    others = {
+        name: "another one" if seen else "none that postgres can read"
+        for name, seen in found.items()
+    }
     require(
         first and all(seen == first for seen in found.values()),
         expected="the same database system identifier on every node",
@@ -52,12 +55,22 @@ def test_copies(lab: Lab) -> None:
         observed=marked,
         command=f"ls {DATA}",
     )
+    overriding = f"grep ^primary_conninfo {DATA}/postgresql.auto.conf | tail -n 1 | grep -qv %s"
+    wrong = [node.name for node in lab if node.run(overriding, f"application_name={node.name}").ok]
+    with hinted(lambda: "`-R` writes such a line, but the agent needs the one in cluster.conf"):
+        require(
+            not wrong,
+            expected="each node keeps the primary_conninfo with its own name",
+            observed=f"postgresql.auto.conf overrides it on {', '.join(wrong)}",
+            command=f"cat {DATA}/postgresql.auto.conf",
+        )
 
 
 @check(
     3,
-    "`crm_mon -1 --inactive` shows the roles, and the agent's reason for a failure",
-    "the clone must be started; a node that stays out needs its pacemaker started, too",
+    "the clone must be started, and pacemaker must run on every node",
+    "`grep pgsqlms /var/log/pacemaker/pacemaker.log` on a node has the agent's reason; remove the "
+    "cause, then run `crm resource refresh Db`",
     PAF,
     "copies",
 )
@@ -96,7 +109,7 @@ def _answer(node: Node, sql: str, user: str = "postgres") -> object:
 
 @check(
     3,
-    "the address needs a colocation with the promoted role, not with the whole clone",
+    "the address needs three constraints: one with the promoted role, and one for each action",
     "one order starts it after `promote`, another stops it after `demote`; neither is symmetrical",
     "Pacemaker Explained, Promotable Clone Constraints",
     "roles",
@@ -159,26 +172,27 @@ def _waits(graph: Element, later: Element, earlier: Element) -> bool:
 @check(
     3,
     "ask the primary for pg_stat_replication, and read the standby's log in its data folder",
-    "a standby whose history has parted from the primary's needs pg_rewind or a new base backup",
+    "if its history has parted from the primary's, `tools.rejoin(lab[NAME])` gives it a new copy",
     MANUAL,
     "roles",
 )
 def test_streaming(lab: Lab) -> None:
     """Both standbys really stream, and show a new row"""
     require_soon(
-        lambda: chapter_12.streaming(lab),
-        lambda names: len(names) == len(lab.nodes) - 1,
+        lambda: chapter_12.missing(lab),
+        lambda lacks: not lacks,
         within="election",
         expected="every other node streams from the primary",
         command=f"psql -h {address(lab, PRIMARY)} -U postgres -c 'table pg_stat_replication'",
     )
     behind = drilled(chapter_12.stale, lab, list[str])
-    require(
-        not behind,
-        expected="a new row is on every node within 5 s",
-        observed=f"it is missing on {', '.join(behind)}",
-        command="psql -h NODE -U app -c 'select count(*) from rows'",
-    )
+    with hinted(lambda: "that standby receives the changes; find out whether it applies them"):
+        require(
+            not behind,
+            expected="a new row is on every node within 5 s",
+            observed=f"it is missing on {', '.join(behind)}",
+            command="psql -h NODE -U app -c 'select count(*) from rows'",
+        )
 
 
 @check(
@@ -208,17 +222,19 @@ def test_stays_out(lab: Lab) -> None:
 
 @check(
     3,
-    "every node needs the setting, because every node may become the primary",
-    "the server must have loaded it, and synchronous_commit must not be off or local for app",
+    "every node may become the primary, so every server must have loaded the setting",
+    "after the loss of any node, the one standby that is left must be enough to confirm a write",
     "PostgreSQL's manual, Synchronous Replication",
     "roles",
 )
 def test_synchronous(lab: Lab) -> None:
-    """As a primary, each node would wait for a standby"""
+    """As a primary, each node would wait for one standby, whichever that is"""
 
     def mode(node: Node) -> str:
-        if not _answer(node, "show synchronous_standby_names", "app"):
-            return "it names no synchronous standby"
+        setting = str(_answer(node, "show synchronous_standby_names", "app") or "")
+        others = [other.name for other in lab if other is not node]
+        if flaw := chapter_12.flaw_of(setting, others):
+            return flaw
         level = _answer(node, "show synchronous_commit", "app")
         return "it waits" if level in WAITING else f"synchronous_commit is {level}"
 

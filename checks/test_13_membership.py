@@ -1,5 +1,6 @@
 """Chapter 13: two links, a new member, a retired one, and a quorum device."""
 
+import re
 from collections.abc import Callable
 
 import chapter_13
@@ -17,7 +18,7 @@ from halab.lab.node import Node
 FAULTS = ("link_lost", "split")
 NODES = "Pacemaker Administration, Adding and Removing Cluster Nodes"
 DEVICE = "corosync-qdevice(8)"
-CERTIFICATES = "certutil -L -d /etc/corosync/qdevice/net/nssdb"
+CERTIFICATE = "certutil -L -d /etc/corosync/qdevice/net/nssdb -n 'Cluster Cert'"
 
 
 def _require_on_members(
@@ -36,6 +37,12 @@ def _require_on_members(
 def _at_boot(node: Node, *units: str) -> list[str]:
     """Those of these units that systemd starts at boot."""
     return [unit for unit in units if node.run("systemctl is-enabled %s", unit).ok]
+
+
+def _certified(node: Node) -> str:
+    """The name for which this node has a certificate."""
+    found = re.search(r'Subject: "CN=([^",]+)', node.run(CERTIFICATE).stdout)
+    return found[1] if found else "no certificate"
 
 
 @HEALTHY
@@ -128,17 +135,17 @@ def test_arbiter(lab: Lab) -> None:
     )
     _require_on_members(
         lab,
-        lambda node: "Cluster Cert" in node.run(CERTIFICATES).stdout,
-        True,
-        "the cluster's certificate",
-        CERTIFICATES,
+        _certified,
+        corosync.cmap(lab[1])["totem.cluster_name"],
+        "a certificate for the cluster's name in corosync.conf",
+        CERTIFICATE,
     )
 
 
 @check(
     3,
     "`corosync-qdevice-tool -s` on a member says whether its client is connected",
-    "corosync must have read the section `device`, and each member must run the client",
+    "restart the clients after each change; the server's journal says why it refuses one",
     DEVICE,
     "retired",
     "arbiter",
@@ -213,7 +220,7 @@ def test_split(split: Split) -> None:
     "split",
 )
 def test_returns(lab: Lab, split: Split) -> None:
-    """The fenced member returns with both links and the device's vote, and the other one would"""
+    """After a boot, a member returns with both links and the device's vote"""
     require(
         not split.after,
         expected="both members are ready again, with two links and all votes",

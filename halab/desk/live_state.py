@@ -137,6 +137,7 @@ def _cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
         "dc": status.dc,
         "quorum": status.quorum,
         "resources": {name: list(nodes) for name, nodes in status.resources.items()},
+        "promoted": [list(pair) for pair in status.promoted],
         "failures": list(status.failures),
     }
 

@@ -36,6 +36,14 @@ def a_standby_without_its_signal(lab):
     node.check_output("mv /root/standby.signal %s", signal)
 
 
+@mutant("12/copies", f"12/roles {AFTER_ROLES}")
+def a_base_backup_with_its_own_settings(lab):
+    """`pg_basebackup -R` has written a primary_conninfo without the node's name."""
+    line = "$a primary_conninfo = 'user=postgres host=pacemaker01'"
+    with edited([standby(lab)], f"{chapter().DATA}/postgresql.auto.conf", line):
+        yield
+
+
 @mutant("12/roles", AFTER_ROLES)
 def a_standby_that_is_banned(lab):
     """The database may not run on one node."""
@@ -88,7 +96,7 @@ def asynchronous_replication(lab):
         yield
 
 
-@mutant("12/goes_on", "12/no_lost_row")
+@mutant("12/synchronous 12/goes_on", "12/no_lost_row")
 def both_standbys_must_confirm(lab):
     """A commit waits for two standbys, and a failover leaves one."""
     with edited(lab.nodes, SETTING, "s/ANY 1/ANY 2/", RELOAD):

@@ -85,3 +85,15 @@ def test_a_lab_that_cannot_run_a_chapter_is_told_why_and_leaves_it_out():
 def test_a_chapter_that_rebuilds_has_packages_which_mark_its_begin():
     rebuilding = [one for one in _course.records().values() if one.rebuilds]
     assert [one.name for one in rebuilding if one.packages and one.optional] == FURTHER
+
+
+@pytest.mark.parametrize(
+    "setting", ["*", "ANY 1 (*)", "first 1(a,b)", "1 (a, b, c)", 'B, "a"', "any 1 ( * )"]
+)
+def test_any_one_standby_may_confirm(setting):
+    assert database.flaw_of(setting, ["a", "b"]) == ""
+
+
+@pytest.mark.parametrize("setting", ["", "a", "2 (*)", "ANY 2 (a, b)", "FIRST 1 (a, c)"])
+def test_a_setting_without_a_standby_or_without_a_spare_one_has_a_flaw(setting):
+    assert database.flaw_of(setting, ["a", "b"])
