@@ -36,11 +36,14 @@ def a_standby_without_its_signal(lab):
     node.check_output("mv /root/standby.signal %s", signal)
 
 
-@mutant("12/copies", f"12/roles {AFTER_ROLES}")
+@mutant("12/healthy 12/copies", f"12/roles {AFTER_ROLES}")
 def a_base_backup_with_its_own_settings(lab):
     """`pg_basebackup -R` has written a primary_conninfo without the node's name."""
     line = "$a primary_conninfo = 'user=postgres host=pacemaker01'"
-    with edited([standby(lab)], f"{chapter().DATA}/postgresql.auto.conf", line):
+    with (
+        configured(lab, "crm resource maintenance DbClone on"),  # or the node would be fenced
+        edited([standby(lab)], f"{chapter().DATA}/postgresql.auto.conf", line),
+    ):
         yield
 
 
