@@ -66,10 +66,15 @@ def serve(host: Host) -> None:
     """
     os.environ[SERVED] = "1"
     caller = os.pidfd_open(os.getpid())
-    if os.fork():
+    if child := os.fork():
         os.close(caller)
+        os.waitpid(child, 0)
         return
     try:
+        # An orphan: the program that the caller becomes expects no child of ours.
+        os.setsid()
+        if os.fork():
+            return
         # It must hold neither the caller's locks nor its pipes.
         nothing = os.open(os.devnull, os.O_RDWR)
         for stream in range(3):
@@ -77,8 +82,9 @@ def serve(host: Host) -> None:
         os.dup2(caller, 3)
         os.closerange(4, os.sysconf("SC_OPEN_MAX"))
         while not select.select([3], [], [], 0.3)[0]:
-            if any(host.paths.progress.glob("*.packages")):
-                _answer(host)
+            with suppress(HalabError, OSError):  # the lab may end at any moment
+                if any(host.paths.progress.glob("*.packages")):
+                    _answer(host)
     finally:
         os._exit(0)
 

@@ -54,8 +54,9 @@ def write(image: Image, file: Path, machine: Path | None = None) -> None:
 def load(image: Image, file: Path, line: Callable[[str], None] = lambda text: None) -> None:
     """Take an image from an archive instead of building it. `line` gets each step.
 
-    Does nothing if the image is built already. Needs root, who owns the files of an image. Raises
-    UsageError when the archive is damaged, holds anything else, or has another image.
+    If the image is built already, it only gets the chapters' packages that it lacks. Needs root,
+    who owns the files of an image. Raises UsageError when the archive is damaged, holds anything
+    else, or has another image.
     """
     try:
         archive = open_file(file, os.O_RDONLY)
@@ -77,7 +78,16 @@ def load(image: Image, file: Path, line: Callable[[str], None] = lambda text: No
             remove_tree(image.folder)
             work.rename(image.folder)
 
-        build_once(image.settings.cache, line, lambda: image.built, build)
+        def complete(work: Path, held: int) -> None:
+            unpack(archive, work, "repo")
+            for folder in (work / "repo").glob("*/"):
+                if not (image.folder / "repo" / folder.name).exists():
+                    folder.rename(image.folder / "repo" / folder.name)
+
+        if not image.built:
+            build_once(image.settings.cache, line, lambda: image.built, build)
+        elif about.get("packages") == image.about["packages"]:  # other versions would not fit
+            build_once(image.settings.cache, line, lambda: False, complete)
 
 
 def examine(archive: IO[bytes], file: Path) -> dict:

@@ -138,3 +138,14 @@ def test_links_that_lead_nowhere_else_are_fine(packed: Callable[..., Path]) -> N
     )
     with file.open("rb") as opened:
         assert archive.examine(opened, file)["release"] == "trixie"
+
+
+def test_an_image_that_is_there_gets_the_packages_of_further_chapters(image, elsewhere, tmp_path):
+    file = tmp_path / "class.tar.gz"
+    archive.write(image, file)
+    archive.load(elsewhere, file)
+    (image.folder / "repo/12-database").mkdir()
+    (image.folder / "repo/12-database/Packages").write_text("list")
+    archive.write(image, file)
+    archive.load(elsewhere, file)
+    assert (elsewhere.folder / "repo/12-database/Packages").read_text() == "list"
