@@ -39,7 +39,10 @@ def offer(lab: Lab, record: Record) -> None:
         return lab.nodes[0].run("curl --fail --head %s", f"{url}/Packages").ok
 
     if not there() and SERVED in os.environ:
-        print("downloading the packages of this chapter")
+        from halab.course import questions  # slow to import, and commands do not need it
+
+        if questions._interactive():  # a batch run must print the same each time
+            print("downloading the packages of this chapter")
         request = _request(lab.settings, record)
         request.touch()
         eventually(lambda: not request.exists(), within=LONGEST, what="the download has ended")
