@@ -12,16 +12,19 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
+from halab.core import _course
 from halab.core.command import run_here
 from halab.core.errors import LabError
 from halab.core.files import remove_tree
 from halab.core.locks import lock
+from halab.core.paths import NOTEBOOKS
 from halab.host import _saved
 from halab.host.lab_host import Host
 
 #: halab removes what is in it, and the cache may be a folder with a user's own files.
 FOLDER = "halab-reference-disks"
-#: The bytes that all states take at most. Those that were not used for the longest time go first.
+#: The bytes that all states take at most. Those of optional chapters go first, because they are
+#: quickly made again from the others. Then go those that were not used for the longest time.
 LARGEST = 4 * 10**9
 #: The settings that leave no trace on a node.
 IRRELEVANT = ("name", "state", "cache", "mirror", "course")
@@ -71,12 +74,18 @@ def _trusted(host: Host) -> bool:
 
 def _shrink(folder: Path) -> None:
     """Remove states until the others fit into LARGEST."""
+    required = tuple(one.name for one in _course.read(NOTEBOOKS).values() if not one.optional)
+
+    def worth(path: Path) -> tuple[bool, int]:
+        return path.name.startswith(required), path.stat().st_mtime_ns
+
     total = 0
-    states = [path for path in folder.iterdir() if path.is_dir()]
-    for path in sorted(states, key=lambda path: path.stat().st_mtime_ns, reverse=True):
-        total += _saved.size(path)
-        if total > LARGEST:
+    for path in sorted((one for one in folder.iterdir() if one.is_dir()), key=worth, reverse=True):
+        size = _saved.size(path)
+        if total + size > LARGEST:
             remove_tree(path)
+        else:
+            total += size
 
 
 def _key(host: Host) -> str:

@@ -79,3 +79,11 @@ def test_a_users_own_folder_in_the_cache_stays(host, monkeypatch):
     keep(host, ONE)
     uninstalling.remove(host.settings)
     assert list(host.settings.cache.iterdir()) == [mine.parent] and mine.exists()
+
+
+def test_optional_chapters_do_not_push_out_the_one_that_they_start_from(host, monkeypatch):
+    monkeypatch.setattr(_reference, "LARGEST", 250_000)
+    names = [f"{name}-0123456789ab" for name in ("07-fencing", "11-load-balancing", "12-database")]
+    for name in names:
+        keep(host, name)
+    assert _reference.names(host) == [names[0], names[2]]
