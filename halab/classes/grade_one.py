@@ -34,6 +34,7 @@ from halab.course import chapters
 from halab.grading.report import Report
 from halab.host import cgroups
 from halab.host.lab_host import Host
+from halab.lab.images import _chapter_packages
 
 #: Seconds that the notebook of a chapter may take. Then it is interrupted, and graded as it is.
 NOTEBOOK = 900
@@ -86,6 +87,7 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
         if not chapters._goes_on(chapter, passed):
             _begin_in_new_lab(lab, chapter)
         passed = None
+        _fetch_packages(lab, chapter)
         _run_notebook(lab, chapter, job.notebooks[chapter])
         try:
             report = lab.grade(chapter, held_back)
@@ -119,6 +121,17 @@ def _begin_in_new_lab(lab: Commands, chapter: str) -> None:
         raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
     cgroups.limit(lab.name, memory=MEMORY, processes=PROCESSES)
     sandbox.confine(lab.host)
+
+
+def _fetch_packages(lab: Commands, chapter: str) -> None:
+    """A confined notebook cannot ask for them, and a failed download must cost no points.
+
+    Raises LabError.
+    """
+    record = chapters._records()[chapter]
+    if _chapter_packages.wanted(record):
+        image = Path(lab.host.record.image)
+        _chapter_packages.fetch(image, lab.host.settings, record, lambda text: None)
 
 
 def _run_notebook(lab: Commands, chapter: str, notebook: str) -> None:

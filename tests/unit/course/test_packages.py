@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from halab.classes import grade_one
 from halab.core import _course
 from halab.core.errors import ImageError, MachineLacks
 from halab.core.timeouts import eventually
@@ -101,3 +102,15 @@ def test_a_request_is_served_as_long_as_the_command_runs(image, settings):
     request.touch()
     time.sleep(1)
     assert request.exists()
+
+
+def test_a_failed_download_is_the_graders_error_before_the_notebook_runs(
+    image, settings, monkeypatch
+):
+    (image.parent / "apt-get").write_text("#!/bin/sh\nexit 100\n")
+    monkeypatch.setattr(grade_one, "_begin_in_new_lab", lambda *_: None)
+    monkeypatch.setattr(grade_one, "_run_notebook", lambda *_: pytest.fail("it ran"))
+    host = SimpleNamespace(settings=settings, record=SimpleNamespace(image=image))
+    job = SimpleNamespace(checks={}, notebooks={RECORD.name: ""})
+    with pytest.raises(ImageError):
+        grade_one._grade_chapters(SimpleNamespace(host=host), job, None)
