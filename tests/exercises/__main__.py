@@ -41,6 +41,7 @@ GUARDS: dict[str, set[str]] = {
     "consensus": {"same_configuration"},
     "key": {"same_configuration"},
     "colocation": {"runs_with_the_address"},
+    "uplink": {"ping"},
 }
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
 

@@ -104,9 +104,7 @@ def test_a_request_is_served_as_long_as_the_command_runs(image, settings):
     assert request.exists()
 
 
-def test_a_failed_download_is_the_graders_error_before_the_notebook_runs(
-    image, settings, monkeypatch
-):
+def test_a_failed_download_is_the_graders_error(image, settings, monkeypatch):
     (image.parent / "apt-get").write_text("#!/bin/sh\nexit 100\n")
     monkeypatch.setattr(grade_one, "_begin_in_new_lab", lambda *_: None)
     monkeypatch.setattr(grade_one, "_run_notebook", lambda *_: pytest.fail("it ran"))
