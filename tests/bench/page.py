@@ -70,6 +70,18 @@ Some waits cannot be shorter:
 - **Chapters 06 and 07** mostly wait for the cluster. Each lost node costs token and consensus, a
   boot, and a join. With fencing, the node also waits before it starts corosync.
 
+## The further chapters
+
+Seconds in the cells of each chapter, with its checks, in one `make run TO=13`. Two other labs ran
+on the same two cores meanwhile.
+
+| chapter | 07 | 10 | 11 | 12 | 13 |
+|---|---|---|---|---|---|
+| seconds | 315 | 205 | 217 | 159 | 111 |
+| download when it first begins, in MB | 0 | 0.1 | 3.5 | 66 | 0.2 |
+
+Each first download also fetches Debian's lists of packages.
+
 ## Whole classes
 
 Each student hands in chapters 01 to 05 with our solutions, and `halab grade` grades the class.
