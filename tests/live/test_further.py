@@ -13,7 +13,7 @@ from tests.incidents.__main__ import expect, halab
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]
 NAMES = [name for name in chapters.names() if "10" <= name < "14"]
-#: pcs has no such option in all its commands.
+#: Stands for crm's `--wait`, which not every pcs command has.
 WAIT = "\ncrm_resource --wait"
 
 
