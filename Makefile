@@ -13,7 +13,39 @@ SETUP := setup-student
 COURSE := $(HALAB)
 endif
 
-.PHONY: setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises incidents exam further upstream pcs clean drills soak pictures
+# A line `##@ TITLE` begins a group of `make help`. The text after a target's `##` describes it.
+HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
+	/^[a-z-]+:.* \#\# / { \
+		line = sprintf("  %-15s", substr($$1, 1, length($$1) - 1)); sub(/.* \#\# /, ""); \
+		for (k = 1; k <= NF; k++) { \
+			if (length(line " " $$k) > 80) { print line; line = sprintf("%17s", "") } \
+			line = line " " $$k \
+		} \
+		print line \
+	}
+
+.DEFAULT_GOAL := setup
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises incidents exam further upstream pcs clean drills soak pictures
+
+##@ Take the course
+
+lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
+	$(COURSE) lab $(if $(PORT),--port $(PORT))
+
+run: $(SETUP) ## run and grade chapters 01 to 07 without a person (TO=05: up to chapter 05; TO=13: the later ones too; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
+	$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
+
+check: ## grade the lab as it is now
+	$(HALAB) check
+
+clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
+	-test ! -x $(PY) || $(HALAB) stop
+	rm -rf build .venv .mypy_cache .pytest_cache .ruff_cache halab.egg-info
+
+help: ## list these targets
+	@awk '$(HELP)' Makefile
+
+##@ Install
 
 setup: ## install what is missing: Debian packages, and .venv with the tools for teachers and developers
 	@sh .ci/setup
@@ -21,14 +53,18 @@ setup: ## install what is missing: Debian packages, and .venv with the tools for
 setup-student: ## the same, with only the Python packages that the course needs
 	@PYTHON_GROUP=student sh .ci/setup
 
-lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
-	$(PY) .ci/lock.py $(OPTIONS)
+ENGINE := docker
+image: ## build the container image ha-workbook, which has everything in it (OPTIONS: more options of `docker build`)
+	@$(ENGINE) version >/dev/null || { echo "no container engine answers; start Docker, or set ENGINE=podman" >&2; exit 3; }
+	$(ENGINE) build --tag ha-workbook --file Containerfile \
+		--label org.opencontainers.image.revision=$$(git rev-parse HEAD) $(OPTIONS) .
 
-run: $(SETUP) ## everything without a person: image, lab, every chapter from start to grade (TO=05: up to chapter 05)
-	$(COURSE) run $(if $(TO),--to $(TO))
+wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, which Windows installs
+	@mkdir -p build
+	container=$$($(ENGINE) create ha-workbook) && $(ENGINE) export $$container | \
+		python3 .ci/wsl.py > build/ha-workbook.wsl; code=$$?; $(ENGINE) rm $$container; exit $$code
 
-lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
-	$(COURSE) lab $(if $(PORT),--port $(PORT))
+##@ Test the code
 
 # If the machine refuses a lab's packages, the tests that need a lab say so.
 test: ## the quick proof: lint, unit tests, and chapters 01 to 05 on a real lab (that needs root)
@@ -77,26 +113,46 @@ test-class: ## grade twenty hand-ins: right and wrong ones, of several editors, 
 	@sh .ci/setup node-configurable-http-proxy
 	$(PY) -m pytest $(SLOWEST) tests/live/test_class.py tests/live/test_hub.py -m slow
 
-pcs: setup ## verify that the pcs commands in the book do the same as the crm commands beside them
-	$(PY) -m pytest $(SLOWEST) tests/live/test_pcs.py -m slow
-
 test-vm: ## check that emulated machines give the same verdicts as containers (about an hour: every instruction is emulated)
 	@HALAB_ENGINE=vm HALAB_BRIDGE=openvswitch sh .ci/setup
 	$(PY) -m pytest tests/vm
 
-check: ## grade the lab as it is now
-	$(HALAB) check
+soak: setup ## test a lab with random commands, crashes and damaged files for an hour (DURATION=10: ten minutes; SEED=7: repeat the run with seed 7)
+	$(PY) -m tests.soak --minutes $(or $(DURATION),60) $(if $(SEED),--seed $(SEED)) --record
 
-ENGINE := docker
-image: ## build the container image ha-workbook, which has everything in it (OPTIONS: more options of `docker build`)
-	@$(ENGINE) version >/dev/null || { echo "no container engine answers; start Docker, or set ENGINE=podman" >&2; exit 3; }
-	$(ENGINE) build --tag ha-workbook --file Containerfile \
-		--label org.opencontainers.image.revision=$$(git rev-parse HEAD) $(OPTIONS) .
+##@ Test the chapters and their checks
 
-wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, which Windows installs
-	@mkdir -p build
-	container=$$($(ENGINE) create ha-workbook) && $(ENGINE) export $$container | \
-		python3 .ci/wsl.py > build/ha-workbook.wsl; code=$$?; $(ENGINE) rm $$container; exit $$code
+nbval: setup ## run every chapter on a new lab, and compare its outputs with the committed ones
+	export HALAB_NAME=nbval; $(HALAB) down && $(HALAB) up --empty && \
+		$(HALAB) exec -- $(PY) -m tests.nbval; code=$$?; $(HALAB) down; exit $$code
+
+exercises: setup ## leave every exercise blank, one at a time, and verify that its checks notice
+	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec --root -- \
+		$(PY) -m tests.exercises; code=$$?; HALAB_NAME=exercises $(HALAB) down; exit $$code
+
+mutants: setup ## break a running cluster in every known way, and verify that the checks notice; continues after an interruption (STAGE=05: only after chapter 05; AGAIN=1: everything again)
+	$(PY) -m tests.mutants.matrix --labs $(or $(LABS),2) $(if $(STAGE),--stage $(STAGE)) $(if $(AGAIN),--again)
+
+incidents: setup ## prove each incident: its symptom shows, its check fails, and passes after its repair (NAMES="a b": only these)
+	$(PY) -m tests.incidents $(NAMES)
+
+exam: setup ## grade solutions of the exam with crm and with pcs on three draws, and solutions for other tasks
+	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_exam.py -m slow
+
+further: setup ## grade our answers to chapters 10 to 13 as hand-ins, with crm and with pcs
+	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_further.py -m slow
+
+pcs: setup ## verify that the pcs commands in the book do the same as the crm commands beside them
+	$(PY) -m pytest $(SLOWEST) tests/live/test_pcs.py -m slow
+
+upstream: setup ## run the cluster tests of crmsh and pacemaker themselves against the cluster of chapter 07
+	export HALAB_NAME=upstream; $(HALAB) down && $(HALAB) run && \
+		$(HALAB) exec --root -- $(PY) -m tests.upstream --record; code=$$?; $(HALAB) down; exit $$code
+
+##@ Measure
+
+drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption
+	$(PY) -m tools.campaign
 
 bench: setup ## measure durations and memory beside the least that could do the same (IMAGE=1: also build the image)
 	$(PY) -m tests.bench --record $(if $(IMAGE),--image)
@@ -116,47 +172,19 @@ bench-profile: ## show which programs use the processors while halab works (take
 	@sh .ci/setup linux-perf
 	$(PY) -m tests.bench.profiles
 
-mutants: setup ## break a running cluster in every known way, and verify that the checks notice; continues after an interruption (STAGE=05: only after chapter 05; AGAIN=1: everything again)
-	$(PY) -m tests.mutants.matrix --labs $(or $(LABS),2) $(if $(STAGE),--stage $(STAGE)) $(if $(AGAIN),--again)
+##@ Write generated files
 
-nbval: setup ## run every chapter on a new lab, and compare its outputs with the committed ones
-	export HALAB_NAME=nbval; $(HALAB) down && $(HALAB) up --empty && \
-		$(HALAB) exec -- $(PY) -m tests.nbval; code=$$?; $(HALAB) down; exit $$code
+lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
+	$(PY) .ci/lock.py $(OPTIONS)
 
-record: setup run ## run every chapter, and store its outputs in notebooks/
+record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=13: the later ones too)
+	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m tools.record_outputs
 
 book: ## build a web site with the executed chapters, in build/book/html
 	@PYTHON_GROUP=book sh .ci/setup
 	$(PY) -m tools.book
 
-exercises: setup ## leave every exercise blank, one at a time, and verify that its checks notice
-	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec --root -- \
-		$(PY) -m tests.exercises; code=$$?; HALAB_NAME=exercises $(HALAB) down; exit $$code
-
-incidents: setup ## prove each incident: its symptom shows, its check fails, and passes after its repair (NAMES="a b": only these)
-	$(PY) -m tests.incidents $(NAMES)
-
-exam: setup ## grade solutions of the exam with crm and with pcs on three draws, and solutions for other tasks
-	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_exam.py -m slow
-
-further: setup ## grade our answers to chapters 10 to 13 as hand-ins, with crm and with pcs
-	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_further.py -m slow
-
-upstream: setup ## run the cluster tests of crmsh and pacemaker themselves against the cluster of chapter 07
-	export HALAB_NAME=upstream; $(HALAB) down && $(HALAB) run && \
-		$(HALAB) exec --root -- $(PY) -m tests.upstream --record; code=$$?; $(HALAB) down; exit $$code
-
-clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
-	-test ! -x $(PY) || $(HALAB) stop
-	rm -rf build .venv .mypy_cache .pytest_cache .ruff_cache halab.egg-info
-
 pictures: setup ## redraw the pictures of the README and the book
 	@sh .ci/setup chromium
 	$(PY) -m tests.pictures
-
-drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption
-	$(PY) -m tools.campaign
-
-soak: setup ## test a lab with random commands, crashes and damaged files for an hour (DURATION=10: ten minutes; SEED=7: repeat the run with seed 7)
-	$(PY) -m tests.soak --minutes $(or $(DURATION),60) $(if $(SEED),--seed $(SEED)) --record

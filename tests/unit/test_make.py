@@ -1,5 +1,6 @@
 """Which way `make lab` and `make run` take on each system. Programs of our own log their calls."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -102,3 +103,32 @@ def test_rootless_podman_runs_with_sudo_on_linux_and_is_refused_on_a_mac() -> No
     program("bin/uname", "echo Linux")
     make(FEDORA, "run")
     assert last_call().startswith("sudo|podman|run|")
+
+
+def test_a_bare_make_sets_up() -> None:
+    assert make("ID=debian", "--dry-run").stdout == "sh .ci/setup\n"
+
+
+def test_help_lists_every_target_in_a_group_and_runs_nothing() -> None:
+    done = make(MAC, "help")
+    assert done.returncode == 0 and not Path("calls").exists()
+    groups = [text.splitlines() for text in done.stdout.split("\n\n")]
+    assert len(groups) > 1 and all(title[0].isupper() and rest for title, *rest in groups)
+    targets = re.findall(r"(?m)^([\w-]+):(?!=)", Path("Makefile").read_text())
+    assert re.findall(r"(?m)^  (\S+) +\S", done.stdout) == targets
+    assert max(map(len, done.stdout.splitlines())) <= 80
+    for text in re.findall(r"(?m) ## (.*)", Path("Makefile").read_text().partition("\n##@")[2]):
+        assert text in " ".join(done.stdout.split())
+
+
+@pytest.mark.parametrize("system", ["ID=debian", FEDORA])
+def test_run_passes_the_number_of_labs_on(system: str) -> None:
+    program("bin/docker")
+    make(system, "run", "TO=13", "LABS=2")
+    assert last_call().endswith("|run|--to|13|--labs|2")
+
+
+def test_record_runs_all_chapters_in_one_lab() -> None:
+    make("ID=debian", "record", "TO=13", "LABS=3")
+    calls = Path("calls").read_text().splitlines()
+    assert calls[-2:] == ["halab|run|--to|13|--labs|1", "python|-m|tools.record_outputs"]
