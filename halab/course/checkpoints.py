@@ -11,8 +11,6 @@ other.
 
 from __future__ import annotations
 
-import hashlib
-import json
 import secrets
 import shutil
 import time
@@ -21,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.cluster import corosync, pacemaker, stonith
-from halab.core import _course
+from halab.core import _course, _digest
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
 from halab.course import _resume, chapters, prerequisites
@@ -165,18 +163,5 @@ def _renew(lab: Lab, path: str) -> bytes:
 
 
 def name_of(done: list[Path]) -> str:
-    """The name of the kept disks. An edit of these chapters' code changes it, so none is found."""
-    records = chapters._records()
-    code = [records[path.stem].code for path in done if path.stem in records]
-    text = b"".join(_what_runs(path) for path in [*done, *code] if path.exists())
-    return f"{done[-1].stem}-{hashlib.sha256(text).hexdigest()[:12]}"
-
-
-def _what_runs(path: Path) -> bytes:
-    """A file; of a notebook only the code cells, because prose and outputs change no disk."""
-    content = path.read_bytes()
-    try:
-        cells = [cell for cell in json.loads(content)["cells"] if cell["cell_type"] == "code"]
-        return json.dumps([(one["source"], one["metadata"].get("halab")) for one in cells]).encode()
-    except (ValueError, LookupError, TypeError):
-        return content
+    """The name of the kept disks. It changes with all that made them, so old ones are not found."""
+    return f"{done[-1].stem}-{_digest.of_chapters(done)}"

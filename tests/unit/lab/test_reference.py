@@ -6,6 +6,7 @@ import os
 import pytest
 
 from halab.cli import uninstalling
+from halab.core.command import run_here
 from halab.core.errors import LabError
 from halab.host import _saved
 from halab.host.lab_host import Host
@@ -87,3 +88,38 @@ def test_optional_chapters_do_not_push_out_the_one_that_they_start_from(host, mo
     for name in names:
         keep(host, name)
     assert _reference.names(host) == [names[0], names[2]]
+
+
+def test_disks_from_before_an_update_go_before_those_of_optional_chapters(host, monkeypatch):
+    monkeypatch.setattr(_reference, "LARGEST", 250_000)
+    names = [f"07-fencing-{1:012x}", f"07-fencing-{0:012x}", f"12-database-{0:012x}"]
+    for name in names:
+        keep(host, name)
+    assert _reference.names(host) == names[1:]
+
+
+def test_they_serve_a_lab_that_an_older_version_has_made(host, about):
+    keep(host, ONE)
+    host.paths.host_record.write_text(json.dumps(about | {"versions": {"halab": "0.2.0"}}))
+    assert _reference.names(host) == [ONE]
+
+
+def test_disks_of_a_lab_that_somebody_enters_while_they_move_do_not_get_there(host, monkeypatch):
+    def enter_and_move(*command, **options):
+        _saved.untouched(host.paths).unlink(missing_ok=True)
+        return run_here(*command, **options)
+
+    monkeypatch.setattr(_reference, "run_here", enter_and_move)
+    keep(host, ONE)
+    assert not _saved.untouched(host.paths).exists()
+    assert os.listdir(host.settings.cache / _reference.FOLDER) == []
+
+
+def test_a_lab_host_from_before_an_update_gives_none_even_after_a_restart(host):
+    os.utime(host.paths.host_record, (0, 0))  # all of halab's files are newer
+    keep(host, ONE)
+    assert _reference.names(host) == []
+    restarted = (host.paths.checkpoints / ONE).stat().st_ctime + 1
+    os.utime(host.paths.host_record, (restarted, restarted))
+    _reference.publish(host)
+    assert _reference.names(host) == []
