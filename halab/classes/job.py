@@ -11,11 +11,11 @@ from pydantic import BaseModel
 from halab.classes import _choice
 from halab.classes.copies import copy_of
 from halab.classes.hand_ins import HandIn
-from halab.core import _course
-from halab.core.paths import CHECKS, PACKAGE
+from halab.core import _digest
 from halab.core.settings import load
 from halab.course.variant import Variant
 from halab.grading.report import Chapter, Report
+from halab.lab._reference import IRRELEVANT
 from halab.lab.images.root_file_system import Image
 
 
@@ -24,8 +24,9 @@ class Job(BaseModel):
 
     `notebooks`: chapter -> the notebook as text. `checks`: name of a file -> the held-back checks
     in it. `notes` say what was missing, refused or there twice, one sentence each. `course` is a
-    digest of the course's own checks and of the image of the nodes. `variant` has the names and
-    addresses of the student's cluster.
+    digest of the course, of halab and of the image of the nodes. `variant` has the names and
+    addresses of the student's cluster. `conditions` is a digest of what the notebooks run with,
+    such as the incidents. A regrade leaves it as it is, because it repeats only the checks.
     """
 
     student: str
@@ -34,10 +35,11 @@ class Job(BaseModel):
     notes: list[str] = []
     course: str = ""
     variant: Variant = Variant()
+    conditions: str = ""
 
     @property
     def digest(self) -> str:
-        """A hash of the notebooks, the checks, the image and halab's version."""
+        """A hash of the student's work, and of all else that decides the grade."""
         text = f"{version('halab')} {self.model_dump_json()}"
         return hashlib.sha256(text.encode()).hexdigest()
 
@@ -69,12 +71,18 @@ class Outcome(BaseModel):
 
 
 def course() -> str:
-    """Return a digest of the code that checks, and of what the image of the nodes is made of."""
-    files = [*CHECKS.glob("*.py"), *(PACKAGE / "cluster").glob("*.py")]
-    files += [path for folder in _course.own_folders() for path in folder.glob("*.py")]
-    # `halab.grading.checker` never loads a conftest.py.
-    texts = [path.read_text() for path in sorted(files) if path.name != "conftest.py"]
-    return hashlib.sha256("\n".join([Image(load()).digest, *texts]).encode()).hexdigest()[:12]
+    """Return a digest of the whole course, of halab, and of the recipe of the nodes' image."""
+    return _short(f"{Image(load()).digest} {_digest.of_course()}")
+
+
+def _conditions() -> str:
+    """A digest of the labs' settings, of halab, and of the course without its checks."""
+    settings = load().model_dump_json(exclude=set(IRRELEVANT))
+    return _short(f"{settings} {_digest.of_course(checks=False)}")
+
+
+def _short(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
 def prepare(
@@ -101,6 +109,7 @@ def prepare(
         notes=notes,
         course=course(),
         variant=_variant([copy.variant for copy in copies.values()], own),
+        conditions=_conditions(),
     )
 
 
