@@ -9,19 +9,21 @@ import ast
 import builtins
 import hashlib
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, field
 
 from nbformat import NotebookNode
 from pydantic import BaseModel, ValidationError
 
-from halab._moved import MODULES
 from halab.course.chapters import MISSING
 
 #: The ids of our cells. Editors give a new cell hexadecimal digits.
 OURS = re.compile(r"[0-9]{2}-|check-|pcs-")
 STUB = re.compile(rf"(?m)^[ \t]*#.*\n[ \t]*{MISSING}$")
+#: The metadata and the tags that say how a cell runs and is graded. All others are the student's.
+OUR_METADATA = ("halab", "nbgrader", "deletable", "editable", "magics_language")
+OUR_TAGS = re.compile(r"parameters$|waits$|raises-exception$|nbval-")
 
 
 class Stamp(BaseModel):
@@ -66,6 +68,7 @@ def merge(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> 
     """Put the work in `old` into `fresh`. `solutions`: id -> text of each exercise, solved."""
     stamp = Stamp.on(old)
     merged = Merged(stamped(fresh))
+    _carry_metadata(old, merged.notebook)
     places = {cell.id: cell for cell in merged.notebook.cells}
     added: dict[str | None, list[NotebookNode]] = {}
     anchor, seen = None, set()
@@ -77,6 +80,7 @@ def merge(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> 
             anchor = name if name in places else anchor
             if _carry(cell, places.get(name), stamp, solutions, merged):
                 continue
+            cell.metadata = _own_metadata(cell)
         if not name or name in places or name in seen:
             cell["id"] = f"own-{_digest(f'{number} {cell.source}')}"
         added.setdefault(anchor, []).append(cell)
@@ -85,9 +89,18 @@ def merge(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> 
         return Merged(stamped(fresh), problems=["its cells have lost their ids"])
     merged.notebook.cells = added.get(None, [])
     for name, cell in places.items():
-        merged.notebook.cells += [cell, *added.get(name, [])]
+        # A cell that the student has deleted comes back only if we have changed it.
+        if name in seen or not _as_stamped(cell, stamp):
+            merged.notebook.cells.append(cell)
+        merged.notebook.cells += added.get(name, [])
     _find_lost_names(old, merged, solutions)
     return merged
+
+
+def _carry_metadata(old: NotebookNode, new: NotebookNode) -> None:
+    """Keep what the student or an editor has noted about the whole notebook, such as its author."""
+    for key, value in deepcopy(old.metadata).items():
+        new.metadata.setdefault(key, value)
 
 
 def _carry(
@@ -100,14 +113,19 @@ def _carry(
     """Carry the work in one of our cells to its place. False: add the cell as the student's own."""
     exercise = cell.id in solutions or cell.metadata.get("nbgrader", {}).get("solution")
     if stamp:
-        worked = _digest(cell.source) != stamp.cells[cell.id]
+        worked = not _as_stamped(cell, stamp)
     else:
-        worked = bool(exercise) and _answered(cell, place)
-    if place is not None and place.source == cell.source:
-        _take(place, cell, cell.source)
+        worked = _has_pasted(cell, place) or (bool(exercise) and _answered(cell, place))
+    if place is not None:
+        _add_own_metadata(place, cell)
+    if place is not None and _digest(place.source) == _digest(cell.source):
+        pictures = place.get("attachments", {})  # a teacher may have corrected one
+        _take(place, cell, place.source)
+        if pictures and place.cell_type != "code":
+            place.attachments = place.get("attachments", {}) | pictures
     elif not worked:
         pass
-    elif place is not None and stamp and stamp.cells[cell.id] == _digest(place.source):
+    elif place is not None and _as_stamped(place, stamp):
         _take(place, cell, cell.source)  # we have not changed this cell
         merged.carried += 1
     elif cell.cell_type != "code":
@@ -124,6 +142,32 @@ def _carry(
     return True
 
 
+def _as_stamped(cell: NotebookNode, stamp: Stamp | None) -> bool:
+    """True if the cell has the text that halab wrote into the old copy."""
+    return stamp is not None and stamp.cells.get(cell.id) == _digest(cell.source)
+
+
+def _has_pasted(cell: NotebookNode, place: NotebookNode | None) -> bool:
+    """Without a stamp: the cell has a picture that is not ours."""
+    ours = {} if place is None else place.get("attachments", {})
+    return any(name not in ours for name in cell.get("attachments", {}))
+
+
+def _own_metadata(cell: NotebookNode) -> NotebookNode:
+    """What the student has set on one of our cells: own tags, folded output, and the like."""
+    own = NotebookNode({k: v for k, v in cell.metadata.items() if k not in OUR_METADATA})
+    if tags := [tag for tag in own.pop("tags", []) if not OUR_TAGS.match(tag)]:
+        own.tags = tags
+    return own
+
+
+def _add_own_metadata(place: NotebookNode, cell: NotebookNode) -> None:
+    ours = place.metadata.get("tags", [])
+    place.metadata.update(_own_metadata(cell))
+    if ours:
+        place.metadata.tags = list(dict.fromkeys([*ours, *place.metadata.tags]))
+
+
 def _answered(cell: NotebookNode, place: NotebookNode | None) -> bool:
     """Without a stamp: the stub is gone, or the student has only added lines."""
     if MISSING not in cell.source:
@@ -132,17 +176,21 @@ def _answered(cell: NotebookNode, place: NotebookNode | None) -> bool:
 
 
 def _take(place: NotebookNode, cell: NotebookNode, source: str) -> None:
-    """Give a new cell this text, and what the old one has printed."""
-    place.source = source
-    if place.cell_type == cell.cell_type == "code":
-        place.outputs, place.execution_count = cell.outputs, cell.execution_count
+    """Give a new cell this text, and the type, the outputs and the pictures of the old one."""
+    place.source, place.cell_type = source, cell.cell_type
+    for key in ("outputs", "execution_count", "attachments"):
+        place.pop(key, None)
+        if key in cell:
+            place[key] = cell[key]
 
 
 def _reframed(answered: str, before: str, now: str) -> str:
     """Put an answer between the lines that surround its stub now, if it is clear where it ends."""
     old, new = STUB.split(before), STUB.split(now)
-    if len(old) == len(new) == 2 and answered.startswith(old[0]) and answered.endswith(old[1]):
-        return new[0] + answered.removeprefix(old[0]).removesuffix(old[1]) + new[1]
+    if len(old) == len(new) == 2 and answered.startswith(old[0]):
+        rest = answered.removeprefix(old[0])
+        if rest.endswith(old[1]):
+            return new[0] + rest.removesuffix(old[1]) + new[1]
     return answered
 
 
@@ -152,37 +200,63 @@ def _language(source: str) -> str:
 
 
 def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str]) -> None:
-    """Import the modules of 0.1 that the student's cells use. Report other names that are gone."""
+    """Keep the old imports that the student's cells need. Report other names that are gone."""
     code = [cell for cell in merged.notebook.cells if cell.cell_type == "code"]
     solved = [solutions.get(c.id, "") if MISSING in c.source else c.source for c in code]
     undefined = _undefined(solved)
+    before = [cell.source for cell in old.cells if cell.cell_type == "code"]
+    imports = _imports(before)
     for cell in code:
-        for name in sorted(undefined & _undefined([cell.source]) & MODULES):
-            cell.source = f"from halab import {name}\n{cell.source}"
+        for name in sorted(undefined & _undefined([cell.source]) & imports.keys()):
+            cell.source = f"{imports[name]}\n{cell.source}"
             undefined.remove(name)
     # Names that the old copy lacked, too, are mistakes or open exercises.
-    if lost := undefined - _undefined(c.source for c in old.cells if c.cell_type == "code"):
+    if lost := undefined - _undefined(before):
         merged.problems.append(f"with your cells, it would lack `{'`, `'.join(sorted(lost))}`")
+
+
+def _imports(sources: list[str]) -> dict[str, str]:
+    """Name -> the line that imports it, for the names that these cells define in no other way."""
+    lines: dict[str, set[str]] = {}
+    for node in _nodes(sources):
+        for name, line in _defined(node):
+            lines.setdefault(name, set()).add(line)
+    return {name: min(found) for name, found in lines.items() if len(found) == 1 and all(found)}
 
 
 def _undefined(sources: Iterable[str]) -> set[str]:
     """The names that these cells use, and that none of them defines."""
     used, defined = set[str](), set(dir(builtins))
+    for node in _nodes(sources):
+        if isinstance(node, ast.Name):
+            used.add(node.id)
+        defined.update(name for name, _ in _defined(node))
+    return used - defined
+
+
+def _nodes(sources: Iterable[str]) -> Iterator[ast.AST]:
+    """The syntax nodes of the cells that are Python."""
     for source in sources:
         try:
             tree = ast.parse("" if _language(source) else re.sub(r"(?m)^[%!].*", "", source))
         except (SyntaxError, ValueError, RecursionError):
             continue
-        for node in ast.walk(tree):
-            if isinstance(node, ast.Name):
-                (used if isinstance(node.ctx, ast.Load) else defined).add(node.id)
-            elif isinstance(node, ast.alias):
-                defined.add((node.asname or node.name).partition(".")[0])
-            elif isinstance(node, ast.arg):
-                defined.add(node.arg)
-            elif name := getattr(node, "name", None):  # def, class, except
-                defined.add(name)
-    return used - defined
+        yield from ast.walk(tree)
+
+
+def _defined(node: ast.AST) -> Iterator[tuple[str, str]]:
+    """Each name that a node defines, with the line that imports it; empty if it is no import."""
+    if isinstance(node, ast.Import | ast.ImportFrom):
+        for alias in node.names:
+            single = deepcopy(node)
+            single.names = [alias]
+            yield (alias.asname or alias.name).partition(".")[0], ast.unparse(single)
+    elif isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load):
+        yield node.id, ""
+    elif isinstance(node, ast.arg):
+        yield node.arg, ""
+    elif not isinstance(node, ast.alias) and (name := getattr(node, "name", None)):
+        yield name, ""  # def, class, except
 
 
 def _digest(source: str) -> str:

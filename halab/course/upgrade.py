@@ -16,7 +16,7 @@ import nbformat
 from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
-from halab.core.files import make_folder, write_bytes, write_text
+from halab.core.files import make_folder, write_bytes
 from halab.course._merge import Merged, Stamp, merge
 from halab.course.student_edition import SERIES, SOLUTION
 
@@ -132,7 +132,8 @@ def _keep(copy: Path, version: str) -> Path:
 
 
 def _write(notebook: NotebookNode, path: Path) -> None:
-    write_text(path, nbformat.writes(notebook) + "\n")
+    # Half of a character has no form in UTF-8, but it has an escape in JSON.
+    write_bytes(path, f"{nbformat.writes(notebook)}\n".encode(errors="backslashreplace"))
 
 
 def _link(path: Path) -> str:
