@@ -5,18 +5,21 @@ import random
 import re
 import subprocess
 from collections import Counter
+from contextlib import nullcontext
+from types import SimpleNamespace
 
 import nbformat
 import pytest
 
 from halab.core import _course
-from halab.core.errors import UsageError
+from halab.core.errors import StudentError, UsageError
 from halab.core.paths import CHECKS, NOTEBOOKS, LabPaths
 from halab.core.settings import Settings
 from halab.course import _incident_files as files
 from halab.course import _incident_service as service
 from halab.course import chain, exercises
 from halab.course.variant import Variant
+from halab.host import _saved
 from halab.lab import _incident_record as record
 from tests.incidents.__main__ import RESULT
 
@@ -177,3 +180,36 @@ def test_other_disks_end_only_the_open_attempt(tmp_path):
         found.append(record.Attempt(name="b", seed=0, started=0))
     record.abandon(paths)
     assert [one.state for one in record.attempts(paths)] == ["solved", "abandoned"]
+
+
+@pytest.fixture
+def opened(settings, monkeypatch):
+    """A lab in which `odesa` is open. Returns the first line of its repair."""
+    settings.paths.records.mkdir(parents=True)
+    with record.changing(settings.paths) as found:
+        found.append(record.Attempt(name="odesa", seed=1, started=0, logged=["a line"]))
+    monkeypatch.setattr(service, "current", lambda: SimpleNamespace(settings=settings))
+    return files.filled(ALL["odesa"].repair, ALL["odesa"].drawn(1, settings)).splitlines()[0]
+
+
+def test_a_student_who_gives_up_sees_the_repair(opened, settings):
+    assert opened in service.answer("give-up", "", "0")
+    (attempt,) = record.attempts(settings.paths)
+    assert attempt.state == "given up" and opened in attempt.debriefing
+
+
+def test_a_hand_in_that_gives_up_finds_the_repair_nowhere(opened, settings):
+    _saved.confined(settings.paths).touch()
+    assert service.answer("give-up", "", "0") == "odesa is not solved."
+    (attempt,) = record.attempts(settings.paths)
+    assert (attempt.state, attempt.debriefing) == ("abandoned", "")
+
+
+@pytest.mark.parametrize(("solved", "state"), [(True, "solved"), (False, "open")])
+def test_only_a_good_verdict_closes_an_incident(opened, settings, monkeypatch, solved, state):
+    course = SimpleNamespace(judge=lambda lab, after, explain: (solved, "the verdicts"))
+    monkeypatch.setattr(service, "outcome", lambda: course)
+    with nullcontext() if solved else pytest.raises(StudentError, match="the verdicts"):
+        service.answer("check", "", "0")
+    (attempt,) = record.attempts(settings.paths)
+    assert (attempt.state, attempt.checking, len(attempt.checks)) == (state, False, 1)
