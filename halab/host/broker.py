@@ -89,13 +89,15 @@ class Broker(socketserver.ThreadingUnixStreamServer):
         self.verbs = {name: validate_call(function) for name, function in verbs.items()}
         self.peers = {0, uid}
         self._free = threading.Semaphore(CONNECTIONS)
+        self._path, self._uid = path, uid
         path.unlink(missing_ok=True)
-        before = os.umask(0o177)
-        try:
-            super().__init__(str(path), _Connection)
-        finally:
-            os.umask(before)
-        os.chown(path, uid, -1)
+        super().__init__(str(path), _Connection)
+
+    def server_activate(self) -> None:
+        """Give the socket its mode and owner, and listen last: from then on it counts as ready."""
+        self._path.chmod(0o600)
+        os.chown(self._path, self._uid, -1)
+        super().server_activate()
 
     def verify_request(self, request: Any, client_address: Any) -> bool:
         """Answer only the users in `peers`.

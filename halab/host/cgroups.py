@@ -6,6 +6,7 @@ and mounts the hierarchies afresh: inside, the subtree is the root. Source: cgro
 cgroup_namespaces(7).
 """
 
+import fcntl
 import os
 import subprocess
 from contextlib import suppress
@@ -202,9 +203,12 @@ def _delegate(folder: Path) -> bool:
     if (folder / "cgroup.type").exists():
         leaf = folder / "init"
         leaf.mkdir(exist_ok=True)
-        for pid in (folder / "cgroup.procs").read_text().split():
-            with suppress(ProcessLookupError):  # it has just ended
-                (leaf / "cgroup.procs").write_text(pid)
+        # One lab at a time: with an old list, we would pull another lab out of its own group.
+        with (folder / "cgroup.procs").open() as members:
+            fcntl.flock(members, fcntl.LOCK_EX)
+            for pid in members.read().split():
+                with suppress(ProcessLookupError):  # it has just ended
+                    (leaf / "cgroup.procs").write_text(pid)
     _enable(folder)
     return True
 

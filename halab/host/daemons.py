@@ -53,6 +53,8 @@ table ip uplink {
 OUTSIDE = ("ip", "netns", "exec", "outside")
 #: The schema of Open vSwitch's database.
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
+#: Seconds in which a small server listens. The command that starts the lab waits longer.
+_LISTENS = 40
 
 
 class Daemons:
@@ -78,6 +80,9 @@ class Daemons:
             _account("libvirt-qemu", idmap.BASE)
         _account("halab-student", idmap.STUDENTS.outside)
         self.spawn("virtlogd", "virtlogd")
+        if driver == "qemu":  # no machine starts without it
+            logger = Client(Path("/run/libvirt/virtlogd-sock"))
+            eventually(lambda: logger.answers, within="boot", every=0.02, what="virtlogd answers")
 
     def libvirtd(self) -> None:
         """Start libvirtd, and wait until it answers. Raises DeadlinePassed."""
@@ -129,7 +134,9 @@ class Daemons:
 
     def broker(self, paths: LabPaths) -> None:
         """Start the lab's broker. Notebooks reach it when `open_to_notebooks` returns."""
-        self.spawn("broker", *python("halab.lab.verbs", str(paths.folder)))
+        # An interrupted repair may have left one. A second broker would take its socket away.
+        if not Client(paths.starting_broker).answers:
+            self.spawn("broker", *python("halab.lab.verbs", str(paths.folder)))
 
     def open_to_notebooks(self, paths: LabPaths) -> None:
         """Wait until the broker answers, and give its socket the name that notebooks know.
@@ -143,15 +150,21 @@ class Daemons:
         starting.rename(paths.broker)
 
     def outside(self) -> None:
-        """Start the servers that stand for the outside world."""
+        """Start the servers of the outside world, and wait for them. Raises DeadlinePassed."""
         options = [str(self.settings.outside_address)]
         if self.settings.uplink:
             options.append(RESOLVER)
         self.spawn("outside", *OUTSIDE, *python("halab.host.outside_world", *options))
+        for port in (80, 53):
+            self._until_listening("outside", f"{options[0]}:{port}", *OUTSIDE)
 
     def packages(self, image: str, address: object = "0.0.0.0") -> None:
-        """Serve the packages of an image on `address`, which need not exist yet; default: all."""
+        """Serve the packages of an image on `address`, which need not exist yet; default: all.
+
+        Returns when the server listens. Raises DeadlinePassed.
+        """
         self.spawn("packages", *python("halab.host.package_server", str(address), f"{image}/repo"))
+        self._until_listening("packages", f"{address}:80")
 
     def uplink(self, machine: int) -> None:
         """Give the outside world a way to the Internet.
@@ -190,6 +203,16 @@ class Daemons:
                 stderr=log,
                 pass_fds=inherits,
             )
+
+    def _until_listening(self, name: str, where: str, *network: str) -> None:
+        """Wait for a daemon's TCP port, `ADDRESS:PORT`. `network` is the way into its network."""
+        eventually(
+            lambda: run_here(*network, "ss", "-Hltn", f"src {where}", timeout=seconds(10)).stdout,
+            within=_LISTENS,
+            every=0.02,
+            retry=(DeadlinePassed,),
+            what=f"a server listens on {where} (see {self.logs / name}.log)",
+        )
 
     def _until(self, what: str, *argv: str) -> None:
         # The first answer may take long: libvirt first probes QEMU, and the machine may be busy.
@@ -234,4 +257,5 @@ def _account(name: str, number: int) -> None:
         path = Path("/etc") / kind
         text = path.read_text()
         if not re.search(f"^{name}:", text, re.M):
-            path.write_text(f"{text.rstrip()}\n{line}\n")
+            with path.open("a") as file:  # the broker starts meanwhile, and must see no empty file
+                file.write(f"{line}\n" if text.endswith("\n") else f"\n{line}\n")

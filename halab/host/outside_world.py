@@ -9,7 +9,9 @@ address.
 
 import subprocess
 import sys
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
+
+from halab.host.package_server import PackageServer
 
 #: The name of the web server. It is reserved for examples (RFC 2606).
 NAME = "www.example.org"
@@ -45,7 +47,7 @@ def main() -> None:
             *(f"--server={resolver}" for resolver in resolvers),
         ]
     ):
-        ThreadingHTTPServer((address, 80), Greeter).serve_forever()
+        PackageServer((address, 80), Greeter).serve_forever()
 
 
 if __name__ == "__main__":

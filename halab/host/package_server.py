@@ -9,6 +9,7 @@ import socket
 import sys
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from socketserver import TCPServer
 
 #: linux/in.h; Python's socket module has no name for it.
 IP_FREEBIND = 15
@@ -18,9 +19,12 @@ class PackageServer(ThreadingHTTPServer):
     """Serves a folder on an address that may come later, as the bridge's does (ip(7))."""
 
     def server_bind(self) -> None:
-        """Bind to the address, whether an interface has it or not."""
+        """Bind to the address, whether an interface has it or not.
+
+        `HTTPServer` would also look up its own name, and wait for an unreachable name server.
+        """
         self.socket.setsockopt(socket.IPPROTO_IP, IP_FREEBIND, 1)
-        super().server_bind()
+        TCPServer.server_bind(self)
 
 
 def main() -> None:

@@ -20,6 +20,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
+from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
 
@@ -220,9 +221,13 @@ def main() -> None:
     """Serve until killed."""
     path, uid, uri, *uuids = sys.argv[1:]
     os.umask(0o177)
-    with PowerProxy(path, Handler) as proxy:
+    # The fence daemon starts as soon as the socket has its name, so the name comes last.
+    starting = Path(f"{path}.new")
+    starting.unlink(missing_ok=True)
+    with PowerProxy(str(starting), Handler) as proxy:
         proxy.uri, proxy.uuids = uri, {UUID(text) for text in uuids}
-        os.chown(path, int(uid), int(uid))
+        os.chown(starting, int(uid), int(uid))
+        starting.rename(path)
         proxy.serve_forever()
 
 
