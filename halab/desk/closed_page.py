@@ -1,11 +1,20 @@
-"""What a browser gets when JupyterLab has ended: a page, or JSON for JupyterLab's own requests."""
+"""What a browser gets when JupyterLab has ended: a page, or JSON for JupyterLab's own requests.
+
+The page keeps its port only until the next `halab lab` asks for it.
+"""
 
 import asyncio
 import json
+import os
+import socket
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from halab.core import container
 from halab.core.template import render
+from halab.core.timeouts import seconds
+from halab.host.broker import peer
 from halab.lab.lab import current
 
 
@@ -14,12 +23,54 @@ def explanation(folder: Path) -> list[str]:
     what = "The lab has ended, and JupyterLab with it."
     if current().host.process:
         what = "JupyterLab has ended."
-    return [
-        what,
-        f"Your saved notebooks are safe in {folder}.",
-        "To go on, press Ctrl-C in the terminal where you opened JupyterLab. Then run the same "
-        'command again, for example "make lab", and open the address that it prints.',
-    ]
+    how = (
+        'To go on, run the command that opened JupyterLab again, for example "make lab", and open '
+        "the address that it prints. Use another terminal, or first press Ctrl-C in the old one."
+    )
+    if container.ends_with_us():
+        how = (
+            "To go on, press Ctrl-C in the terminal where you started the container. Then start it "
+            "again, and open the address that it prints."
+        )
+    return [what, f"Your saved notebooks are safe in {folder}.", how]
+
+
+async def _until_replaced(relay: asyncio.Server, offered: Callable[[], None]) -> None:
+    """Keep the page's port until a command of this user or of root asks for it; then close it.
+
+    `offered` is called as soon as a command can ask.
+    """
+    replaced = asyncio.Event()
+
+    def asked(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if peer(writer.get_extra_info("socket"))[1] in (0, os.getuid()):
+            relay.close()
+            replaced.set()
+        writer.close()
+
+    offer = None
+    if not container.ends_with_us():  # or the new JupyterLab would end with this process
+        with suppress(OSError):  # a page on another address has the same port
+            offer = await asyncio.start_unix_server(asked, _name(relay.sockets[0].getsockname()[1]))
+    try:
+        offered()
+        await replaced.wait()
+    finally:
+        if offer:
+            offer.close()
+
+
+def _ask_for(port: int) -> None:
+    """If such a page has this port, ask for it, and wait until it is free."""
+    with socket.socket(socket.AF_UNIX) as link, suppress(OSError):
+        link.settimeout(seconds("daemon"))
+        link.connect(_name(port))
+        link.recv(1)
+
+
+def _name(port: int) -> str:
+    """An abstract socket (unix(7)): like a port, it belongs to a network and leaves no file."""
+    return f"\0halab-closed-page-{port}"
 
 
 async def answer(

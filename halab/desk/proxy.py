@@ -2,7 +2,8 @@
 
 `open_jupyterlab` starts `halab.desk.jupyterlab` by `halab exec`. It passes the bytes of
 127.0.0.1:PORT on to Jupyter's unix socket and back, until the user closes JupyterLab or presses
-Ctrl-C. If JupyterLab ends otherwise, usually with the lab, the browser gets a page that says so.
+Ctrl-C. If JupyterLab ends otherwise, usually with the lab, the browser gets a page that says so,
+until the next `halab lab` takes the port.
 In a container it must listen on 0.0.0.0: a published port does not arrive at 127.0.0.1. Behind
 JupyterHub it listens on a unix socket, and the hub admits the user.
 """
@@ -100,6 +101,9 @@ def open_jupyterlab(
             code = asyncio.run(server.serve(listener, ready, ended))
         except KeyboardInterrupt:
             code = 0
+    if server.replaced:
+        line("another `halab lab` has taken over this port")
+        return 0
     if code not in (0, UsageError.exit_code):  # the server itself has printed its usage error
         raise HostDown(
             f"JupyterLab ended with status {code}; its log is {folder / OWN / LOG}",
@@ -115,6 +119,7 @@ def open_jupyterlab(
 
 def _listen(address: str, port: int | None) -> socket.socket:
     """Listen on a port of an address; without a port, on PORT or any free port."""
+    closed_page._ask_for(port or PORT)
     try:
         return socket.create_server((address, port or PORT))
     except OSError as error:
@@ -163,6 +168,8 @@ class _Server:
         self.lab = lab
         #: Does the browser get an explanation when Jupyter does not answer?
         self.explains = False
+        #: Has another command taken the port from that explanation?
+        self.replaced = False
 
     async def serve(
         self, listener: socket.socket, ready: Callable[[], None], ended: Callable[[], None]
@@ -170,7 +177,8 @@ class _Server:
         """Start the server, call `ready` when it answers, and return its exit code at its end.
 
         If it ends with an error after it has answered, call `ended`, and explain this to the
-        browser until the user presses Ctrl-C. JupyterHub has a page of its own for that.
+        browser until the user presses Ctrl-C or opens JupyterLab again. JupyterHub has a page of
+        its own for that.
         """
         inner = python(
             "halab.desk.jupyterlab", str(self.folder), str(self.sockets), self.url, self.edition
@@ -195,8 +203,10 @@ class _Server:
                 self.explains = listener.family != socket.AF_UNIX
             code = await process.wait()
             if code and self.explains:
-                ended()
-                await asyncio.Event().wait()
+                answered = False  # later, the lock may be that of the next JupyterLab
+                await asyncio.to_thread(self._wait_for_end)
+                await closed_page._until_replaced(relay, ended)
+                self.replaced = True
             return code
         finally:
             relay.close()

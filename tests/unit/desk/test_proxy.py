@@ -3,6 +3,7 @@ import os
 import signal
 import socket
 import sys
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -161,6 +162,59 @@ def test_the_terminal_says_that_the_lab_has_ended_and_waits_for_ctrl_c(
     opened = proxy.open_jupyterlab(tmp_path, "student", None, tmp_path, line, browser=False)
     assert opened == 0
     assert lines[-1].startswith("The lab has ended") and str(tmp_path) in lines[-1]
+
+
+@pytest.mark.usefixtures("short_lived")
+@pytest.mark.parametrize("named", [True, False])
+def test_the_next_command_takes_the_port_of_the_explanation(tmp_path, monkeypatch, named):
+    host = SimpleNamespace(process=None, record=SimpleNamespace(student=os.getuid()))
+    monkeypatch.setattr(proxy, "current", lambda: SimpleNamespace(host=host))
+    monkeypatch.setattr(proxy.container, "ends_with_us", lambda: False)
+    with socket.create_server((proxy.LOCALHOST, 0)) as free:
+        port = free.getsockname()[1]
+    monkeypatch.setattr(proxy, "PORT", port)
+    ended, lines, codes = threading.Event(), [], []
+
+    def line(text):
+        lines.append(text)
+        if "is open at" in text:
+            (sockets,) = tmp_path.glob("*/")
+            assert proxy.answers(sockets / proxy.SOCKET)
+        if "has ended" in text:
+            monkeypatch.setattr(proxy, "held", lambda lock: True)  # by the next JupyterLab
+            ended.set()
+
+    def first():
+        codes.append(proxy.open_jupyterlab(tmp_path, "", port, tmp_path, line, browser=False))
+
+    old = threading.Thread(target=first, daemon=True)
+    old.start()
+    assert ended.wait(30)
+    with proxy._listen(proxy.LOCALHOST, port if named else None) as listener:
+        assert listener.getsockname()[1] == port
+    old.join(10)
+    assert codes == [0] and "taken over" in lines[-1]
+
+
+@pytest.mark.parametrize("why", ["another user asks", "the container would end"])
+def test_the_explanation_keeps_its_port(monkeypatch, why):
+    page = proxy.closed_page
+    monkeypatch.setattr(proxy.container, "ends_with_us", lambda: "container" in why)
+    if "user" in why:
+        monkeypatch.setattr(page, "peer", lambda link: (1, os.getuid() + 1))
+
+    async def asked():
+        offered = asyncio.Event()
+        async with await asyncio.start_server(print, proxy.LOCALHOST, 0) as relay:
+            waiting = asyncio.create_task(page._until_replaced(relay, offered.set))
+            await offered.wait()
+            port = relay.sockets[0].getsockname()[1]
+            with pytest.raises(UsageError, match="another --port"):
+                await asyncio.to_thread(proxy._listen, proxy.LOCALHOST, port)
+            assert not waiting.done()
+
+    asyncio.run(asked())
+    assert ("another terminal" in page.explanation(Path("work"))[-1]) == ("user" in why)
 
 
 def test_a_process_that_sudo_started_is_ended_through_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
