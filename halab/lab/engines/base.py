@@ -142,7 +142,7 @@ class Engine(ABC):
     def attach_disk(self, node: Identity) -> None:
         """Verify a disk after `detach_disk`, and make it ready to boot.
 
-        Raises LabError when it is damaged."""
+        Raises LabError when it is damaged, and another one when this machine cannot use it."""
         raise self._refused("boot a stopped node")
 
     def detach_disk(self, node: Identity) -> None:
@@ -184,7 +184,7 @@ class Engine(ABC):
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Replace files of `write_disk` on a restored disk, before it boots (`keeps_disks`).
 
-        Only for disks that no student could change: root may follow their links."""
+        Raises LabError if a link is on the way to one of them: root follows none."""
         raise self._refused("keep disks")
 
     def screenshot(self, node: Identity) -> bytes:
@@ -223,6 +223,18 @@ class Engine(ABC):
         return LabError(
             f"the disk of {node.name} is damaged; halab has deleted nothing: {why.strip()[-400:]}",
             fix="`halab reset CHAPTER` builds a new cluster, and keeps the disks of this one",
+        )
+
+    def _unusable(self, node: Identity, why: str, fix: str = "") -> LabError:
+        """The error for a disk that this machine cannot check or mount. It may be intact."""
+        usual = (
+            "remove that cause, then run `halab up` again; if you cannot, "
+            "`halab reset CHAPTER` builds a new cluster, and keeps the disks of this one"
+        )
+        return LabError(
+            f"this machine cannot open the disk of {node.name}; halab has deleted nothing: "
+            f"{why.strip()[-400:]}",
+            fix=fix or usual,
         )
 
     def _refused(self, what: str) -> UsageError:

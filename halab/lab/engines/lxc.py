@@ -12,8 +12,9 @@ import platform
 import re
 import shlex
 import sys
-from collections.abc import Mapping
-from pathlib import PurePosixPath
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING
 
 import libvirt
@@ -21,6 +22,7 @@ import libvirt_lxc
 
 from halab.access.addresses import Place, parse_addresses
 from halab.core.capabilities import NodeState
+from halab.core.command import Result, quote
 from halab.core.errors import DeadlinePassed, LabError
 from halab.core.template import render
 from halab.core.timeouts import eventually
@@ -36,31 +38,81 @@ if TYPE_CHECKING:
 END = "--- end of the file ---"
 #: What a node can write at most. The file takes only the space that is written.
 SIZE = "3G"
+#: Exit statuses of our scripts that neither mount(8) nor the shell has.
+_DAMAGED, _NO_LOOP_DEVICE = 101, 103
+#: Makes the missing files of the kernel's loop devices. A container's /dev has at most those that
+#: existed at its start. 10:237 is from the kernel's admin guide, "devices".
+_LOOP_FILES = """
+test -e /dev/loop-control || mknod -m 600 /dev/loop-control c 10 237 2>/dev/null || true
+for device in /sys/block/loop*; do
+    file=/dev/${device##*/}
+    test -e "$file" || { mknod -m 600 "$file" b $(tr : ' ' < "$device/dev"); } 2>/dev/null || true
+done
+"""
+#: Defines `loop_mount`, which mounts "$disk.ext4" and leaves its error in `$said`. It tries again
+#: as long as new devices appear: the kernel adds one on demand, and another lab may take it first.
+_LOOP_MOUNT = f"""
+loop_mount() {{
+    until known=$(echo /dev/loop*); said=$(mount -o loop "$disk.ext4" "$disk" 2>&1); do
+        {_LOOP_FILES}
+        test "$(echo /dev/loop*)" != "$known" || return 1
+    done
+}}
+"""
 #: Gives a node's disk, `$disk`, a file system of its own, where this machine has loop devices.
 #: Elsewhere `halab.lab.space_guard` alone limits. The journal lets it survive a crash.
 OWN_FILE_SYSTEM = f"""
 truncate --size={SIZE} "$disk.ext4"
 mkfs.ext4 -q -J size=16 -E lazy_journal_init=1 "$disk.ext4"
-mount -o loop "$disk.ext4" "$disk" 2>/dev/null || rm "$disk.ext4"
+{_LOOP_MOUNT}
+loop_mount || rm "$disk.ext4"
 """
-#: Mounts that file system again. Below status 4, e2fsck(8) has repaired all that it found.
-ATTACH = """
-if test -e "$disk.ext4"; then
-    e2fsck -p "$disk.ext4" >&2 || test $? -lt 4
-    mkdir -p "$disk"
-    mount -o loop "$disk.ext4" "$disk"
+#: Checks that file system. Below status 4, e2fsck(8) has repaired all that it found; with 4, errors
+#: are left. Any other status is no proof of damage, unless the file has lost its end or the magic
+#: number of ext4 (the kernel's "ext4 Data Structures", s_magic).
+_CHECK = f"""
+status=0
+said=$(LC_ALL=C e2fsck -p "$disk.ext4" 2>&1) || status=$?
+if test $status -ge 4; then
+    echo "$said" >&2
+    case $said in *"No space left"* | *"quota exceeded"*) exit 1 ;; esac
+    test $status != 4 || exit {_DAMAGED}
+    test $(stat -c %s "$disk.ext4") -ge $(numfmt --from=iec {SIZE}) || exit {_DAMAGED}
+    magic=$(od -An -tx1 -j1080 -N2 "$disk.ext4")
+    test "$magic" = " 53 ef" || exit {_DAMAGED}
+    exit 1
 fi
-test -d "$upper/etc" || { echo "its files are missing in $disk" >&2; exit 1; }
 """
+#: Checks and mounts that file system again.
+ATTACH = f"""
+{_LOOP_MOUNT}
+if test -e "$disk.ext4"; then
+    {_CHECK}
+    mkdir -p "$disk"
+    if ! loop_mount; then
+        echo "$said" >&2
+        head -c 0 "$(losetup --find 2>/dev/null)" 2>/dev/null || exit {_NO_LOOP_DEVICE}
+        exit 1
+    fi
+fi
+if ! test -L "$upper/etc" && ! test -e "$upper/etc"; then
+    echo "its files are missing in $disk" >&2
+    exit {_DAMAGED}
+fi
+"""
+_GET_LOOP_DEVICE = (
+    "run `modprobe loop` on your machine, and start a container with --privileged or with "
+    "--device-cgroup-rule 'a *:* rwm'; then run `halab up` again"
+)
 #: Mounts the disk that the node sees.
 MOUNT = 'mount -t overlay overlay -o "lowerdir=$lower,upperdir=$upper,workdir=$work" "$root"'
 #: Without this, a power cut of the machine would leave new files empty (ext4(5), delalloc).
 SYNC = 'test ! -e "$disk.ext4" || sync --file-system "$upper"'
-#: Copies what the node wrote from its disk `$disk` to the folder `$kept`. The node runs on, but at
-#: the end of a chapter it writes very little.
+#: Copies what the node wrote from its disk `$disk` to the new folder `$kept`. The node runs on, but
+#: at the end of a chapter it writes very little.
 KEEP = """
-mkdir "$kept/${disk##*/}"
-cp --archive --reflink=auto "$disk/upper" "$kept/${disk##*/}/"
+mkdir "$kept"
+cp --archive --reflink=auto "$disk/upper" "$kept/"
 """
 #: Copies it back to a new disk.
 RESTORE = f"""
@@ -71,7 +123,7 @@ cp --archive --reflink=auto "$kept/${{disk##*/}}/upper" "$disk/"
 #: Seconds that copying all disks may take.
 COPYING = 300
 #: How often a container is started until libvirtd hears its monitor.
-STARTS = 3
+STARTS = 5
 
 
 class Lxc(Engine):
@@ -149,10 +201,14 @@ class Lxc(Engine):
 
     def attach_disk(self, node: Identity) -> None:
         """Check and mount the node's file system, and then the overlay."""
-        try:
-            self._script("mount it", [*self._names(node), ATTACH, MOUNT])
-        except LabError as error:
-            raise self._damaged(node, error.one_line) from None
+        result = self._run([*self._names(node), ATTACH, MOUNT])
+        if result.status == _DAMAGED:
+            raise self._damaged(node, result.stderr)
+        if result.status == _NO_LOOP_DEVICE:
+            why = f"it is intact, but got no loop device ({result.stderr.strip()})"
+            raise self._unusable(node, why, _GET_LOOP_DEVICE)
+        if not result.ok:
+            raise self._unusable(node, result.stderr)
 
     def detach_disk(self, node: Identity) -> None:
         """Unmount both, and wait for the kernel: it does so for a killed lab host, too."""
@@ -161,6 +217,7 @@ class Lxc(Engine):
         # Other mount namespaces may have copies of both. They end with their mount point
         # (mount_namespaces(7), "Restrictions"). A disk that is a plain folder stays.
         self.host.run("rmdir %s && mkdir %s", folder, folder)
+        self.host.run(_LOOP_FILES)  # losetup(8) overlooks a device without a file
         eventually(
             lambda: not self.host.run("losetup --associated %s", f"{folder}.ext4").stdout,
             within="boot",
@@ -170,9 +227,10 @@ class Lxc(Engine):
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Write through the overlay; each file keeps its owner and its mode."""
         lines = self._names(node)
-        for path, (text, _) in files.items():
-            lines.append(f"cat > \"$root\"{shlex.quote(path)} <<'{END}'\n{text.rstrip()}\n{END}")
-        self._script(f"write the keys of {node.name}", [*lines, SYNC])
+        with _without_links(self.disk(node)["root"]) as root:
+            for path, (text, _) in files.items():
+                lines.append(f"cat > {root}{shlex.quote(path)} <<'{END}'\n{text.rstrip()}\n{END}")
+            self._script(f"write the keys of {node.name}", [*lines, SYNC])
 
     def own_files(self, node: Identity) -> list[str]:
         """List the files in the upper layer: those of `write_disk`, and those written since."""
@@ -186,15 +244,18 @@ class Lxc(Engine):
         A file that goes meanwhile is an error, as no room is: the copy would not be whole.
         """
         kept = self._kept / name
-        lines = [f"kept={shlex.quote(f'{kept}.part')}"]
-        lines.append(f'rm -rf "$kept" {shlex.quote(str(kept))}; mkdir -p "$kept"')
-        for node in self.host.settings.identities:
-            lines += [*self._names(node), KEEP]
-        lines.append(f'mv "$kept" {shlex.quote(str(kept))}')
+        part, what = f"{kept}.part", "keep the disks"
         try:
-            self._script("keep the disks", lines)
+            self._script(what, [quote("rm -rf %s %s && mkdir -p %s", part, kept, part)])
+            for node in self.host.settings.identities:
+                # The node could turn a folder into a link while cp(1) is in it.
+                folder = self.host.settings.paths.nodes / node.name
+                with _without_links(folder) as disk, _without_links(part) as copy:
+                    names = quote("disk=%s kept=%s", disk, f"{copy}/{node.name}")
+                    self._script(what, ["set -e", names, KEEP])
+            self._script(what, [quote("mv %s %s", part, kept)])
         except LabError:
-            self.host.run("rm -rf %s", f"{kept}.part")
+            self.host.run("rm -rf %s", part)
             raise
 
     def kept_disks(self) -> list[str]:
@@ -221,10 +282,13 @@ class Lxc(Engine):
 
     def _script(self, what: str, lines: list[str]) -> None:
         """Run a shell script in the lab host. Raises LabError; `what` completes "could not …"."""
-        script = "\n".join(lines) + "\n"
-        result = self.host.run("sh -s", input=script.encode(), timeout=COPYING)
+        result = self._run(lines)
         if not result.ok:
             raise LabError(f"could not {what}: {result.stderr.strip()}", fix="halab doctor")
+
+    def _run(self, lines: list[str]) -> Result:
+        script = "\n".join(lines) + "\n"
+        return self.host.run("sh -s", input=script.encode(), timeout=COPYING)
 
     # -- power ----------------------------------------------------------------------------------
 
@@ -234,11 +298,12 @@ class Lxc(Engine):
         libvirt 9.0 loses it about once in twenty starts: the monitor's first message can come
         before libvirtd listens. libvirtd would then never learn that the container rebooted or
         ended. The processes that run are killed before libvirt's destroy, which alone takes 1.8 s.
-        On a quiet machine the message comes within 7 ms."""
-        for _ in range(STARTS):
+        On a quiet machine the message comes within 7 ms. On a busy one it may only be late, so each
+        start waits twice as long as the one before."""
+        for attempt in range(STARTS):
             self.hypervisor.start(node.name)
             try:
-                eventually(lambda: self._monitored(node), within=0.5, every=0.02)
+                eventually(lambda: self._monitored(node), within=0.5 * 2**attempt, every=0.02)
                 return
             except DeadlinePassed:
                 first = self._first_process(node) or ""
@@ -344,3 +409,21 @@ class Lxc(Engine):
         That process is the only child of libvirt's controller."""
         controller = self.hypervisor.pid(node.name)
         return f"$(cat /proc/{controller}/task/{controller}/children)" if controller else None
+
+
+@contextmanager
+def _without_links(folder: str | Path) -> Iterator[str]:
+    """Give a path to this folder of the lab host, below which the kernel follows no link.
+
+    Root's programs can use the path while the block runs. They can still read and make links.
+    Raises LabError.
+    """
+    try:
+        tree = idmap.clone(Path(folder))
+    except OSError as error:
+        raise LabError(f"cannot open {folder}: {error.strerror}", fix="halab status") from None
+    try:
+        idmap.forbid_links(tree)
+        yield f"/proc/{os.getpid()}/fd/{tree}"
+    finally:
+        os.close(tree)

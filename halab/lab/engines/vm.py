@@ -51,6 +51,24 @@ POLL_TIMEOUT = 1
 COPYING = 600
 #: A machine in one of these states runs no kernel.
 OFF = (NodeState.SHUT_OFF, NodeState.ABSENT)
+#: Exit statuses of `qemu-img check`; leaked clusters do no harm. Status 1 says only that the check
+#: could not run: another QEMU has the file, or the image is missing (qemu-img(1)).
+_DAMAGED, _LEAKS = 2, 3
+#: Takes a disk's folder for root, and refuses anything but plain files as its archive and overlay.
+_PLAIN = f"""chown --no-dereference 0:0 %s || exit
+for file in %s %s; do
+    test ! -L "$file" && test -f "$file" && continue
+    echo "$file is missing, or is not a plain file" >&2
+    exit {_DAMAGED}
+done"""
+#: Checks these two files. tar(1) also ends with 2 for a damaged one. qemu-img cannot open an
+#: overlay that has lost its first bytes, "QFI" (QEMU's docs/interop/qcow2).
+_CHECK = f"""identity=%s overlay=%s
+tar -tf "$identity" > /dev/null || exit
+magic=$(head -c 3 "$overlay") || exit
+test "$magic" = QFI || {{ echo "$overlay is not a qcow2 file" >&2; exit {_DAMAGED}; }}
+qemu-img check -q -f qcow2 "$overlay"
+"""
 
 
 def _architecture() -> str:
@@ -122,14 +140,15 @@ class Vm(Engine):
     def write_disk(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Make the overlay, and a second disk with an archive of the files.
 
-        The machine unpacks the archive at its first boot."""
+        The machine unpacks the archive at its first boot. QEMU's user gets the files but not their
+        folder, so it cannot put links in their place."""
         self.remove_disk(node)
         disk = self.disk(node)
         folder = self.disks / node.name
         uid, gid = self.user
         command = """set -e; mkdir -p %s; umask 077; cat > %s
             qemu-img create -q -f qcow2 -F qcow2 -b %s %s
-            chown -R %s %s; chmod 711 %s"""
+            chown -R %s %s/*; chmod 711 %s"""
         result = self.host.run(
             command,
             folder,
@@ -150,12 +169,25 @@ class Vm(Engine):
         self.host.run("rm -rf %s", self.disks / node.name)
 
     def attach_disk(self, node: Identity) -> None:
-        """Check the overlay. Status 3 means leaked clusters, which do no harm (qemu-img(1))."""
-        disk = self.disk(node)
-        command = "tar -tf %s > /dev/null && { qemu-img check -q -f qcow2 %s || test $? = 3; }"
-        result = self.host.run(command, disk["identity"], disk["overlay"], timeout=COPYING)
-        if not result.ok:
+        """Check the archive and the overlay."""
+        disk = self._plain_files(node)
+        result = self.host.run(_CHECK, disk["identity"], disk["overlay"], timeout=COPYING)
+        if result.status == _DAMAGED:
             raise self._damaged(node, result.stderr)
+        if result.status not in (0, _LEAKS):
+            raise self._unusable(node, result.stderr)
+
+    def _plain_files(self, node: Identity) -> dict[str, str]:
+        """Return the `disk`, once root can open its files without following a link.
+
+        An older halab gave their folder to QEMU's user. Raises LabError."""
+        disk = self.disk(node)
+        result = self.host.run(_PLAIN, self.disks / node.name, disk["identity"], disk["overlay"])
+        if result.status == _DAMAGED:
+            raise self._damaged(node, result.stderr)
+        if not result.ok:
+            raise self._unusable(node, result.stderr)
+        return disk
 
     def sync_disk(self, node: Identity) -> None:
         """Ask the guest agent: the machine's own kernel holds its newest writes."""
@@ -164,11 +196,12 @@ class Vm(Engine):
 
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Write a new archive. Kept disks lack the mark of a first boot, so they unpack it."""
-        self.host.check_output("cat > %s", self.disk(node)["identity"], input=archive(files))
+        identity = self._plain_files(node)["identity"]
+        self.host.check_output("cat > %s", identity, input=archive(files))
 
     def own_files(self, node: Identity) -> list[str]:
         """List the files that the machine was given. What it writes goes into the overlay."""
-        listed = self.host.check_output("tar -tf %s", self.disk(node)["identity"])
+        listed = self.host.check_output("tar -tf %s", self._plain_files(node)["identity"])
         return [f"/{name}" for name in listed.splitlines()]
 
     def keep_disks(self, name: str) -> None:

@@ -1,5 +1,6 @@
 import os
 import subprocess
+import time
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -99,6 +100,15 @@ def test_a_process_runs_or_not_or_cannot_be_known(
 
 def test_nothing_runs_on_a_node_without_power(settings: Settings) -> None:
     assert lxc(FakeHost(settings), pid=None).runs(settings.identities[0], "apache2") is False
+
+
+def test_a_container_starts_on_a_machine_where_its_monitor_is_always_late(settings, monkeypatch):
+    engine, starts = lxc(FakeHost(settings)), []
+    engine.hypervisor.start = lambda name: starts.append(time.monotonic())
+    engine.hypervisor.destroy = lambda name: None
+    monkeypatch.setattr(engine, "_monitored", lambda node: time.monotonic() > starts[-1] + 0.7)
+    engine.start(settings.identities[0])
+    assert time.monotonic() > starts[-1] + 0.7
 
 
 V1, V2 = (
