@@ -11,7 +11,8 @@ import os
 import shutil
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Annotated, Literal
@@ -19,7 +20,7 @@ from typing import Annotated, Literal
 from pydantic import Base64Bytes, Field
 
 from halab.access.addresses import Place
-from halab.core.capabilities import NodeState
+from halab.core.capabilities import NodeState, refused
 from halab.core.command import python
 from halab.core.errors import LabError, UsageError, unknown
 from halab.core.paths import LabPaths
@@ -86,18 +87,37 @@ class Verbs:
             raise unknown("node", name, self._nodes)
         return self._nodes[name]
 
+    @contextmanager
+    def _unplugged(self, *nodes: Identity) -> Iterator[None]:
+        """Keep these nodes off while root writes to their disks. The caller holds `_disks`.
+
+        The fence device starts nodes without that lock, but none that libvirt does not know.
+        """
+        if not self._settings.capabilities.makes_nodes:
+            raise refused(self._settings.engine, "change disks")
+        known = [node for node in nodes if self._engine.state(node) is not NodeState.ABSENT]
+        try:
+            for node in known:
+                self._engine.power_off(node)
+                self._engine.undefine(node)
+                self._engine.power_off(node)  # the fence device may have been faster
+            yield
+        finally:
+            for node in known:
+                self._engine.define(node)
+
     # -- make it, power -------------------------------------------------------------------------
 
     def make_disk(
         self, node: str, host_key: PrivateKey, user_key: PublicKey, configured: bool
     ) -> None:
         """Make a fresh disk that carries these keys."""
-        with self._disks:
+        with self._disks, self._unplugged(self._node(node)):
             self._engine.make_disk(self._node(node), host_key, user_key, configured=configured)
 
     def remove_disk(self, node: str) -> None:
         """Forget what the node wrote."""
-        with self._disks:
+        with self._disks, self._unplugged(self._node(node)):
             _incident_record.abandon(self._settings.paths)
             self._engine.remove_disk(self._node(node))
 
@@ -119,12 +139,16 @@ class Verbs:
     def restore_disks(self, name: KeptName) -> None:
         """Replace all nodes' disks by kept ones."""
         with self._disks:
-            _incident_record.abandon(self._settings.paths)
-            self._engine.restore_disks(name)
+            if name not in self._engine.kept_disks():
+                raise LabError(f"this lab has kept no disks {name}")
+            with self._unplugged(*self._nodes.values()):
+                _incident_record.abandon(self._settings.paths)
+                self._engine.restore_disks(name)
 
     def define(self, node: str) -> None:
         """Let libvirt know the machine."""
-        self._engine.define(self._node(node))
+        with self._disks:
+            self._engine.define(self._node(node))
         self.keeper.save()
 
     def console(self, node: str) -> Program:
@@ -188,11 +212,13 @@ class Verbs:
         """Replace all nodes' disks by those of the cache, with these keys on them."""
         if host_keys.keys() != self._nodes.keys():
             raise UsageError("every node needs a host key, and no other machine gets one")
-        with self._disks:
-            for node in self._nodes.values():  # none may run while root writes to its disk
-                self._engine.power_off(node)
-            with _reference.using(self._host, name) as folder:
-                self._engine.restore_disks(str(folder))
+        with (
+            self._disks,
+            _reference.using(self._host, name) as folder,
+            self._unplugged(*self._nodes.values()),
+        ):
+            _incident_record.abandon(self._settings.paths)
+            self._engine.restore_disks(str(folder))
             for node in self._nodes.values():
                 key = host_keys[node.name]
                 files = disk_files(self._host, node, key, user_key, configured=False)
@@ -260,7 +286,8 @@ class Verbs:
 
     def fence_start(self, key: FenceKey | None) -> None:
         """Start the daemon, with a new key or the one that it had."""
-        self._fence.start(key)
+        with self._disks:  # or the keeper could record half a key, or start the daemon, too
+            self._fence.start(key)
         self.keeper.save()
 
     def fence_stop(self) -> None:

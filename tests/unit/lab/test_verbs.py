@@ -90,8 +90,11 @@ def test_the_lab_asks_its_broker_for_everything_that_it_does_to_a_node(
         do()
     lab.engine.remove_others()
     who = node.identity
+    unplug = [("state", who), ("power_off", who), ("undefine", who), ("power_off", who)]
     assert engine.calls == [
+        *unplug,
         ("make_disk", who, lab.keys.host(who), lab.keys.user_public(), True),
+        ("define", who),
         ("define", who),
         ("start", who),
         ("suspend", who),
@@ -100,7 +103,9 @@ def test_the_lab_asks_its_broker_for_everything_that_it_does_to_a_node(
         ("state", who),
         ("power_off", who),
         ("undefine", who),
+        *unplug,
         ("remove_disk", who),
+        ("define", who),  # this engine says that the node is still there
         ("remove_others",),
     ]
 
