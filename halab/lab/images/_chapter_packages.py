@@ -5,35 +5,36 @@ other chapters keep their versions.
 """
 
 import hashlib
-import subprocess
+import re
 from collections.abc import Callable
 from pathlib import Path
 
 from halab.core._course import Record
-from halab.core.errors import ImageError
+from halab.core.command import run_here
+from halab.core.errors import DeadlinePassed, ImageError
+from halab.core.files import write_text
 from halab.core.settings import Settings
+from halab.core.timeouts import seconds
+from halab.lab.images import _network
 from halab.lab.images.builder import build_once
-from halab.lab.images.root_file_system import HEADS
 
-#: An apt that reads the image's state, and writes only to the folder in which it runs. It keeps the
-#: machine's own options, such as a proxy (apt.conf(5)). The loop lists what the image lacks.
-DOWNLOAD = """
-rootfs=$1; shift
-mkdir -p lists/partial archives/partial
-apt() {
-    apt-get -qq -o Dir::Etc::SourceList="$PWD/sources.list" -o Dir::Etc::SourceParts=/dev/null \
-        -o Dir::Etc::Preferences=/dev/null -o Dir::Etc::PreferencesParts=/dev/null \
-        -o Dir::State::Lists="$PWD/lists" -o Dir::State::status="$rootfs/var/lib/dpkg/status" \
-        -o Dir::State::extended_states="$PWD/states" -o Dir::Cache="$PWD" \
-        -o Dir::Cache::Archives="$PWD/archives" -o APT::Sandbox::User=root \
-        -o Acquire::Languages=none -o Acquire::Retries=3 "$@"
-}
-apt --error-on=any update
-apt install --yes --no-install-recommends --download-only "$@"
-cd archives
-rm -r partial lock
+#: An apt that writes only to the folder `work` (apt.conf(5)). It does not read the machine's
+#: configuration: a default release, pins and hooks are meant for the machine's own packages.
+CONFIGURATION = """
+Dir::Etc { Main "/dev/null"; Parts "/dev/null"; };
+Dir::Etc { Preferences "/dev/null"; PreferencesParts "/dev/null"; };
+Dir::Etc { SourceList "%(work)s/sources.list"; SourceParts "/dev/null"; };
+Dir::State "%(work)s" { status "%(work)s/status"; };
+Dir::Cache "%(work)s";
+APT::Sandbox::User "root";
+Acquire::Retries "3";
+"""
+#: Writes the index of the packages in the folder $1 (deb-control(5)). There may be none.
+INDEX = """
+cd "$1"
+rm -rf partial lock
 for file in *.deb; do
-    if test -e "$rootfs/../repo/$file"; then rm "$file"; continue; fi
+    test -e "$file" || continue
     dpkg-deb --field "$file"
     echo "Filename: ./$file"
     echo "Size: $(stat --format %s "$file")"
@@ -42,6 +43,10 @@ for file in *.deb; do
 done > Packages
 chmod -R a+rX .
 """
+#: With this option, `apt-get update` fetches only a small file from each source.
+NO_LISTS = "--option=Acquire::IndexTargets::deb::Packages::DefaultEnabled=false"
+#: Seconds that one step of a download may take. Other downloads wait for it.
+LONGEST = 3600
 
 
 def name_of(record: Record) -> str:
@@ -59,7 +64,8 @@ def fetch(
 ) -> None:
     """Download a chapter's packages for the image in this folder, unless they are there.
 
-    Needs root, and the machine's own network. Raises ImageError.
+    Several labs may do so at once: they take turns. Needs root, and the machine's own network.
+    Raises ImageError.
     """
     target = image / "repo" / name_of(record)
     if not wanted(record) or target.exists():
@@ -67,23 +73,58 @@ def fetch(
 
     def download(work: Path, held: int) -> None:
         line(f"downloading the packages of {record.name}: {', '.join(record.packages)}")
-        (work / "sources.list").write_text(_sources(image, settings))
-        # The nodes have HEADS by then, and their dependencies must fit the new packages.
-        argv = ["sh", "-ec", DOWNLOAD, "sh", str(image / "rootfs"), *HEADS, *record.packages]
-        done = subprocess.run(argv, cwd=work, capture_output=True, text=True, check=False)
-        if done.returncode:
+        _configure(work, image, settings)
+        try:
+            _download(work, record.packages)
+        except ImageError as error:
             raise ImageError(
-                f"could not download the packages of {record.name}: {done.stderr.strip()[-400:]}",
+                f"could not download the packages of {record.name}: {error}",
                 fix=f"repair the network, then run `halab image --chapter {record.name[:2]}`",
-            )
+            ) from None
         (work / "archives").rename(target)
 
     build_once(settings.cache, line, target.exists, download)
 
 
+def _configure(work: Path, image: Path, settings: Settings) -> None:
+    """Write the files of an apt that sees a node with all packages of the image installed.
+
+    It then takes a newer version of one of them only if the chapter's packages need that.
+    """
+    for name in ("lists", "archives"):
+        (work / name / "partial").mkdir(parents=True)
+    (work / "sources.list").write_text(_sources(image, settings))
+    installed = (image / "rootfs/var/lib/dpkg/status").read_bytes()
+    offered = (image / "repo/Packages").read_bytes()
+    offered = re.sub(rb"(?m)^Package: .*\n", rb"\g<0>Status: install ok installed\n", offered)
+    (work / "status").write_bytes(installed + b"\n" + offered)
+    text = CONFIGURATION % {"work": work} + _network.apt_options()
+    write_text(work / "apt.conf", text, mode=0o600)  # it may have the password of a proxy
+
+
+def _download(work: Path, packages: tuple[str, ...]) -> None:
+    """Make `work/archives` a repository. Raises ImageError with the bare reason."""
+
+    def apt(*argv: str, timeout: float = LONGEST) -> None:
+        own = f"APT_CONFIG={work}/apt.conf"
+        english = "--option=Acquire::Languages=none"
+        try:
+            done = run_here("env", own, "apt-get", "-qq", english, *argv, timeout=timeout)
+        except DeadlinePassed:
+            raise ImageError(f"no answer from the mirror or proxy within {timeout:g} s") from None
+        if not done.ok:
+            raise ImageError(done.stderr.strip()[:600])
+
+    # Where a firewall drops our requests, apt itself would go on trying for twelve minutes.
+    apt("update", "--error-on=any", NO_LISTS, "--option=Acquire::Retries=2", timeout=seconds(20))
+    apt("update", "--error-on=any")
+    apt("install", "--yes", "--download-only", "--no-upgrade", "--no-install-recommends", *packages)
+    run_here("sh", "-ec", INDEX, "sh", str(work / "archives"), timeout=LONGEST).check(ImageError)
+
+
 def _sources(image: Path, settings: Settings) -> str:
     """The sources that mmdebstrap(1) took for the image."""
-    release, own = settings.release, "http://deb.debian.org/debian"
+    release, own = settings.release, _network.DEBIAN
     places = [f"{settings.mirror or own} {release}"]
     if not settings.mirror:
         places += [f"{own} {release}-updates", f"{own}-security {release}-security"]

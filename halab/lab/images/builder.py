@@ -11,6 +11,7 @@ from typing import IO
 from halab.core.errors import ImageError
 from halab.core.files import remove_tree
 from halab.core.locks import lock
+from halab.lab.images import _network
 
 #: The folders of builds; those that an ended build left behind are removed by the next one.
 PREFIX = ".building-"
@@ -55,19 +56,25 @@ def build_once(
         ) from None
 
 
-def run_mmdebstrap(*argv: str, held: int, line: Callable[[str], None]) -> None:
+def run_mmdebstrap(
+    *argv: str, held: int, line: Callable[[str], None], mirror: str | None = None
+) -> None:
     """Run mmdebstrap(1) as root. `line` gets each line of its output.
 
     `held` is the lock's descriptor. When this process is killed, so is mmdebstrap; until it has
     ended, it holds the lock too. An interruption ends all processes of mmdebstrap: the first one
     would only wait for the others. Raises ImageError."""
     command = ["setpriv", "--pdeathsig", "TERM", "mmdebstrap", "--mode=root", *argv]
+    if mirror:
+        command.append(mirror)
+    # mmdebstrap ignores the machine's apt.conf, and its --aptopt would stay in the image.
+    proxy = _network.apt_proxy(mirror or _network.DEBIAN)
     process = subprocess.Popen(
         command,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        env={**os.environ, "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"},
+        env={**os.environ, **proxy, "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"},
         pass_fds=(held,),
         start_new_session=True,
     )

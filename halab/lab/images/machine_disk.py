@@ -178,9 +178,7 @@ class MachineImage:
             settings.release,
             str(tree),
         ]
-        if settings.mirror:
-            argv.append(settings.mirror)
-        run_mmdebstrap(*argv, held=held, line=line)
+        run_mmdebstrap(*argv, held=held, line=line, mirror=settings.mirror)
 
     def _restore(self, tree: Path) -> None:
         """Put the golden image's own files back, and remove what is left behind."""

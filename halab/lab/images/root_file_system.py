@@ -215,9 +215,7 @@ class Image:
             self.settings.release,
             str(work / "rootfs"),
         ]
-        if self.settings.mirror:
-            argv.append(self.settings.mirror)
-        run_mmdebstrap(*argv, held=held, line=line)
+        run_mmdebstrap(*argv, held=held, line=line, mirror=self.settings.mirror)
 
     def _finish(self, work: Path) -> None:
         rootfs = work / "rootfs"

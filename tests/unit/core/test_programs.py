@@ -30,6 +30,9 @@ ESSENTIAL = {
 }
 #: Programs that setup need not install, and why.
 ELSEWHERE = {
+    "apt-config": "comes with apt-get",
+    "apt-get": "setup itself needs it",
+    "apt-helper": "comes with apt-get",
     "awk": "the essential package base-files depends on mawk or another one",
     "git": "`halab student` makes a repository only if it is there",
     "python": "the one of .venv",
@@ -74,6 +77,7 @@ BY_HAND: dict[str, tuple[str, str]] = {
     ),
     "host.permissions._error": ("mount nft", "unshare runs them"),
     "host.supervisor.repair": ("python", "the interpreter is an argument"),
+    "lab.images._network._output": ("apt-config apt-helper", "what its callers name"),
     "lab.images.machine_disk._run": ("", "what its callers name"),
     "host.broker.handle": ("", "the programs of verbs: halab.lab.verbs"),
     "host.supervisor._answer": ("", "the commands of Host.run"),

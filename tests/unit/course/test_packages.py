@@ -17,8 +17,11 @@ from halab.lab.images import _chapter_packages
 from halab.lab.images.root_file_system import Image
 
 RECORD = _course.records()["11-load-balancing"]
-#: Stands for apt-get, which would need the network. It downloads what lies in $DEBS.
-APT = '#!/bin/sh\ntouch archives/lock; case "$*" in *install*) cp "$DEBS"/*.deb archives;; esac\n'
+#: Stands for apt-get, and downloads haproxy. `lab/images/test_network.py` has the real one.
+APT = """#!/bin/sh
+cd "${APT_CONFIG%/*}"
+touch archives/lock; case "$*" in *install*) cp "$DEBS"/haproxy*.deb archives;; esac
+"""
 
 
 def package(folder, name):
@@ -32,15 +35,14 @@ def package(folder, name):
 
 @pytest.fixture
 def image(tmp_path, monkeypatch):
-    for name in ("haproxy", "corosync"):
-        package(tmp_path, name)
+    package(tmp_path, "haproxy")
     (tmp_path / "apt-get").write_text(APT)
     (tmp_path / "apt-get").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("DEBS", str(tmp_path))
-    for part in ("rootfs", "repo"):
-        (tmp_path / "image" / part).mkdir(parents=True)
-    (tmp_path / "image/repo/corosync_1_all.deb").touch()
+    for name in ("rootfs/var/lib/dpkg/status", "repo/Packages"):
+        (tmp_path / "image" / name).parent.mkdir(parents=True)
+        (tmp_path / "image" / name).touch()
     return tmp_path / "image"
 
 
@@ -58,14 +60,14 @@ def test_a_chapter_gets_what_the_image_lacks_once(image, settings):
     assert sorted(path.name for path in folder.iterdir()) == ["Packages", "haproxy_1_all.deb"]
     index = (folder / "Packages").read_text()
     assert f"Size: {(folder / 'haproxy_1_all.deb').stat().st_size}\n" in index
-    assert "corosync" not in index and len(lines) == 1
+    assert index.count("Package: ") == 1 and len(lines) == 1
 
 
 def test_a_failed_download_leaves_nothing_and_says_what_to_do(image, settings):
     (image.parent / "apt-get").write_text("#!/bin/sh\necho 'E: no route' >&2; exit 100\n")
     with pytest.raises(ImageError, match=r"(?s)E: no route.*halab image --chapter 11"):
         _chapter_packages.fetch(image, settings, RECORD)
-    assert [path.name for path in (image / "repo").iterdir()] == ["corosync_1_all.deb"]
+    assert [path.name for path in (image / "repo").iterdir()] == ["Packages"]
 
 
 def test_other_packages_get_another_repository():
@@ -102,6 +104,39 @@ def test_a_request_is_served_as_long_as_the_command_runs(image, settings):
     request.touch()
     time.sleep(1)
     assert request.exists()
+
+
+@pytest.fixture
+def notebook(image, settings, monkeypatch):
+    """Give a function that begins a chapter in a lab whose command serves requests."""
+    monkeypatch.setenv(_packages.SERVED, "1")
+    monkeypatch.setattr(_packages, "LONGEST", 30)
+    settings.paths.progress.mkdir(parents=True)
+    node = SimpleNamespace(run=lambda *_: SimpleNamespace(ok=any(image.glob("repo/*/Packages"))))
+    lab = SimpleNamespace(settings=settings, nodes=[node], each=lambda action: None)
+    with subprocess.Popen([sys.executable, "-c", SERVER, image], stdin=subprocess.PIPE):
+        yield lambda record: _packages.offer(lab, record)
+
+
+def test_a_notebook_gets_the_reason_of_a_failed_download_and_can_try_again(image, notebook):
+    (image.parent / "apt-get").write_text("#!/bin/sh\nprintf 'E: no route \\377' >&2; exit 100\n")
+    with pytest.raises(MachineLacks, match="11-load-balancing: E: no route"):
+        notebook(RECORD)
+    (image.parent / "apt-get").write_text(APT)
+    notebook(RECORD)
+    assert (image / "repo" / _chapter_packages.name_of(RECORD) / "Packages").exists()
+
+
+def test_a_request_for_an_unknown_chapter_is_answered_too(notebook):
+    with pytest.raises(MachineLacks, match="knows no chapter 50-new"):
+        notebook(RECORD.model_copy(update={"name": "50-new"}))
+
+
+def test_a_slow_download_is_not_called_a_failed_one(image, notebook, monkeypatch):
+    (image.parent / "apt-get").write_text("#!/bin/sh\nsleep 2; exit 100\n")
+    monkeypatch.setattr(_packages, "LONGEST", 0.5)
+    with pytest.raises(MachineLacks, match="has not ended yet"):
+        notebook(RECORD)
 
 
 def test_a_failed_download_is_the_graders_error(image, settings, monkeypatch):
