@@ -16,6 +16,7 @@ from pathlib import Path
 from pydantic import BaseModel
 
 from halab.core.command import run_here
+from halab.core.errors import LabError
 from halab.core.files import open_file
 from halab.core.records import read_record, write_record
 from halab.lab.engines.lxc_observer import first_process
@@ -41,17 +42,22 @@ class Changes(BaseModel):
 def checksums(image: Path) -> dict[str, str]:
     """Return path -> MD5 for the programs that a node has or can install.
 
-    `image` is the folder of the golden image. Raises LabError for a damaged package.
+    A chapter's repository may have a newer version of a package. A path then has the MD5 of each
+    version, with blanks between them. `image` is the folder of the golden image. Raises LabError
+    for a damaged package.
     """
-    lists = {}
+    installed = {}
     for path in (image / "rootfs/var/lib/dpkg/info").glob("*.md5sums"):
-        lists[path.stem.partition(":")[0]] = path.read_text()
+        installed[path.stem.partition(":")[0]] = path.read_text()
+    lists = list(installed.values())
     for path in (image / "repo").rglob("*.deb"):
-        package = path.name.partition("_")[0]
-        if package not in lists:
+        if path.parent != image / "repo" or path.name.partition("_")[0] not in installed:
             done = run_here("dpkg-deb", "--info", str(path), "md5sums", timeout=60)
-            lists[package] = done.check()
-    return {f"/usr/{path}": md5 for md5, path in PROGRAM.findall("\n".join(lists.values()))}
+            lists.append(done.check(LabError))
+    found: dict[str, set[str]] = {}
+    for md5, name in PROGRAM.findall("\n".join(lists)):
+        found.setdefault(f"/usr/{name}", set()).add(md5)
+    return {name: " ".join(sorted(versions)) for name, versions in found.items()}
 
 
 def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[str]:
@@ -72,7 +78,7 @@ def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[st
 
 
 def _differs(path: str, original: str, md5: str) -> bool:
-    """True if a file exists, and is neither the image's `original` nor has this checksum."""
+    """True if a file exists, and is neither the image's `original` nor has a checksum of `md5`."""
     found = _lstat(path)
     if found is None:
         return False
@@ -82,7 +88,7 @@ def _differs(path: str, original: str, md5: str) -> bool:
     if not stat.S_ISREG(found.st_mode) or found.st_size > LARGEST:
         return True
     with open_file(Path(path), os.O_RDONLY) as file:
-        return hashlib.md5(file.read(LARGEST)).hexdigest() != md5
+        return hashlib.md5(file.read(LARGEST)).hexdigest() not in md5.split()
 
 
 def _lstat(path: str) -> os.stat_result | None:
@@ -97,8 +103,12 @@ def _identity(file: os.stat_result) -> tuple[int, int]:
     return file.st_size, file.st_ctime_ns
 
 
-def _kept_checksums(image: Path, record: Path) -> dict[str, str]:
-    """The `checksums` of the image. They take a second, so the lab keeps them among its records."""
+def _kept_checksums(image: Path, records: Path) -> dict[str, str]:
+    """The `checksums` of the image. They take a second, so the lab keeps them among its records.
+
+    They hold until the image gets another chapter's repository. It never loses one.
+    """
+    record = records / f"checksums-{len(list((image / 'repo').glob('*/Packages')))}.json"
     found = read_record(record, dict[str, str], fix="halab down")
     if found is None:
         found = checksums(image)
@@ -110,7 +120,7 @@ def main() -> None:
     """Print the changes on all containers that run."""
     lab = current()
     image = Path(lab.host.record.image)
-    expected = _kept_checksums(image, lab.host.paths.records / "checksums.json") | NO_PRELOAD
+    expected = _kept_checksums(image, lab.host.paths.records) | NO_PRELOAD
     written, programs = {}, set()
     for node in lab.settings.identities:
         if first := first_process(node.name):

@@ -1,14 +1,18 @@
 """Which of Debian's programs differ on a node. `tests/live/hand_ins.py` tries it on a real one."""
 
 import hashlib
+import json
 import os
 import shutil
 import subprocess
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from halab.classes import changed_files
 from halab.classes.changed_files import NO_PRELOAD, changed_programs, checksums
+from tests.unit.mirror import package
 
 PROGRAM = "/usr/sbin/crm_mon"
 MD5 = hashlib.md5(b"true").hexdigest()
@@ -70,3 +74,35 @@ def test_checksums_come_from_the_image_and_from_its_repository(tmp_path: Path) -
         (tmp_path / name).write_text(text)
     subprocess.run(["dpkg-deb", "--nocheck", "--build", tmp_path / "repo/b_1"], check=True)
     assert checksums(tmp_path) == {"/usr/bin/ip": MD5, PROGRAM: MD5}
+
+
+@pytest.mark.parametrize("installed", [False, True])
+def test_each_version_of_debian_is_no_change_but_any_other_is(tmp_path, installed):
+    package(tmp_path / "repo", "apache2", "1")
+    package(tmp_path / "repo/chapter", "apache2", "2")
+    if installed:
+        path = tmp_path / "rootfs/var/lib/dpkg/info/apache2.md5sums"
+        path.parent.mkdir(parents=True)
+        path.write_text(f"{hashlib.md5(b'1').hexdigest()}  usr/bin/apache2\n")
+    (tmp_path / "node/usr/bin").mkdir(parents=True)
+    expected = checksums(tmp_path)
+    for content, found in (("1", set()), ("2", set()), ("3", {"/usr/bin/apache2"})):
+        (tmp_path / "node/usr/bin/apache2").write_text(content)
+        assert changed_programs(f"{tmp_path}/node", f"{tmp_path}/rootfs", expected) == found
+
+
+def test_a_repository_that_comes_after_the_first_look_counts(tmp_path, monkeypatch, capsys):
+    host = SimpleNamespace(record=SimpleNamespace(image=tmp_path))
+    host.paths = SimpleNamespace(records=tmp_path)
+    lab = SimpleNamespace(host=host, engine=SimpleNamespace(own_files=lambda node: []))
+    lab.settings = SimpleNamespace(identities=[SimpleNamespace(name="pacemaker01")])
+    monkeypatch.setattr(changed_files, "current", lambda: lab)
+    monkeypatch.setattr(changed_files, "first_process", lambda name: 1)
+    monkeypatch.setattr(changed_files, "changed_programs", lambda root, golden, known: set(known))
+    for looked_at in (False, True):
+        changed_files.main()
+        assert ("/usr/bin/haproxy" in json.loads(capsys.readouterr().out)["programs"]) == looked_at
+        (tmp_path / "repo/chapter").mkdir(parents=True, exist_ok=True)
+        (tmp_path / "repo/chapter/Packages").write_text(
+            package(tmp_path / "repo/chapter", "haproxy")
+        )
