@@ -3,17 +3,22 @@
     .venv/bin/python .ci/python_packages.py GROUP
 
 Each group contains the groups above it in requirements.lock. uv installs them, with the user's
-settings for pip. If uv fails, pip does the work. Needs nothing but pip and the standard library.
+settings for pip. If uv fails, pip does the work. Both build only with the lock's setuptools. Needs
+nothing but pip and the standard library.
 """
 
 import ast
 import hashlib
 import os
 import re
+import runpy
+import socket
 import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from urllib.parse import urlsplit
+from urllib.request import getproxies
 
 ROOT = Path(__file__).parents[1]
 LOCK = ROOT / "requirements.lock"
@@ -65,8 +70,33 @@ def for_uv(settings: dict[str, str]) -> tuple[list[str], dict[str, str]]:
     return options, variables
 
 
+def proxy_of_apt(settings: dict[str, str]) -> dict[str, str]:
+    """Return variables with apt's proxy, if pip has none and cannot reach its index without one.
+
+    We try without it first, because a proxy for apt often serves only Debian's packages.
+    """
+    offline = "--no-index" in for_uv(settings)[0]
+    if offline or settings.get("proxy") or getproxies().keys() & {"https", "all"}:
+        return {}
+    index = settings.get("index-url", "https://pypi.org/simple")
+    proxy = runpy.run_path(str(ROOT / "halab/lab/images/_network.py"))["apt_proxy"](index)
+    if not any(proxy.values()):
+        return {}
+    parts = urlsplit(index)
+    try:
+        socket.create_connection((parts.hostname, parts.port or parts.scheme), timeout=3).close()
+    except OSError:
+        print(f"setup: {parts.hostname} does not answer; using the proxy of apt", flush=True)
+        return proxy
+    return {}
+
+
 def install(locked: dict[str, str], group: str, folder: Path) -> None:
     """Install a group and the project. `folder` is for temporary files."""
+
+    # The lock has setuptools in its last group only.
+    (builder,) = re.findall(r"(?m)^setuptools==.*\n(?: .*\n)*", locked["all"])
+    locked = locked | {"builder": builder}
 
     def requirements(name: str) -> list[str]:
         (folder / name).write_text(locked[name])
@@ -74,18 +104,25 @@ def install(locked: dict[str, str], group: str, folder: Path) -> None:
 
     project = ["--no-deps", "--editable", str(ROOT)]
     listed = subprocess.check_output([*PIP, "config", "list"], text=True)
-    options, variables = for_uv(pip_settings(listed))
+    settings = pip_settings(listed)
+    env = os.environ | proxy_of_apt(settings)
+    options, variables = for_uv(settings)
+    (folder / "builder").write_text(builder)
+    options += [f"--build-constraints={(folder / 'builder').as_uri()}", "--require-build-hashes"]
     # Only libvirt-python is compiled. It just passes calls on, and optimising it takes seconds.
     variables["CFLAGS"] = os.environ.get("CFLAGS", "-O0")
     uv = [sys.executable, "-m", "uv", "pip", "install", *options, f"--cache-dir={folder}/cache"]
     try:
-        subprocess.run([*PIP, "install", "--quiet", *requirements("installer")], check=True)
+        subprocess.run(
+            [*PIP, "install", "--quiet", *requirements("installer")], env=env, check=True
+        )
         for what in (requirements(group), project):
-            subprocess.run([*uv, *what], env=os.environ | variables, check=True)
+            subprocess.run([*uv, *what], env=env | variables, check=True)
     except subprocess.CalledProcessError:
         print("setup: uv did not work here; pip takes some minutes longer", flush=True)
-        for what in (requirements(group), project):
-            subprocess.run([*PIP, "install", "--no-compile", *what], check=True)
+        pip = [*PIP, "install", "--no-compile", "--no-build-isolation"]
+        for what in (requirements("builder"), requirements(group), project):
+            subprocess.run([*pip, *what], env=env, check=True)
 
 
 def wanted(asked: str, stamp: str, names: list[str]) -> str:

@@ -2,6 +2,7 @@
 
 import re
 import runpy
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -9,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.unit.mirror import configure_apt
 from tests.unit.test_environment import bounds, project
 
 ROOT = Path(__file__).parents[2]
@@ -63,6 +65,7 @@ def test_uv_gets_the_settings_that_pip_would_use(tmp_path):
 
 def test_pip_installs_if_uv_fails(tmp_path, monkeypatch):
     tools = []
+    monkeypatch.setenv("https_proxy", "http://own")  # so nobody asks apt for one
 
     def run(command, **options):
         tools.append(command[2])
@@ -72,7 +75,66 @@ def test_pip_installs_if_uv_fails(tmp_path, monkeypatch):
     monkeypatch.setattr(subprocess, "check_output", lambda *command, **options: "")
     monkeypatch.setattr(subprocess, "run", run)
     script.install(GROUPS, "student", tmp_path)
-    assert tools == ["pip", "uv", "pip", "pip"]
+    assert tools == ["pip", "uv", "pip", "pip", "pip"]
+
+
+def installed(folder, monkeypatch, *, uv=True, listed=""):
+    """The commands that install the students' packages, and the environment of each."""
+    calls = []
+    really = subprocess.run
+
+    def run(command, **options):
+        if command[0] != sys.executable:
+            return really(command, **options)
+        if command[2] == "uv" and not uv:
+            raise subprocess.CalledProcessError(1, command)
+        calls.append((command, options.get("env", {})))
+
+    monkeypatch.setattr(subprocess, "check_output", lambda *command, **options: listed)
+    monkeypatch.setattr(subprocess, "run", run)
+    script.install(GROUPS, "student", folder)
+    return calls
+
+
+def is_locked_setuptools(path):
+    text = Path(path).read_text()
+    return text.startswith("setuptools==") and "--hash=" in text and text in GROUPS["all"]
+
+
+def test_uv_builds_only_with_the_locked_setuptools(tmp_path, monkeypatch):
+    _, packages, itself = installed(tmp_path, monkeypatch)
+    for command, _ in (packages, itself):
+        assert "--require-build-hashes" in command
+        assert is_locked_setuptools(
+            re.search(r"--build-constraints=file://(\S+)", " ".join(command))[1]
+        )
+
+
+def test_pip_builds_only_with_the_locked_setuptools(tmp_path, monkeypatch):
+    _, (first, _), *others = installed(tmp_path, monkeypatch, uv=False)
+    assert "--require-hashes" in first and is_locked_setuptools(first[-1])
+    assert ["--no-build-isolation" in command for command, _ in others] == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("reachable", "own", "taken"),
+    [(False, None, "http://apt.example"), (True, None, None), (False, "http://own", "http://own")],
+)
+def test_the_proxy_of_apt_serves_only_where_nothing_else_does(
+    tmp_path, monkeypatch, reachable, own, taken
+):
+    def connect(address, timeout):
+        assert address == ("127.0.0.1", 1)
+        if not reachable:
+            raise TimeoutError
+        return socket.socket()
+
+    configure_apt(monkeypatch, tmp_path, 'Acquire::http::Proxy "http://apt.example";')
+    monkeypatch.setattr(socket, "create_connection", connect)
+    if own:
+        monkeypatch.setenv("https_proxy", own)
+    calls = installed(tmp_path, monkeypatch, listed="global.index-url='https://127.0.0.1:1/'")
+    assert [env.get("https_proxy") for _, env in calls] == [taken] * 3
 
 
 def test_an_unknown_group_is_refused(capsys):
