@@ -47,8 +47,14 @@ if [ ! -e $policy ]; then
     printf '#!/bin/sh\nexit 101\n' | $as_root tee $policy >/dev/null
     $as_root chmod 755 $policy
 fi
-# sudo drops APT_CONFIG, by which `.ci/setup` names packages on disk (apt.conf(5)).
-apt="$as_root env DEBIAN_FRONTEND=noninteractive ${APT_CONFIG:+APT_CONFIG=$APT_CONFIG}"
+# sudo drops a proxy. Its address may have a password, so only its name goes on the command line.
+keep=
+if [ -n "$as_root" ] && [ -n "${http_proxy:-}${https_proxy:-}" ]; then
+    keep=--preserve-env=http_proxy,https_proxy,no_proxy
+    sudo $keep env true || keep= # sudo has said why; apt may have a proxy of its own
+fi
+# sudo also drops APT_CONFIG, by which `.ci/setup` names packages on disk (apt.conf(5)).
+apt="$as_root $keep env DEBIAN_FRONTEND=noninteractive ${APT_CONFIG:+APT_CONFIG=$APT_CONFIG}"
 # A laptop may be installing its automatic updates; wait for them.
 apt="$apt apt-get"
 wait="-o DPkg::Lock::Timeout=300"

@@ -132,3 +132,12 @@ def test_record_runs_all_chapters_in_one_lab() -> None:
     make("ID=debian", "record", "TO=13", "LABS=3")
     calls = Path("calls").read_text().splitlines()
     assert calls[-2:] == ["halab|run|--to|13|--labs|1", "python|-m|tools.record_outputs"]
+
+
+def test_podman_gets_the_proxy_through_sudo() -> None:
+    program("bin/podman", "echo '    rootless: true'")
+    program("bin/sudo")
+    program("bin/uname", "echo Linux")
+    make(FEDORA, "run", https_proxy="http://me:secret@127.0.0.1:1")
+    assert last_call().startswith("sudo|--preserve-env=http_proxy,https_proxy,")
+    assert "secret" not in Path("calls").read_text()

@@ -32,7 +32,9 @@ def add(folder: Path, name: str, script: str) -> None:
     (folder / name).chmod(0o755)
 
 
-def install(programs: Path, *packages: str) -> tuple[subprocess.CompletedProcess, list[str]]:
+def install(
+    programs: Path, *packages: str, **env: str
+) -> tuple[subprocess.CompletedProcess, list[str]]:
     """Run the script; return it, and the commands that sudo was given.
 
     On a machine that has a policy-rc.d the script leaves it alone, so here it has another place.
@@ -46,7 +48,7 @@ def install(programs: Path, *packages: str) -> tuple[subprocess.CompletedProcess
     script.write_text(text.replace(POLICY, str(programs.parent / "policy")))
     done = subprocess.run(
         ["/bin/sh", str(script), *packages],
-        env={"PATH": f"{programs}:{os.environ['PATH']}", "LOG": str(log)},
+        env={"PATH": f"{programs}:{os.environ['PATH']}", "LOG": str(log), **env},
         capture_output=True,
         text=True,
         check=False,
@@ -63,6 +65,16 @@ def test_only_missing_packages_are_installed_through_sudo(programs: Path) -> Non
         "update",
         "install -y --no-install-recommends mmdebstrap nftables",
     ]
+
+
+@pytest.mark.parametrize("allowed", [True, False])
+def test_apt_gets_the_users_proxy_if_sudo_allows_that(programs: Path, allowed: bool) -> None:
+    if not allowed:
+        add(programs, "sudo", 'case "$1" in --preserve-env*) exit 1 ;; esac\n' + LOG)
+    done, commands = install(programs, "nftables", http_proxy="http://me:secret@127.0.0.1:1")
+    assert done.returncode == 0 and "secret" not in str(commands)
+    apt = [command for command in commands if "apt-get" in command]
+    assert [one.startswith("--preserve-env=http_proxy,") for one in apt] == [allowed, allowed]
 
 
 def test_installed_services_do_not_start(programs: Path) -> None:
