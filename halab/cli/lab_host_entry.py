@@ -31,6 +31,7 @@ from halab.host import _saved, student_side, system_host
 from halab.host.lab_host import Host, readable
 from halab.host.startup import start
 from halab.lab.engines.selection import engine_for
+from halab.lab.images import _network
 from halab.lab.images.machine_disk import MachineImage
 from halab.lab.images.root_file_system import Image
 from halab.lab.lab import Lab, current
@@ -81,7 +82,10 @@ def as_root() -> None:
             fix="run halab as root, or as a user who may use sudo",
         )
     settings = [f"{k}={v}" for k, v in os.environ.items() if k.startswith(PREFIX)]
-    os.execvp("sudo", ["sudo", "env", *settings, *python("halab", *sys.argv[1:])])
+    keep = _network.sudo_options()
+    if keep and subprocess.run(["sudo", *keep, "env", "true"], check=False).returncode:
+        keep = []  # sudo has said why; most commands download nothing
+    os.execvp("sudo", ["sudo", *keep, "env", *settings, *python("halab", *sys.argv[1:])])
 
 
 @contextmanager
