@@ -3,7 +3,7 @@
 import random
 
 from halab.core.settings import Settings
-from halab.course import incident
+from halab.course import _clusters, incident
 from halab.course._incident_files import filled, find
 from halab.course.variant import Variant
 from halab.lab import _incident_record as record
@@ -34,7 +34,7 @@ def begin(lab: Lab, name: str, seed: int) -> None:
     """Start this incident in place of an open one."""
     if attempt := record.current(lab.settings.paths):
         print(f"{attempt.name} ends unsolved")
-        lab.down()
+        _clusters.begin_practice(lab, print)
     lab.close()
     incident.start(name, seed=seed)
 

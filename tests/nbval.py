@@ -24,7 +24,7 @@ from halab.core.command import python
 from halab.core.errors import HalabError, HostDown, UsageError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
-from halab.course import chain, chapters
+from halab.course import _clusters, chain, chapters
 from halab.lab.lab import current
 
 ROOT = Path(__file__).parents[1]
@@ -99,7 +99,7 @@ def compare(notebooks: Sequence[str]) -> int:
         # This module imports nbval before pytest could rewrite its assertions.
         *("-W", "ignore::pytest.PytestAssertRewriteWarning"),
     ]
-    with TemporaryDirectory() as folder:
+    with _clusters.one_command(), TemporaryDirectory() as folder:
         os.environ["HALAB_REPORT"] = f"{folder}/report.json"
         return pytest.main([*options, *notebooks], plugins=[Chapters(folder)])
 

@@ -14,7 +14,9 @@ from tests.sampling import sample
 
 TESTS = Path(__file__).parent
 #: These compare the machine before and after a lab, so nothing may run beside them.
-ALONE = ["live/test_machine.py", "live/test_soak.py"]
+MACHINE = ["live/test_machine.py", "live/test_soak.py"]
+#: Three labs are as many as two cores carry.
+ALONE = [*MACHINE, "live/test_branches.py"]
 #: Two modules of a part run side by side. The longest ones come first.
 NAMED = {
     "chapters": ["live/test_nbval.py", "live/test_nbgrader.py", "live/test_plain_tools.py"],
@@ -24,7 +26,8 @@ NAMED = {
     "grades": ["live/test_journey.py", "live/test_class.py"],
     "faults": ["live/test_faults.py", "live/test_fencing.py", "live/test_packet_filter.py"],
     "kept": ["live/test_resume.py", "live/test_released.py"],
-    "machine": ALONE,
+    "branches": ["live/test_branches.py"],
+    "machine": MACHINE,
     "readme": ["install/test_readme.py"],
     "container": ["install/test_container.py"],
 }

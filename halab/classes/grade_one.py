@@ -34,6 +34,7 @@ from halab.course import chapters
 from halab.grading.report import Report
 from halab.host import cgroups
 from halab.host.lab_host import Host
+from halab.lab import _other_labs
 from halab.lab.images import _chapter_packages
 
 #: Seconds that the notebook of a chapter may take. Then it is interrupted, and graded as it is.
@@ -192,8 +193,7 @@ class Commands:
 
     def remove(self) -> None:
         """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
-        command = ["timeout", f"{seconds(COMMAND):g}", *python("halab", "down")]
-        subprocess.Popen(command, env=self.env, stdout=subprocess.DEVNULL).wait()
+        _other_labs.remove(self.name)
 
     def _inside(self, module: str, *argv: str) -> list[str]:
         """The command line that runs a module on the machine's side. Raises HostDown."""

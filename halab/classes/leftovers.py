@@ -5,15 +5,11 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 import tempfile
 from pathlib import Path
 
-import psutil
-
-from halab.core.command import python
 from halab.core.files import caller
-from halab.core.settings import load
+from halab.lab import _other_labs
 
 #: The labs of `grade_one` and `dask_worker`, with the id of their process.
 NAME = re.compile(r"grade-(?:[0-9a-f]{6}|proof)-([0-9]{1,9})")
@@ -28,31 +24,16 @@ def remove() -> list[str]:
     """
     for folder in Path(tempfile.gettempdir()).iterdir():
         ours = FOLDER.fullmatch(folder.name)
-        if ours and not _grades(int(ours[1])) and folder.lstat().st_uid in _us():
+        if ours and not _other_labs.is_halab(int(ours[1])) and folder.lstat().st_uid in _us():
             shutil.rmtree(folder, ignore_errors=True)
     return remove_labs()
 
 
 def remove_labs() -> list[str]:
     """End the same labs as `remove`, but leave the temporary folders."""
-    found = []
-    for folder in sorted(load().state.glob("grade-*")):
-        ours = NAME.fullmatch(folder.name)
-        if ours and not _grades(int(ours[1])):
-            env = {**os.environ, "HALAB_NAME": folder.name}
-            subprocess.run(python("halab", "down"), env=env, capture_output=True, check=False)
-            found.append(folder.name)
-    return found
+    return _other_labs.remove_orphans(NAME)
 
 
 def _us() -> tuple[int, int]:
     """The possible owners of such a folder: root makes it and gives it to the caller."""
     return os.geteuid(), caller().pw_uid
-
-
-def _grades(pid: int) -> bool:
-    """True if a process of halab has this id. The kernel may reuse an id."""
-    try:
-        return "halab" in " ".join(psutil.Process(pid).cmdline())
-    except psutil.Error:
-        return False

@@ -13,10 +13,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from threading import Thread
 from typing import IO, NamedTuple
-
-import psutil
 
 from halab.classes import disk_space, leftovers
 from halab.classes.job import Job, Outcome
@@ -25,20 +22,17 @@ from halab.core.errors import DiskFull, LabError
 from halab.core.files import caller
 from halab.core.settings import load
 from halab.core.timeouts import seconds
-from halab.lab import space_guard
+from halab.lab import _other_labs, space_guard
+from halab.lab._other_labs import CLEAN_UP, CORES, MEMORY, labs_here  # noqa: F401 (released)
 
 #: Seconds after which the process of one student is killed, for each chapter.
 DEADLINE = 2400
-#: Seconds in which an interrupted process must end its notebook and remove its lab.
-CLEAN_UP = 120
 #: How often a student is graded whose lab fails.
 ATTEMPTS = 2
 #: Larger files do not belong to the evidence, in bytes.
 LARGEST = 100_000_000
 #: The processes that grade somebody now.
 _running: set[subprocess.Popen] = set()
-#: What one lab of three nodes needs: memory in bytes, and processor cores. Labs mostly wait.
-MEMORY, CORES = 1_500_000_000, 0.5
 
 
 class Graded(NamedTuple):
@@ -65,13 +59,6 @@ def this_machine(labs: int, began: Began) -> Iterator[Submit]:
         for process in list(_running):  # after Ctrl-C
             process.terminate()
         threads.shutdown()
-
-
-def labs_here() -> int:
-    """Return how many labs this machine holds side by side."""
-    memory = psutil.virtual_memory().available // MEMORY
-    cores = len(os.sched_getaffinity(0)) / CORES
-    return int(max(1, min(memory, cores)))
 
 
 def grade_all(jobs: list[Job], submit: Submit) -> Iterator[Graded]:
@@ -159,34 +146,18 @@ def _packed(folder: Path, chapters: list[str]) -> bytes:
 def _run(command: list[str], deadline: float, line: Callable[[str], None], errors: IO[str]) -> None:
     """Run a command in a session of its own, and end all of it at the deadline or on a full disk.
 
-    `line` gets each line that the command prints, and `errors` what it writes to stderr. When this
-    process is killed, the kernel sends SIGTERM to the command, which removes its lab.
+    `line` gets each line that the command prints, and `errors` what it writes to stderr.
     """
-    with subprocess.Popen(
-        ["setpriv", "--pdeathsig", "TERM", *command],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=errors,
-        text=True,
-        start_new_session=True,
-    ) as process:
-        _running.add(process)
-        reader = Thread(target=_read, args=(process.stdout, line), daemon=True)
-        reader.start()
-        try:
+    process = None
+    try:
+        with _other_labs.running(command, line, errors=errors) as process:
+            _running.add(process)
             _wait(process, deadline)
-        except BaseException:
-            process.terminate()  # it removes its lab
-            try:
-                process.wait(CLEAN_UP)
-            except subprocess.TimeoutExpired:
-                os.killpg(process.pid, signal.SIGKILL)
-            raise
-        finally:
+    finally:
+        if process:
             _running.discard(process)
-            if process.wait() == -signal.SIGKILL:
+            if process.returncode == -signal.SIGKILL:
                 leftovers.remove_labs()
-            reader.join()
 
 
 def _wait(process: subprocess.Popen, deadline: float) -> None:
@@ -198,11 +169,6 @@ def _wait(process: subprocess.Popen, deadline: float) -> None:
         disk_space.refuse_full(state)
         with suppress(subprocess.TimeoutExpired):
             process.wait(space_guard.EVERY)
-
-
-def _read(lines: IO[str], line: Callable[[str], None]) -> None:
-    for one in lines:
-        line(one.strip())
 
 
 def _end_of(log: Path) -> str:

@@ -1,19 +1,18 @@
 """`halab incident`: repair a cluster that was broken in a way that nobody tells you."""
 
 import json
-import os
 import random
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import wraps
 from itertools import groupby
 
 import click
 
 from halab.cli import _reference_lab
-from halab.cli.course_commands import _run_and_publish
-from halab.cli.lab_host_entry import only_run, printer, rerun_inside, started_host
+from halab.cli.lab_host_entry import _run_and_publish, only_run, printer, rerun_inside, started_host
 from halab.core.errors import UsageError
+from halab.course import _clusters
 from halab.host import _saved
 from halab.host.broker import Client, read_answer
 from halab.lab import _incident_record as record
@@ -49,7 +48,7 @@ def inside(command: Callable[..., None]) -> Callable[..., int]:
 
 def _resume_practice(lab: Lab) -> None:
     """Boot an incident's cluster, if the machine was rebooted meanwhile."""
-    if _saved.practice(lab.settings.paths).exists() and _saved.stopped(lab.settings.paths).exists():
+    if _clusters.in_practice(lab) and _saved.stopped(lab.settings.paths).exists():
         from halab.course import _resume
 
         _resume.resume(lab, printer())
@@ -62,9 +61,11 @@ def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
         return read_answer(answers, "incident")
 
 
-def _alone(lab: Lab) -> AbstractContextManager[object]:
+@contextmanager
+def _alone(lab: Lab) -> Iterator[None]:
     """Hold the lab, unless the run that executes this notebook holds it."""
-    return nullcontext() if "HALAB_REPORT" in os.environ else only_run(lab)
+    with nullcontext() if _clusters.in_command() else only_run(lab), _clusters.one_command():
+        yield
 
 
 @incident.command(name="list")
@@ -96,7 +97,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
     prefers one that you have not tried.
     """
-    from halab.course import _resume, chapters, checkpoints, reset
+    from halab.course import chapters, checkpoints, reset
     from halab.course._incident_files import find
 
     lab, line = current(), printer()
@@ -120,9 +121,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         if confined and checkpoints.newest(lab, way) < len(way):
             checkpoints.keep(lab, way, line)  # a hand-in cannot run our chapters
-        if not _saved.practice(lab.settings.paths).exists():
-            _resume.set_aside(lab, _saved.INCIDENT, lambda text: None)
-            line("your own cluster is kept; it comes back afterwards")
+        _clusters.begin_practice(lab, line)
         quick = checkpoints.newest(lab, way) == len(way)
         line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
         try:
@@ -173,7 +172,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
             click.echo("checking; if the service is back, nodes crash for about two minutes")
         click.echo(_ask(lab, "explain" if explain else "check"))
         if not stay:
-            _leave(lab)
+            _clusters.end_practice(lab, printer())
 
 
 @incident.command(name="give-up")
@@ -184,7 +183,7 @@ def give_up(lab: Lab, stay: bool) -> None:
     with _alone(lab):
         click.echo(_ask(lab, "give-up"))
         if not stay:
-            _leave(lab)
+            _clusters.end_practice(lab, printer())
 
 
 @incident.command()
@@ -203,21 +202,4 @@ def debrief() -> int:
 def leave(lab: Lab) -> None:
     """Bring your own cluster back, after --stay or an interruption. An open incident ends."""
     with _alone(lab):
-        _leave(lab)
-
-
-def _leave(lab: Lab) -> None:
-    from halab.course import _resume
-
-    paths = lab.settings.paths
-    if not _saved.practice(paths).exists():
-        click.echo("the lab has your own cluster")
-        return
-    own = [one.number for one in _saved.replaced(paths) if one.by == _saved.INCIDENT]
-    lab.down()
-    if own:
-        _resume.restore(lab, own[-1], lambda text: None)
-        click.echo("your own cluster is back")
-    else:
-        _resume.set_aside(lab, "halab incident leave", lambda text: None)
-        click.echo("the lab has no nodes, as before the incident")
+        _clusters.end_practice(lab, printer())

@@ -1,15 +1,13 @@
 """A second lab that runs our chapters for the cache, where the student cannot interfere."""
 
 import hashlib
-import os
-import subprocess
 
-from halab.cli.lab_host_entry import end, screen, waiting
+from halab.cli.lab_host_entry import end, printer, screen, waiting
 from halab.core.command import python
 from halab.course import chapters
 from halab.host import _saved
 from halab.host.lab_host import Host
-from halab.lab import _reference
+from halab.lab import _other_labs, _reference
 from halab.lab.images.root_file_system import Image
 
 
@@ -60,19 +58,6 @@ def _second(host: Host) -> Host:
 
 def _reset(second: Host, chapter: str) -> bool:
     """Run `halab reset` there, and show its lines. True if it succeeded."""
-    with subprocess.Popen(
-        ["setpriv", "--pdeathsig", "TERM", *python("halab", "reset", chapter)],
-        env=os.environ | {"HALAB_NAME": second.settings.name},
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-    ) as process:
-        assert process.stdout
-        try:
-            for text in process.stdout:
-                screen.print(f"  {text.rstrip()}", markup=False)
-        except BaseException:
-            process.terminate()
-            raise
-    return not process.returncode
+    command, env = python("halab", "reset", chapter), {"HALAB_NAME": second.settings.name}
+    with _other_labs.running(command, lambda text: printer()(f"  {text}"), env=env) as process:
+        return not process.wait()

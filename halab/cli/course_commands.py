@@ -5,45 +5,35 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Callable
-from contextlib import suppress
-from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
-from rich.table import Table
 
-from halab.cli import _reference_lab, _run_progress
+from halab.cli import _reference_lab
 from halab.cli.lab_host_entry import (
-    INTERRUPTED,
+    _run_and_publish,
     as_owner,
-    as_root,
     jupyterlab_open,
     only_run,
     printer,
     rerun_inside,
-    run_inside,
     screen,
     start_and_rerun_inside,
     started_host,
-    touch,
 )
 from halab.core import _course, container
 from halab.core.command import python
-from halab.core.errors import LabError, UsageError
-from halab.core.files import caller, full_path, make_folder, refuse_untrusted, write_text
+from halab.core.errors import UsageError
+from halab.core.files import full_path, write_text
 from halab.core.locks import only_one
-from halab.core.paths import RUNS
-from halab.host import _ownership, student_side
-from halab.lab import _reference
+from halab.course import _clusters
+from halab.host import student_side
 from halab.lab.lab import current
 
 if TYPE_CHECKING:
-    from halab.grading.report import Report
-    from halab.host.lab_host import Host
     from halab.lab.lab import Lab
 
 # Imports that take long stand in the functions: `halab --help` must be quick.
@@ -121,6 +111,13 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
 @click.option(
     "--markdown", "markdown_file", type=OUTPUT, help="write the report to this file, as Markdown"
 )
+@click.option(
+    "--labs",
+    type=click.IntRange(1),
+    default=3,
+    help="run branches in so many labs at most, by default 3; 1 runs them in turn",
+)
+@click.option("--part", hidden=True, help="what a run tells the process of one of its branches")
 def run(
     first: str | None,
     last: str | None,
@@ -128,159 +125,40 @@ def run(
     results: Path | None,
     as_json: bool,
     markdown_file: Path | None,
+    labs: int = 3,
+    part: str | None = None,
 ) -> int:
     """Execute the chapters in order, and grade each at its end.
 
-    Stops at the first chapter that does not pass. The results are the executed notebooks and
+    Chapters that do not build on each other run side by side, in labs of their own. After a chapter
+    that does not pass, no other branch begins. The results are the executed notebooks and
     `report.json`; they go to `runs/latest/`. A run from chapter 01 replaces your cluster, and
     `halab restore` brings it back.
 
     Example: halab run --from 03 --to 05
     """
+    from halab.cli import _run
     from halab.course import chapters
+    from halab.grading import export
 
     screen.stderr = as_json
-    notebooks = full_path(notebooks) if notebooks else None
-    results = full_path(results) if results else None
-    asked = chapters.pick(first, last)
+    request = _run.Request(
+        asked=chapters.pick(first, last),
+        notebooks=full_path(notebooks) if notebooks else None,
+        results=full_path(results) if results else None,
+        labs=labs,
+        as_json=as_json,
+        part=_run.Part.model_validate_json(part) if part else None,
+    )
     lab = current()
     if markdown_file and not lab.host.inside:  # notebooks cannot write there
         _refuse_output(markdown_file.absolute(), {})
-    names = chapters.possible(asked, lab.settings)
-    chapters.require_nodes(names, lab.settings.nodes)
-    if notebooks and _ownership.taken(notebooks):
-        as_root()
-        _ownership.give_back(notebooks, caller().pw_uid, caller().pw_gid)
-    chapters.refuse_strangers_folder()
-    if notebooks:
-        _require_notebooks(notebooks, names)
-    if lab.host.inside:
-        return _run_inside(lab, asked, names, notebooks, results, as_json=as_json)
-    return _run_outside(lab, notebooks, results, markdown_file)
-
-
-def _run_outside(
-    lab: Lab, notebooks: Path | None, results: Path | None, markdown_file: Path | None
-) -> int:
-    """Run this command again inside the lab host; then write the report as Markdown."""
-    from halab.grading import export
-    from halab.grading.report import Report
-
-    if results:
-        _make_results_folder(results)
-    before = _newest_run()
-    folders, options = [], []
-    for option, folder in (("--notebooks", notebooks), ("--results", results)):
-        if folder:  # the lab host may not see our working directory
-            folders.append(folder)
-            options += [option, str(folder)]
-    host = started_host(*folders)
-    if notebooks:
-        touch(host)
-    code = _run_and_publish(host, *options)
-    if markdown_file and (results or _newest_run() != before):
-        path = results / "report.json" if results else _newest_run()
-        report = _graded(lab, Report.load(path))
+    code, path = _run.execute(lab, request)
+    if markdown_file and path:
+        report = _run.graded(lab, path)
         with as_owner():
             _write(markdown_file, export.as_markdown(report))
     return code
-
-
-def _run_and_publish(host: Host, *options: str) -> int:
-    """Run this command again inside the lab host; then offer its kept disks to the cache."""
-    code = run_inside(host, *sys.argv[1:], *options)
-    if code != INTERRUPTED:
-        with suppress(OSError, LabError):  # a cache that cannot be written changes no verdict
-            _reference.publish(host)
-    return code
-
-
-def _make_results_folder(results: Path) -> None:
-    """Make the folder for the results. Raises UsageError."""
-    try:
-        with as_owner():
-            make_folder(results)
-    except OSError as error:
-        message = f"--results: cannot make {results}: {error.strerror}"
-        raise UsageError(message, fix="name a folder that you can write to") from None
-
-
-def _run_inside(
-    lab: Lab,
-    asked: list[str],
-    names: list[str],
-    notebooks: Path | None,
-    results: Path | None,
-    *,
-    as_json: bool,
-) -> int:
-    """Run the chapters `names`, and print the verdicts. This lab can run only those of `asked`."""
-    from halab.course import _resume, chain, chapters
-    from halab.grading import export
-    from halab.grading.report import summary
-
-    left_out = [name for name in asked if name not in names]
-    because: dict[str, list[str]] = {}
-    for name in left_out:
-        lacks = chapters._other_settings(name, lab.settings) or "hypervisor and network of its own"
-        because.setdefault(lacks, []).append(name)
-    for lacks, some in because.items():
-        screen.print(f"left out, because this lab has no {lacks}: {', '.join(some)}")
-    with only_run(lab):
-        anew = asked[0] == chapters.names()[0] and lab.settings.capabilities.makes_nodes
-        if anew:
-            _resume.set_aside(lab, "halab run", printer())
-            lab.down()
-            if asked[0] in left_out:  # No chapter makes the nodes.
-                lab.up(printer())
-        else:
-            _resume.resume(lab, printer())
-        the_run = chain.Run(lab, names, folder=results, notebooks=notebooks)
-        the_run.keeps_disks = anew
-        the_run.on_branch = partial(_go_to, lab)
-        code = _run_progress.execute(the_run)
-    table = Table("chapter", "points", "verdict", title=str(the_run.folder))
-    for row in summary(the_run.report.chapters):
-        table.add_row(*row)
-    screen.print(table)
-    if as_json:
-        click.echo(export.as_json(the_run.report))
-    return code
-
-
-def _go_to(lab: Lab, chapter: str) -> None:
-    """Bring the lab to the start of a chapter, and keep its cluster for `halab restore`."""
-    from halab.course import _resume
-    from halab.course.reset import reset_to
-
-    _resume.set_aside(lab, f"halab reset {chapter}", printer())
-    reset_to(lab, chapter, printer())
-
-
-def _graded(lab: Lab, copy: Report) -> Report:
-    """The report that the machine's side keeps, where notebooks can write only to a copy."""
-    if not lab.host.record.two_sides:
-        return copy
-    report = copy.load(lab.settings.paths.report)
-    names = {chapter.name for chapter in copy.chapters}
-    report.chapters = [chapter for chapter in report.chapters if chapter.name in names]
-    return report
-
-
-def _newest_run() -> Path:
-    """The report of the newest run."""
-    return (RUNS / "latest").resolve() / "report.json"
-
-
-def _require_notebooks(folder: Path, names: list[str]) -> None:
-    """Raise UsageError if a chapter is missing in this folder, or if others may write to it."""
-    refuse_untrusted(folder, "notebooks")
-    for name in names:
-        if not (folder / f"{name}.ipynb").is_file():
-            raise UsageError(
-                f"{folder} has no {name}.ipynb",
-                fix=f"run `halab lab {folder}`, which puts your copies there, or choose --to",
-            )
 
 
 @click.command()
@@ -471,10 +349,12 @@ def reset(chapter: str) -> int:
         host = started_host()
         _reference_lab.fill_cache(host, name)
         return _run_and_publish(host)
+    from halab.course.reset import reset_to
+
     with only_run(lab):
-        _go_to(lab, name)
+        reset_to(lab, name, printer())
     screen.print(f"the lab is at the start of {name}")
-    _mention_kernels(lab)
+    _hand_to_jupyterlab(lab)
     return 0
 
 
@@ -483,26 +363,26 @@ def reset(chapter: str) -> int:
 def restore(number: int | None) -> int:
     """Bring back a cluster that a reset or a run has replaced.
 
-    Without NUMBER, this is the one that was replaced last. `halab status` lists all of them. halab
-    keeps the present cluster in the same way.
+    Without NUMBER, this is your cluster that was replaced last; if you have none, it is halab's
+    last. `halab status` lists all of them. halab keeps the present cluster in the same way.
 
     Example: halab restore
     """
-    from halab.course import _resume
-
     lab = current()
-    number = _resume.choose(lab, number)
+    number = _clusters.choose(lab, number)
     if not lab.host.inside:
         return start_and_rerun_inside()
     with only_run(lab):
-        _resume.restore(lab, number, printer())
+        _clusters.restore(lab, number, printer())
     screen.print(f"cluster {number} is back")
-    _mention_kernels(lab)
+    _hand_to_jupyterlab(lab)
     return 0
 
 
-def _mention_kernels(lab: Lab) -> None:
+def _hand_to_jupyterlab(lab: Lab) -> None:
+    """If JupyterLab is open, its user goes on in the new cluster."""
     if jupyterlab_open(lab):
+        _clusters.take_over(lab)
         screen.print("restart the kernels of your open notebooks: they still know the old nodes")
 
 

@@ -29,7 +29,7 @@ from halab.core.errors import HalabError, UsageError
 from halab.core.files import full_path
 from halab.core.locks import held
 from halab.core.settings import load
-from halab.course import _packages
+from halab.course import _clusters, _packages
 from halab.host import _saved, student_side
 from halab.host.broker import Client
 from halab.host.lab_host import Host
@@ -117,6 +117,7 @@ def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
     return {
         "stopped": stopped,
         "size": _saved.size(paths.folder) if stopped else None,
+        "incident": _clusters.in_practice(lab),
         "replaced": [one.model_dump() for one in _saved.replaced(paths)],
     }
 
@@ -140,8 +141,11 @@ def _print_status(lab: Lab, seen: dict) -> None:
     for node in seen["nodes"]:
         answers = ", answers" if node["ssh"] else ""
         screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
+    if seen["incident"]:
+        screen.print("  the cluster is an incident's; `halab incident leave` brings your own back")
     for one in seen["replaced"]:
-        what = f"the cluster that {one['by']} replaced on {one['time']}"
+        whose = "halab's" if one["maker"] else "your"
+        what = f"{whose} cluster that {one['by']} replaced on {one['time']}"
         if one["chapters"]:
             what += f", with the results of chapter {one['chapters']:02d}"
         screen.print(f"  `halab restore {one['number']}`: {what}")
@@ -240,10 +244,8 @@ def down(agreed: bool = False) -> int:
     """
     lab = current()
     if lab.host.inside:
-        from halab.course import _resume  # slow to import
-
         if not agreed:  # here we cannot tell a person from a script
-            _resume.set_aside(lab, "halab down", printer())
+            _clusters.make_room(lab, "halab down", printer())
         lab.down(printer())
         return 0
     if not agreed and _typed() and _saved.has_work(lab.settings.paths):

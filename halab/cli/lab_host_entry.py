@@ -11,6 +11,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
+from importlib import metadata
 from pathlib import Path
 from typing import IO, NoReturn
 
@@ -22,14 +23,17 @@ from halab.cli import doctor
 from halab.core.command import python
 from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
 from halab.core.files import caller
-from halab.core.locks import only_one
+from halab.core.locks import held, only_one
 from halab.core.paths import IN_CHECKOUT, WRITABLE
 from halab.core.settings import PREFIX, Settings, load
-from halab.course import _packages
+from halab.core.timeouts import eventually
+from halab.course import _clusters, _packages
 from halab.desk import proxy
 from halab.host import _saved, student_side, system_host
+from halab.host.broker import Client, peer
 from halab.host.lab_host import Host, readable
 from halab.host.startup import start
+from halab.lab import _reference
 from halab.lab.engines.selection import engine_for
 from halab.lab.images import _network
 from halab.lab.images.machine_disk import MachineImage
@@ -116,6 +120,7 @@ def enter(*, machine: bool = False) -> Lab:
         touch(lab.host)
         command = _command_inside(lab.host, *sys.argv[1:], machine=machine)
         os.execvp(command[0], command)
+    _clusters.enter(lab)
     return lab
 
 
@@ -181,6 +186,15 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     return status
 
 
+def _run_and_publish(host: Host, *options: str) -> int:
+    """Run this command again inside the lab host; then offer its kept disks to the cache."""
+    code = run_inside(host, *sys.argv[1:], *options)
+    if code != INTERRUPTED:
+        with suppress(OSError, LabError):  # a cache that cannot be written changes no verdict
+            _reference.publish(host)
+    return code
+
+
 def _command_inside(host: Host, *argv: str, machine: bool) -> list[str]:
     """The command line that runs `halab ARGV` inside the lab host.
 
@@ -230,6 +244,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     doctor.require(settings)
     if host.process or host.survives:  # It keeps the image that it was started with.
         same_settings(host, settings)
+        _end_older_broker(host)
         if host.survives:
             system_host.admit_again(settings, port=not host.process)
     elif _resumes(host):  # So does a lab that is stopped.
@@ -241,6 +256,21 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 
         facts = admit(settings, printer(), agreed=agreed)
     start(host, golden, caller(), facts)
+
+
+def _end_older_broker(host: Host) -> None:
+    """End the broker of another version of halab, which lacks verbs. `start` starts a new one."""
+    broker = Client(host.paths.broker)
+    if not broker.answers or held(host.paths.run_lock):
+        return
+    with suppress(UsageError):  # 0.2 does not know this verb
+        if broker.ask("version", str) == metadata.version("halab"):
+            return
+    with broker._connected() as link:
+        pid, _ = peer(link)
+    if pid:  # 0 if it is invisible here, and kill(2) would then end our own group
+        os.kill(pid, signal.SIGKILL)
+        eventually(lambda: not broker.answers, within="daemon", what="the old broker has ended")
 
 
 def _resumes(host: Host) -> bool:

@@ -94,7 +94,7 @@ def _unknown_option(error: click.NoSuchOption) -> UsageError:
         return UsageError(error.format_message())
     known = []
     for parameter in error.ctx.command.get_params(error.ctx):
-        if isinstance(parameter, click.Option):
+        if isinstance(parameter, click.Option) and not parameter.hidden:
             known += [*parameter.opts, *parameter.secondary_opts]
     command = f"halab {error.ctx.info_name}" if error.ctx.parent else "halab"
     return unknown("option", error.option_name, known, see=f"{command} --help")

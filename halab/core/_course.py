@@ -56,7 +56,7 @@ class Record(BaseModel):
     breaks: bool = False
     fresh: bool = False
     rebuilds: bool = False
-    settings: dict[Literal["release", "bridge_type"], str] = {}
+    settings: dict[Literal["engine", "release", "bridge_type"], str] = {}
     minutes: int = Field(0, ge=0, le=120)
     evidence: tuple[NodePath, ...] = ()
     shortcuts: tuple[str, ...] = ()

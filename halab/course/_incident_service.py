@@ -17,6 +17,7 @@ from halab.core import _course
 from halab.core.errors import LabError, StudentError, UsageError, as_lab_errors
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
+from halab.course import _clusters
 from halab.course._incident_files import COMMON, Incident, filled, find
 from halab.grading import service, settled
 from halab.host import _saved
@@ -39,7 +40,7 @@ def script(text: str, values: dict[str, str]) -> bytes:
 @as_lab_errors()
 def start(lab: Lab, incident: Incident, seed: int) -> str:
     """Break the healthy cluster, and return the ticket once the symptom shows."""
-    if not _saved.practice(lab.settings.paths).exists() or record.current(lab.settings.paths):
+    if not _clusters.in_practice(lab) or record.current(lab.settings.paths):
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
     values = incident.drawn(seed, lab.settings)
     third = lab.node(values["THIRD"])

@@ -7,10 +7,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from halab.cluster import stonith
-from halab.core.capabilities import NodeState
-from halab.core.errors import DeadlinePassed, HalabError, UsageError
+from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.timeouts import eventually, stays
-from halab.course import prerequisites
 from halab.grading import settled
 from halab.host import _saved
 from halab.host.broker import Client
@@ -30,7 +28,7 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
     if not _saved.stopped(lab.settings.paths).exists():
         return False
     line("resuming your lab")
-    done = _broker(lab).ask("resume_cluster", Resumed)
+    done = Client(lab.settings.paths.broker).ask("resume_cluster", Resumed)
     for note in done.notes:
         line(note)
     nodes = tuple(lab.node(name) for name in done.nodes)
@@ -65,46 +63,3 @@ def until_settled(lab: Lab) -> None:
         every=0.3,
         what="the cluster has settled",
     )
-
-
-def set_aside(lab: Lab, by: str, line: Callable[[str], None]) -> None:
-    """Keep the lab's cluster for `restore`; `by` names what replaces it. Raises LabError."""
-    if lab.settings.capabilities.makes_nodes:
-        chapters = _count_and_close(lab)
-        for text in _broker(lab).ask("set_cluster_aside", list[str], by=by, chapters=chapters):
-            line(text)
-
-
-def restore(lab: Lab, number: int, line: Callable[[str], None]) -> None:
-    """Exchange the lab's cluster for a replaced one. Raises UsageError, LabError."""
-    chapters = _count_and_close(lab)
-    for text in _broker(lab).ask("bring_cluster_back", list[str], number=number, chapters=chapters):
-        line(text)
-    resume(lab, line)
-
-
-def _count_and_close(lab: Lab) -> int:
-    """Close the connections to the nodes. Returns how far the cluster is, for `halab status`."""
-    chapters = 0
-    with suppress(HalabError):
-        if all(node.state is NodeState.RUNNING for node in lab):
-            chapters = prerequisites.reached(lab)
-    lab.close()
-    return chapters
-
-
-def choose(lab: Lab, number: int | None) -> int:
-    """The number of a replaced cluster; by default the newest. Raises UsageError."""
-    known = [one.number for one in _saved.replaced(lab.settings.paths)]
-    if not known:
-        raise UsageError(
-            f"lab {lab.settings.name} has no cluster that a reset or a run has replaced",
-            fix="`halab status` shows what the lab has",
-        )
-    if number is not None and number not in known:
-        raise UsageError(f"there is no cluster {number}", fix="`halab status` lists them")
-    return known[-1] if number is None else number
-
-
-def _broker(lab: Lab) -> Client:
-    return Client(lab.settings.paths.broker)

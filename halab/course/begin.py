@@ -1,6 +1,5 @@
 """The start of a chapter in a notebook: `halab.begin`, `halab.remove_nodes` and `halab.reset`."""
 
-import os
 import subprocess
 from contextlib import suppress
 from types import ModuleType
@@ -11,16 +10,19 @@ from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
 from halab.core.timeouts import eventually, seconds
-from halab.course import _packages, _resume, chapters, prerequisites
+from halab.course import _clusters, _packages, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
-from halab.host import _saved
 from halab.lab import _mutual_ssh
 from halab.lab.lab import Lab, current
 
 SLOW = (
     "These machines are slow, because they are emulated: whatever the text gives in seconds "
     "takes several times as long here."
+)
+PRACTICE = (
+    "This lab has the cluster of an incident. halab.incident.leave() brings your own cluster "
+    "back, and keeps this one for `halab restore`."
 )
 
 
@@ -45,6 +47,9 @@ def begin(
         print(SLOW)
     if own.optional:
         chapters.possible([own.name], lab.settings)
+    _clusters.take_over(lab)
+    if _clusters.in_practice(lab):
+        print(PRACTICE)
     if own.rebuilds and _packages.begun(lab, own):
         print(f'This chapter has begun here. Go on, or start over with halab.reset("{chapter}").')
         return lab
@@ -114,11 +119,7 @@ def remove_nodes(lab: Lab) -> None:
             raise UsageError("your nodes are kept", fix="go on with the next cell")
     else:
         print("there are no nodes to remove")
-    # The first incident runs the chapters for its cluster, which must remain the incident's.
-    for_incident = "HALAB_REPORT" in os.environ and _saved.practice(lab.settings.paths).exists()
-    if nodes or not for_incident:
-        _resume.set_aside(lab, "chapter 01", print)
-    lab.down()
+    _clusters.remove_nodes(lab, "chapter 01", print)
 
 
 def reset(chapter: str) -> None:

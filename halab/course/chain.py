@@ -28,7 +28,7 @@ from halab.core.errors import LabError, StudentError
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
-from halab.course import chapters, checkpoints, papermill_engine, student_edition
+from halab.course import _clusters, chapters, checkpoints, papermill_engine, student_edition
 from halab.grading.report import Report, lab_facts
 from halab.host import student_side
 
@@ -88,10 +88,10 @@ class Run:
         installed any more, and most of the time goes into waiting for the cluster.
         """
         self.folder.mkdir(parents=True, exist_ok=True)
-        self._point_latest()
+        _point_latest(self.folder)
         self._forget_earlier_results()
         os.environ["HALAB_REPORT"] = str(self.path)
-        with ExitStack() as stack:
+        with _clusters.one_command(), ExitStack() as stack:
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks)
             for k, name in enumerate(self.names):
                 if k and not chapters._goes_on(name, self.names[k - 1]):
@@ -185,11 +185,12 @@ class Run:
             text += f" ({error.read_text().splitlines()[0]})"
         return text
 
-    def _point_latest(self) -> None:
-        if self.folder.parent == RUNS:
-            new = RUNS / f"{self.folder.name}.link"  # another run may do the same at this moment
-            new.symlink_to(self.folder.name)
-            new.replace(RUNS / "latest")
+
+def _point_latest(folder: Path) -> None:
+    if folder.parent == RUNS:
+        new = RUNS / f"{folder.name}.link"  # another run may do the same at this moment
+        new.symlink_to(folder.name)
+        new.replace(RUNS / "latest")
 
 
 def _solutions(name: str, settings: Settings) -> dict[str, str]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from halab.core.errors import HalabError, LabError
 from halab.core.files import write_text
-from halab.course import chain, chapters, checkpoints
+from halab.course import _clusters, chain, chapters, checkpoints
 from halab.host.lab_host import RESTART
 
 if TYPE_CHECKING:
@@ -28,6 +28,8 @@ ANEW = f"{RESTART}, then reset again; `halab restore` brings your own cluster ba
 def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     """Bring the lab to the start of a chapter; `line` is called with each line of progress.
 
+    The lab's cluster is kept for `halab restore`.
+
     The newest kept disks are restored, and the chapters after them are run again. Nodes of an
     inventory lose their cluster instead, and all chapters from 02 on are run again. Each chapter
     that runs is graded as always, and only the disks of a chapter that passed are kept.
@@ -35,17 +37,18 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     Raises UsageError for an unknown chapter, LabError when a chapter on the way does not pass.
     """
     (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
-    _to_end_of(lab, chapters.up_to(name)[:-1], line)
+    with _clusters.one_command():
+        if lab.settings.capabilities.makes_nodes:
+            _clusters.make_room(lab, f"halab reset {name}", line)
+        _to_end_of(lab, chapters.up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
     write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
 
 
 def _to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
-    """Bring the lab to the end of the last of these chapters, which are given as notebooks."""
+    """Bring an empty lab to the end of the last of these chapters, given as notebooks."""
     before = [path.stem for path in way]
-    if lab.settings.capabilities.makes_nodes:
-        lab.down()
-    else:
+    if not lab.settings.capabilities.makes_nodes:
         before = before[1:]  # chapter 01 makes nodes
         lab.each(lambda node: node.check_output(FORGET))
     lab.settings.paths.attempts.unlink(missing_ok=True)  # attempts are counted anew

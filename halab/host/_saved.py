@@ -5,7 +5,9 @@
     records/stopped         exists from a new start of the lab host until the cluster runs again
     records/untouched       exists until somebody enters the lab, or runs notebooks of their own
     records/confined        exists in a lab that grades a hand-in
-    records/practice        exists while the nodes belong to an incident, and need not be kept
+    records/maker           the id of the command that made the cluster, until it is a student's
+    records/practice        exists while the nodes belong to an incident; it has the number of the
+                            cluster that comes back afterwards, or 0
     records/incidents.json  the attempts at incidents (`halab.lab._incident_record`)
     replaced/N/             a cluster that a reset or a run replaced, in the same form
 
@@ -25,6 +27,8 @@ from halab.core.records import read_record
 CLUSTER, ABOUT = "cluster.json", "about.json"
 #: What replaces a cluster for the time of incidents.
 INCIDENT = "halab incident"
+#: The maker of a cluster of halab's that no running command may remove without a copy.
+EARLIER = "earlier"
 
 
 class Cluster(BaseModel):
@@ -48,6 +52,8 @@ class Replaced(BaseModel):
     time: str
     #: How many chapters had left their result in it; 0 if that is unknown.
     chapters: int = 0
+    #: The command of halab that made it; empty for a student's cluster.
+    maker: str = ""
 
 
 def cluster(folder: Path) -> Cluster | None:
@@ -75,6 +81,33 @@ def confined(paths: LabPaths) -> Path:
 def practice(paths: LabPaths) -> Path:
     """The mark of a cluster that halab built for an incident."""
     return paths.records / "practice"
+
+
+def before_practice(paths: LabPaths) -> int:
+    """The number of the cluster that comes back after the incidents; 0 if there is none."""
+    if not practice(paths).exists():
+        return 0
+    noted, found = _text(practice(paths)), 0
+    for one in replaced(paths):
+        if noted == str(one.number) or (not noted and one.by == INCIDENT):  # 0.2 noted none
+            found = one.number
+    return found
+
+
+def maker_mark(paths: LabPaths) -> Path:
+    """The mark of a cluster that is halab's."""
+    return paths.records / "maker"
+
+
+def maker(paths: LabPaths) -> str:
+    """The command that made the lab's cluster; empty for a student's, and for a damaged mark."""
+    return _text(maker_mark(paths))
+
+
+def _text(mark: Path) -> str:
+    with suppress(OSError, ValueError):
+        return mark.read_text(encoding="ascii")
+    return ""
 
 
 def replaced_folder(paths: LabPaths) -> Path:

@@ -1,6 +1,7 @@
 """Keep a lab's cluster: record it while it runs, boot it again, set it aside, bring it back.
 
-Runs in the lab's broker, as root. `halab.host._saved` describes the files.
+Runs in the lab's broker, as root. `halab.host._saved` describes the files, and
+`halab.course._clusters` decides which clusters are set aside.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from pydantic import BaseModel
 from halab.core.capabilities import NodeState
 from halab.core.command import run_here
 from halab.core.errors import HalabError, LabError, unknown
-from halab.core.files import remove_tree
+from halab.core.files import remove_tree, write_text
 from halab.core.records import write_record
 from halab.host import _saved, student_side
 from halab.host._saved import ABOUT, CLUSTER, Cluster, Replaced
@@ -31,8 +32,10 @@ if TYPE_CHECKING:
 
 #: Seconds between two records. A crash loses what changed on the lab host during this time.
 EVERY = 5
-#: So many replaced clusters stay, with so many bytes at most: notebooks can ask for more, too.
-MOST, LARGEST = 10, 10 * 10**9
+#: So many of a student's clusters stay, and so many of halab's beside them.
+MOST, MOST_OF_HALAB = 10, 3
+#: The bytes that they take at most: notebooks can ask for more, too.
+LARGEST = 10 * 10**9
 #: The tables of faults are of other families, and must not come back.
 RULES = "list ruleset ip; list ruleset ip6; list ruleset inet"
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
@@ -144,6 +147,14 @@ class Keeper:
 
     # -- set aside, bring back ------------------------------------------------------------------
 
+    def mark(self, maker: str) -> None:
+        """Note which command has made the cluster. Without one, the cluster is a student's."""
+        with self.lock:
+            if maker:
+                write_text(_saved.maker_mark(self._paths), maker)
+            else:
+                _saved.maker_mark(self._paths).unlink(missing_ok=True)
+
     def set_aside(self, by: str, chapters: int = 0) -> list[str]:
         """Power the nodes off, and keep the cluster. The arguments are those of `Replaced`.
 
@@ -151,21 +162,27 @@ class Keeper:
         anything, if it cannot keep the cluster.
         """
         with self.lock:
-            lines = self._move_out(by, chapters) + self._drop_oldest()
+            practice = _saved.practice(self._paths)
+            again, own = practice.exists(), _saved.before_practice(self._paths)
+            kept = self._move_out(by, chapters)
+            if by == _saved.INCIDENT and not again:
+                write_text(practice, str(kept.number if kept else 0))
+                return ["your own cluster is kept; it comes back afterwards"] if kept else []
             if by == _saved.INCIDENT:
-                _saved.practice(self._paths).touch()
-            return lines
+                write_text(practice, str(own))
+            return [_is_kept(kept, practice=again), *self._drop_oldest(kept)] if kept else []
 
-    def bring_back(self, number: int, chapters: int = 0) -> list[str]:
+    def bring_back(self, number: int, chapters: int = 0, by: str = "halab restore") -> list[str]:
         """Exchange the cluster for a replaced one, which `resume` then boots.
 
         Raises UsageError for an unknown number, and as `set_aside` does.
         """
         with self.lock:
-            known = [one.number for one in _saved.replaced(self._paths)]
+            known = {one.number: one for one in _saved.replaced(self._paths)}
             if number not in known:
                 raise unknown("cluster", str(number), [str(one) for one in known])
-            lines = self._move_out("halab restore", chapters)
+            practice = _saved.practice(self._paths).exists()
+            kept = self._move_out(by, chapters, spare=number)
             folder = _saved.replaced_folder(self._paths) / str(number)
             _saved.stopped(self._paths).touch()
             (self._paths.records / CLUSTER).unlink(missing_ok=True)
@@ -173,35 +190,53 @@ class Keeper:
                 (folder / CLUSTER).rename(self._paths.records / CLUSTER)
             _move_all(folder / "nodes", self._paths.nodes)
             remove_tree(folder)
-            return lines
+            self.mark(known[number].maker)
+            if not kept:
+                return []
+            dropped = self._drop_oldest(kept) if kept.maker else []
+            return [_is_kept(kept, practice=practice), *dropped]
 
-    def _move_out(self, by: str, chapters: int) -> list[str]:
-        """Leave the lab without nodes and without a fence device."""
-        lines = []
+    def _move_out(self, by: str, chapters: int, spare: int = 0) -> Replaced | None:
+        """Leave the lab without nodes and without a fence device. Returns what was kept."""
+        kept = None
         if _saved.has_disks(self._paths):
             self.save()
             number = max((one.number for one in _saved.replaced(self._paths)), default=0) + 1
             now = datetime.now().astimezone().isoformat(sep=" ", timespec="minutes")
-            new = self._new_folder(Replaced(number=number, by=by, time=now, chapters=chapters))
+            maker = _saved.maker(self._paths)
+            if not maker and _saved.untouched(self._paths).exists():
+                maker = _saved.EARLIER
+            kept = Replaced(number=number, by=by, time=now, chapters=chapters, maker=maker)
+            self._require_room(spare)
+            new = self._new_folder(kept)
             # From here on a crash leaves the record as it is, and the next start boots the disks.
             _saved.stopped(self._paths).touch()
             self._unplug()
             folder = new.rename(new.with_name(str(number)))
             _move_all(self._paths.nodes, folder / "nodes")
-            lines.append(f"the old cluster is kept; `halab restore {folder.name}` brings it back")
         _incident_record.abandon(self._paths)
         _saved.practice(self._paths).unlink(missing_ok=True)
+        self.mark("")
         self._fence.remove()
         _saved.stopped(self._paths).unlink(missing_ok=True)
         self.save()
-        return lines
+        return kept
+
+    def _require_room(self, spare: int) -> None:
+        """Remove halab's clusters but number `spare`, until the rest fits. Raises LabError."""
+        top = _saved.replaced_folder(self._paths)
+        ours = [one for one in self._removable() if one.maker and one.number != spare]
+        while top.exists() and _saved.size(top) > LARGEST:
+            if not ours:
+                problem = f"the replaced clusters of this lab take more than {LARGEST // 10**9} GB"
+                raise LabError(
+                    problem, fix=f"as root, remove those that you do not need from {top}"
+                )
+            remove_tree(top / str(ours.pop(0).number))
 
     def _new_folder(self, about: Replaced) -> Path:
         """Make the folder for the present cluster, with its records. Raises LabError."""
         top = _saved.replaced_folder(self._paths)
-        if top.exists() and _saved.size(top) > LARGEST:
-            problem = f"the replaced clusters of this lab take more than {LARGEST // 10**9} GB"
-            raise LabError(problem, fix=f"as root, remove those that you do not need from {top}")
         folder = top / "new"  # it gets its number just before it gets the disks
         remove_tree(folder)
         try:
@@ -228,15 +263,29 @@ class Keeper:
         for node in self._settings.identities:  # a container holds the mounts of the others
             self._engine.detach_disk(node)
 
-    def _drop_oldest(self) -> list[str]:
-        """Remove the replaced clusters beyond the limit. Our notebooks can repeat their own."""
-        ours = _saved.untouched(self._paths).exists()
+    def _drop_oldest(self, new: Replaced) -> list[str]:
+        """Remove the clusters beyond the limit. A new one pushes out only those of its own kind."""
+        kind = [one for one in self._removable() if bool(one.maker) == bool(new.maker)]
+        most, whose = (MOST_OF_HALAB, "that halab made") if new.maker else (MOST, "of yours")
+        unused = _saved.untouched(self._paths).exists()  # our notebooks can repeat all of them
         lines = []
-        for one in _saved.replaced(self._paths)[: -1 if ours else -MOST]:
+        for one in kind[: -1 if unused else -most]:
             remove_tree(_saved.replaced_folder(self._paths) / str(one.number))
-            if not ours:
-                lines.append(f"a lab keeps {MOST} clusters, so that of {one.time} was removed")
+            if not unused:
+                lines.append(
+                    f"a lab keeps {most} clusters {whose}, so that of {one.time} was removed"
+                )
         return lines
+
+    def _removable(self) -> list[Replaced]:
+        """The replaced clusters, without the one that comes back after an incident."""
+        own = _saved.before_practice(self._paths)
+        return [one for one in _saved.replaced(self._paths) if one.number != own]
+
+
+def _is_kept(kept: Replaced, *, practice: bool) -> str:
+    which = "the incident's" if practice else "the old"
+    return f"{which} cluster is kept; `halab restore {kept.number}` brings it back"
 
 
 def _move_all(source: Path, target: Path) -> None:

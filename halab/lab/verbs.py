@@ -13,6 +13,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from importlib import metadata
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Annotated, Literal
@@ -67,6 +68,7 @@ Count = Annotated[int, Field(ge=0, le=99)]
 Bound = Annotated[float, Field(gt=0, le=86400)]
 #: Seconds between two observations.
 Interval = Annotated[float, Field(ge=0.02, le=10)]
+_VERSION = metadata.version("halab")
 
 
 class Verbs:
@@ -198,9 +200,19 @@ class Verbs:
         """Keep the cluster, and leave the lab without nodes."""
         return self.keeper.set_aside(by, chapters)
 
-    def bring_cluster_back(self, number: int, chapters: Count) -> list[str]:
+    def bring_cluster_back(
+        self, number: int, chapters: Count, by: Reason = "halab restore"
+    ) -> list[str]:
         """Exchange the cluster for one that was set aside."""
-        return self.keeper.bring_back(number, chapters)
+        return self.keeper.bring_back(number, chapters, by)
+
+    def mark_cluster(self, maker: Annotated[str, Field(pattern=r"^[a-z0-9]{0,32}$")]) -> None:
+        """Note which command has made the cluster; none for a student's."""
+        self.keeper.mark(maker)
+
+    def version(self) -> str:
+        """Return the version of halab that this broker has started with."""
+        return _VERSION
 
     def reference_disks(self) -> list[str]:
         """Return the names of the disks that the cache has for this lab."""

@@ -29,7 +29,7 @@ from nbclient import NotebookClient
 from rich.console import Console
 
 from halab.core.timeouts import seconds
-from halab.course import chain, chapters, exercises, reset, student_edition
+from halab.course import _clusters, chain, chapters, exercises, reset, student_edition
 from halab.course.exercises import Exercise
 from halab.grading import runner
 from halab.lab.lab import Lab, current
@@ -165,4 +165,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    with _clusters.one_command():  # or each reset would keep a copy
+        sys.exit(main())

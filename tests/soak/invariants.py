@@ -7,6 +7,7 @@ from pathlib import Path
 import psutil
 
 from halab.core.files import mount_points
+from halab.core.locks import held
 from halab.core.timeouts import eventually
 from halab.host import cgroups
 from tests.live.livelab import Live
@@ -51,6 +52,17 @@ def a_synced_file_survives(live: Live, number: int, text: str) -> Iterator[None]
     done = live.halab("up", timeout=200)
     assert done.ok, done.stderr
     assert live.halab("ssh", name, "cat /root/witness").stdout == f"{text}\n"
+
+
+def no_branch_is_left(live: Live, run: int) -> None:
+    """The other labs of the run with this process id end, and so does its part in this lab."""
+    state, lock = live.settings.state, live.settings.paths.run_lock
+    eventually(
+        lambda: [*state.glob(f"branch-*-pid{run}"), held(lock)],
+        lambda left: not any(left),
+        within=60,
+        what="no branch of the run is left",
+    )
 
 
 def nothing_is_left(live: Live, before: set[str]) -> None:

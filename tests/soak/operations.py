@@ -166,6 +166,48 @@ def a_drill(world: World) -> str:
     return f"drill {fault}: {known(done)}"
 
 
+@operation(weight=2)
+def an_incident(world: World) -> str:
+    """One or two begin, and perhaps the lab is killed. Then the student's cluster comes back."""
+    live, count = world.live, world.random.randint(1, 2)
+    how = world.random.choice(["leave", "give-up", "kill"])
+    with invariants.a_synced_file_survives(live, 1, world.random.randbytes(8).hex()):
+        for number in range(count):
+            _succeeds(world, "incident", "start", f"--seed={world.random.randrange(1000)}")
+            if number < count - 1:
+                _succeeds(world, "incident", "give-up", "--stay")
+        if how == "kill":
+            live.kill()
+            _succeeds(world, "up")
+        _succeeds(world, "incident", "give-up" if how == "give-up" else "leave")
+    return f"{count}, then {how}"
+
+
+@operation(weight=1)
+def a_run_with_branches(world: World) -> str:
+    """It is interrupted or killed. No other lab stays, and `halab restore` gives the cluster."""
+    live, how = world.live, world.random.choice([signal.SIGINT, signal.SIGKILL])
+    delay = world.random.uniform(0, 40)
+    with invariants.a_synced_file_survives(live, 1, world.random.randbytes(8).hex()):
+        process = live.start("run", "--from", "08", "--to", "13")
+        assert process.stdout
+        assert any("cluster is kept" in line for line in process.stdout), "the run has ended"
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(delay)
+        process.send_signal(how)
+        process.wait(LONGEST)
+        invariants.no_branch_is_left(live, process.pid)
+        _succeeds(world, "restore")
+    return f"{how.name} after {delay:.1f} s"
+
+
+def _succeeds(world: World, *command: str) -> str:
+    """Run a command that may have to run chapters first. Returns what it prints."""
+    done = world.live.halab(*command, timeout=1800)
+    assert done.ok, done.stdout + done.stderr
+    return done.stdout
+
+
 # -- a teacher -------------------------------------------------------------------------------------
 
 

@@ -3,6 +3,7 @@
 A program that notes its arguments stands for `halab`, because a lab needs root and minutes.
 """
 
+import gc
 import json
 import sys
 from collections.abc import Callable
@@ -65,6 +66,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
         return []
 
     monkeypatch.setattr(grade_one, "python", command)
+    monkeypatch.setattr(grade_one._other_labs, "python", command)
     monkeypatch.setattr(grade_one.Host, "command_inside", lambda host, *argv, as_root: [*argv])
     monkeypatch.setattr(grade_one.cgroups, "enter", lambda lab: None)
     monkeypatch.setattr(grade_one.sandbox, "in_memory", nullcontext)
@@ -198,6 +200,7 @@ def test_a_notebook_without_end_is_interrupted_and_graded(
 def test_a_notebook_that_a_cell_has_overwritten_counts_as_begun(tmp_path: Path, text: str) -> None:
     path = tmp_path / "executed.ipynb"
     path.write_text(text, encoding="latin-1")
+    gc.collect()  # a finalizer of an earlier test would fail at the depth that "[[[…" reaches
     assert grade_one._began(path)
 
 

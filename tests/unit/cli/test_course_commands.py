@@ -285,8 +285,7 @@ def test_run_shows_progress_and_prints_the_report_as_json(
     lab = inside_of(tmp_path)
     lab.settings = settings
     settings.paths.locks.mkdir(parents=True)
-    lab.down = lambda: None
-    monkeypatch.setattr("halab.course._resume.set_aside", lambda *arguments: None)
+    monkeypatch.setattr("halab.course._clusters.make_room", lambda *arguments: None)
     report = Report(schema=1, lab=lab_facts(about))
 
     class Run:

@@ -31,6 +31,7 @@ def test_status_for_a_program_is_json() -> None:
         "run": False,
         "stopped": False,
         "size": None,
+        "incident": False,
         "replaced": [],
     }
 

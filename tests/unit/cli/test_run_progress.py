@@ -33,3 +33,20 @@ def test_a_terminal_shows_the_chapter_and_its_cell(monkeypatch):
     assert _run_progress.execute(run) == 0
     assert "02-corosync (2 of 2), cell 5 of 50" in terminal.getvalue()
     assert "02-corosync: passed" in terminal.getvalue()
+
+
+def test_a_terminal_has_a_bar_for_each_branch_until_its_verdict(monkeypatch):
+    terminal = io.StringIO()
+    monkeypatch.setattr(_run_progress, "screen", Console(file=terminal, force_interactive=True))
+    monkeypatch.setattr(Console, "is_terminal", True)
+
+    def execute(line):
+        for name in run.names:
+            run.on_cell(name, 4, 50)
+        line("09-exam: passed")
+        return 0
+
+    run = SimpleNamespace(names=["08-incidents", "09-exam", "10-operations"], execute=execute)
+    _run_progress.execute(run)
+    last_picture = terminal.getvalue().rpartition("08-incidents (1 of 3)")[2]
+    assert "10-operations (3 of 3)" in last_picture and "09-exam (2 of 3)" not in last_picture

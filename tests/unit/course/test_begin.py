@@ -7,6 +7,7 @@ from halab.core.capabilities import NodeState
 from halab.core.errors import UsageError
 from halab.core.settings import Settings
 from halab.course import begin
+from halab.host.broker import Client
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -28,8 +29,9 @@ def lab(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> OneNode:
         return NodeState.RUNNING if node.name == "pacemaker02" else NodeState.ABSENT
 
     monkeypatch.setattr(Node, "state", property(state))
-    monkeypatch.setattr(begin._resume, "set_aside", lambda lab, *_: setattr(lab, "kept", True))
-    return OneNode(settings)
+    lab = OneNode(settings)
+    monkeypatch.setattr(Client, "ask", lambda *_, **__: setattr(lab, "kept", True) or [])
+    return lab
 
 
 @pytest.mark.parametrize("answer", ["yes", " Y "])

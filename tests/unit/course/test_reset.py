@@ -35,6 +35,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             return self.lab.ends
 
     monkeypatch.setattr(reset.chapters, "names", lambda: NAMES)
+    monkeypatch.setattr(reset._clusters, "make_room", lambda lab, by, line: lab.down())
     monkeypatch.setattr(chain, "Run", FakeRun)
     monkeypatch.setattr(reset.checkpoints, "newest", lambda lab, before: lab.there)
 

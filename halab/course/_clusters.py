@@ -1,0 +1,189 @@
+"""Decide what happens to the lab's cluster when something else needs its place.
+
+A cluster in which a person may have worked is never removed without a copy. So halab removes only
+a cluster that the running command has made, and that nobody has entered. A command therefore sets
+at most one cluster aside: the one that it found.
+
+A cluster that a command has made is halab's until a person takes it over. Copies of halab's
+clusters have a limit of their own, so they never push out a student's (`halab.lab._keeper`).
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from halab.core.capabilities import NodeState
+from halab.core.errors import HalabError, UsageError
+from halab.core.locks import held
+from halab.host import _saved
+from halab.host.broker import Client
+
+if TYPE_CHECKING:
+    from halab.lab.lab import Lab
+
+# Imports that take long stand in the functions: `halab ssh` comes through here.
+
+#: The id of the command that may make clusters. Its kernels and their programs inherit it.
+COMMAND = "HALAB_COMMAND"
+Line = Callable[[str], None]
+
+
+# -- who works here --------------------------------------------------------------------------------
+
+
+def new_command() -> str:
+    """An id for `one_command`."""
+    return secrets.token_hex(8)
+
+
+@contextmanager
+def one_command(command: str = "") -> Iterator[None]:
+    """Let the block and its programs count as one command, or as a part of the running one."""
+    if in_command():
+        yield
+        return
+    os.environ[COMMAND] = command or new_command()
+    try:
+        yield
+    finally:
+        del os.environ[COMMAND]
+
+
+def in_command() -> bool:
+    """True if halab runs this code, such as a cell of a batch run. False if a person does."""
+    return COMMAND in os.environ
+
+
+def take_over(lab: Lab) -> None:
+    """Note that the cluster is now a student's, unless a command says this."""
+    if _saved.maker(lab.settings.paths) and not in_command():
+        _broker(lab).ask("mark_cluster", maker="")
+
+
+def enter(lab: Lab) -> None:
+    """Note that a person enters the lab. Watching a run or repairing an incident is no takeover."""
+    paths = lab.settings.paths
+    if not _saved.maker(paths) or in_command():
+        return
+    visit = in_practice(lab) or held(paths.run_lock)
+    with suppress(HalabError):  # SSH works without the broker, and the cluster gets a copy anyway
+        _broker(lab).ask("mark_cluster", maker=_saved.EARLIER if visit else "")
+
+
+def in_practice(lab: Lab) -> bool:
+    """True if the cluster in the lab was made for an incident."""
+    return _saved.practice(lab.settings.paths).exists()
+
+
+# -- what replaces a cluster -----------------------------------------------------------------------
+
+
+def make_room(lab: Lab, by: str, line: Line) -> None:
+    """Leave the lab without nodes; `by` names what replaces them. Raises LabError."""
+    if _made_by_this_command(lab):
+        lab.down()
+    _set_aside(lab, by, line)
+
+
+def remove_nodes(lab: Lab, by: str, line: Line) -> None:
+    """The same for a cell. If a command runs that cell, the next nodes serve the same purpose."""
+    empty = in_command() and all(node.state is NodeState.ABSENT for node in lab)
+    if _made_by_this_command(lab) or (empty and _saved.maker(lab.settings.paths)):
+        lab.down()
+    else:
+        _set_aside(lab, by, line)
+
+
+def begin_practice(lab: Lab, line: Line) -> None:
+    """Make room for an incident's cluster. The cluster before the first one waits for its end."""
+    if in_practice(lab):
+        make_room(lab, _saved.INCIDENT, line)
+    else:
+        _set_aside(lab, _saved.INCIDENT, line)
+
+
+def end_practice(lab: Lab, line: Line) -> None:
+    """Exchange an incident's cluster for the one that the lab had before. Raises LabError."""
+    by = "halab incident leave"
+    if not in_practice(lab):
+        line("the lab has your own cluster")
+    elif own := _saved.before_practice(lab.settings.paths):
+        _exchange(lab, own, by, line)
+        _resume(lab, lambda text: None)
+        line("your own cluster is back")
+    else:
+        make_room(lab, by, line)
+        _broker(lab).ask("mark_cluster", maker="")
+        line("the lab has no nodes, as before the incident")
+
+
+def choose(lab: Lab, number: int | None) -> int:
+    """The number of a kept cluster; by default the student's newest. Raises UsageError."""
+    kept = _saved.replaced(lab.settings.paths)
+    if not kept:
+        raise UsageError(
+            f"lab {lab.settings.name} has no cluster that a reset or a run has replaced",
+            fix="`halab status` shows what the lab has",
+        )
+    if number is None:
+        students = [one for one in kept if not one.maker]
+        return (students or kept)[-1].number
+    if number not in [one.number for one in kept]:
+        raise UsageError(f"there is no cluster {number}", fix="`halab status` lists them")
+    return number
+
+
+def restore(lab: Lab, number: int, line: Line) -> None:
+    """Exchange the cluster for a kept one, which is then a student's. Raises LabError."""
+    _exchange(lab, number, "halab restore", line)
+    _broker(lab).ask("mark_cluster", maker="")
+    _resume(lab, line)
+
+
+def _made_by_this_command(lab: Lab) -> bool:
+    return _saved.maker(lab.settings.paths) == os.environ.get(COMMAND)
+
+
+def _set_aside(lab: Lab, by: str, line: Line) -> None:
+    """Keep the disks that the lab has. The next cluster belongs to whoever asks for this."""
+    if lab.settings.capabilities.makes_nodes:
+        broker = _broker(lab)
+        for text in broker.ask("set_cluster_aside", list[str], by=by, chapters=_close(lab)):
+            line(text)
+        if in_command():
+            broker.ask("mark_cluster", maker=os.environ[COMMAND])
+    lab.down()  # the network is left; nodes of an inventory raise UsageError
+
+
+def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
+    if _made_by_this_command(lab):
+        lab.down()
+    about = {"number": number, "chapters": _close(lab), "by": by}
+    for text in _broker(lab).ask("bring_cluster_back", list[str], **about):
+        line(text)
+
+
+def _resume(lab: Lab, line: Line) -> None:
+    from halab.course._resume import resume
+
+    resume(lab, line)
+
+
+def _close(lab: Lab) -> int:
+    """Close the connections to the nodes. Returns how far the cluster is, for `halab status`."""
+    from halab.course import prerequisites
+
+    chapters = 0
+    with suppress(HalabError):
+        if all(node.state is NodeState.RUNNING for node in lab):
+            chapters = prerequisites.reached(lab)
+    lab.close()
+    return chapters
+
+
+def _broker(lab: Lab) -> Client:
+    return Client(lab.settings.paths.broker)

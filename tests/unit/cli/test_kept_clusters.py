@@ -1,0 +1,289 @@
+"""No command loses a student's cluster. The broker and its keeper are real; a disk is a file."""
+
+import json
+import os
+import threading
+from types import SimpleNamespace
+
+import pytest
+
+from halab.cli import _incident, course_commands
+from halab.core import _course
+from halab.core.locks import only_one
+from halab.core.paths import CHECKS
+from halab.course import _resume, begin, chain, checkpoints, incident, prerequisites, reset
+from halab.grading.report import Check
+from halab.host import _saved
+from halab.host.broker import Broker
+from halab.host.network import Network
+from halab.lab import _incident_record as record
+from halab.lab import _keeper, verbs
+from halab.lab.lab import current
+from halab.lab.node import Node
+from tests.unit.cli.invoke import halab
+from tests.unit.lab import test_keeper
+from tests.unit.lab.test_keeper import build, disks
+
+
+class Engine(test_keeper.Engine):
+    def remove_others(self):
+        pass
+
+    def remove_disk(self, node):
+        (self.host.paths.nodes / node.name).unlink(missing_ok=True)
+
+    def detach_disk(self, node):
+        pass
+
+
+def ok(*argv):
+    done = halab(*argv)
+    assert done.exit_code == 0, done.output
+    return done.output
+
+
+@pytest.fixture
+def engine(inside, settings, tmp_path, monkeypatch):
+    """The nodes of a lab that somebody has entered, with a cluster of the student's."""
+    lab = current()
+    engine = Engine(lab.host)
+
+    def chapter(run, name, kernel, halfway):
+        if name.startswith("01"):
+            begin.remove_nodes(lab)
+            build(engine, "ours")
+        if name.startswith("08"):
+            for _ in range(4):
+                ok("incident", "start", "aarhus")
+            ok("incident", "leave")
+        engine.during(name)
+        report = run.report
+        report.chapter(name).checks.append(Check(id="x", title="x", verdict="passed"))
+        report.save(run.path)
+        return 0
+
+    def ask(lab, action, name="", seed=0):
+        assert _saved.practice(settings.paths).exists()
+        return action
+
+    engine.during = lambda chapter: None
+    fence = SimpleNamespace(remove=lambda: None)
+    for where, name, value in [
+        (verbs, "engine_for", lambda host: engine),
+        (verbs, "FenceDaemon", lambda host: fence),
+        (_keeper.Keeper, "_connect", lambda *_: None),
+        (_keeper.Keeper, "_seen", lambda _: _saved.Cluster(nodes=engine.defined)),
+        (Network, "down", lambda _: None),
+        (prerequisites, "reached", lambda lab: 0),
+        (prerequisites, "_missing", lambda record, lab: {}),
+        (begin._mutual_ssh, "allow", lambda lab: None),
+        (_resume, "_booted", lambda node, line: True),
+        (_resume, "until_settled", lambda lab: None),
+        (checkpoints, "keep", lambda *_: None),
+        (checkpoints, "newest", lambda lab, before: len(before)),
+        (checkpoints, "restore", lambda *_: build(engine, "ours")),
+        (chain, "RUNS", tmp_path / "runs"),
+        (chain, "start_kernel", lambda *_, **__: None),
+        (chain.Run, "_chapter", chapter),
+        (_incident, "_ask", ask),
+    ]:
+        monkeypatch.setattr(where, name, value)
+    monkeypatch.setenv("HALAB_REPORT", "")  # so that what a run sets is undone
+    monkeypatch.delenv("HALAB_REPORT")
+    for folder in (settings.paths.locks, settings.paths.progress):
+        folder.mkdir()
+    with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
+        thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
+        thread.start()
+        build(engine, "mine")
+        yield engine
+        broker.shutdown()
+        thread.join()
+
+
+def kept(engine):
+    """What the kept clusters have on their first disk, the oldest first."""
+    top = _saved.replaced_folder(engine.host.paths)
+    numbers = [one.number for one in _saved.replaced(engine.host.paths)]
+    return [(top / f"{number}/nodes/pacemaker01").read_text() for number in numbers]
+
+
+def work(engine, text):
+    """Work in the cluster as `halab exec` lets a person do."""
+    ok("exec", "true")
+    build(engine, text)
+
+
+@pytest.mark.parametrize("first", ["01", "07", "08"])
+def test_a_run_sets_only_the_cluster_aside_that_it_found(engine, first):
+    ok("run", "--from", first, "--to", "13")
+    assert kept(engine) == ["mine"]
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_twenty_runs_do_not_push_a_students_cluster_out(engine):
+    for _ in range(20):
+        ok("run", "--to", "13")
+    assert kept(engine) == ["mine", "ours", "ours", "ours"]
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
+    for number in range(10):
+        work(engine, f"work {number}")
+        ok("reset", "06")
+    for _ in range(5):
+        ok("run", "--to", "09")
+    work(engine, "latest")
+    for _ in range(5):
+        ok("incident", "start", "aarhus")
+        work(engine, "repaired")
+        ok("incident", "check")
+    assert disks(engine) == ["latest"] * 3
+    assert kept(engine) == [*(f"work {number}" for number in range(10)), *["repaired"] * 3]
+
+
+def test_the_cluster_of_a_run_is_a_students_once_they_enter(engine):
+    ok("run")
+    work(engine, "changed")
+    ok("run")
+    ok("restore")
+    assert (disks(engine), kept(engine)) == (["changed"] * 3, ["mine", "ours"])
+
+
+def test_a_cluster_is_kept_even_if_nobody_was_seen_in_it(engine):
+    """A terminal in JupyterLab may have been open since before the run."""
+    ok("run")
+    build(engine, "changed")
+    ok("run")
+    assert kept(engine) == ["mine", "changed"]
+
+
+@pytest.mark.parametrize(("opened", "restored"), [(True, "changed"), (False, "mine")])
+def test_a_reset_beside_jupyterlab_gives_the_student_a_cluster(
+    engine, monkeypatch, opened, restored
+):
+    monkeypatch.setattr(course_commands, "jupyterlab_open", lambda lab: opened)
+    ok("reset", "06")
+    build(engine, "changed")
+    ok("run")
+    ok("restore")
+    assert disks(engine) == [restored] * 3
+
+
+def test_whoever_looks_into_a_run_gets_a_copy_but_takes_nothing_over(engine, monkeypatch):
+    def during(chapter):
+        if chapter.startswith("10"):
+            with monkeypatch.context() as another_terminal:
+                another_terminal.delenv("HALAB_COMMAND")
+                work(engine, "visited")
+
+    engine.during = during
+    ok("run", "--to", "13")
+    assert kept(engine) == ["mine", "visited"]
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+@pytest.mark.parametrize("then", [("start", "aarhus"), ("leave",)])
+def test_a_chapter_that_was_done_on_an_incidents_cluster_stays(engine, capsys, then):
+    ok("incident", "start", "aarhus")
+    begin.begin("06")
+    assert "cluster of an incident" in capsys.readouterr().out
+    build(engine, "chapter 06")
+    assert "the incident's cluster is kept; `halab restore 2`" in ok("incident", *then)
+    for _ in range(5):
+        ok("incident", "start", "aarhus")
+    ok("incident", "leave")
+    assert disks(engine) == ["mine"] * 3
+    ok("restore")
+    assert disks(engine) == ["chapter 06"] * 3
+
+
+def test_chapter_08_keeps_the_incident_that_it_ends(engine, monkeypatch):
+    ok("incident", "start", "aarhus")
+    with record.changing(engine.host.paths) as found:
+        found.append(record.Attempt(name="aarhus", seed=1, started=0))
+    build(engine, "half repaired")
+    monkeypatch.setattr(incident, "_run", lambda *words: ok("incident", *words))
+    _course.code(CHECKS / "chapter_08.py").begin(current(), "nantes", 3)
+    assert kept(engine) == ["mine", "half repaired"]
+    ok("incident", "leave")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_the_cluster_before_many_incidents_comes_back_though_halab_made_it(engine):
+    ok("reset", "06")
+    build(engine, "before")
+    for _ in range(6):
+        ok("incident", "start", "aarhus")
+    ok("incident", "leave")
+    assert disks(engine) == ["before"] * 3
+
+
+def test_an_empty_lab_gets_no_cluster_of_an_earlier_incident_back(engine):
+    ok("incident", "start", "aarhus")
+    ok("reset", "01")
+    ok("incident", "start", "aarhus")
+    assert "no nodes, as before" in ok("incident", "leave")
+    assert (disks(engine), kept(engine)[0]) == ([], "mine")
+
+
+def test_the_first_incident_runs_the_chapters_and_stays_an_incident(engine, monkeypatch):
+    monkeypatch.setattr(checkpoints, "newest", lambda lab, before: 0)
+    ok("incident", "start", "aarhus")
+    assert (disks(engine), kept(engine)) == (["ours"] * 3, ["mine"])
+
+
+def test_an_incident_of_halab_0_2_ends_with_both_clusters(engine):
+    """Its mark has no number, and nothing says who has worked in its cluster."""
+    ok("incident", "start", "aarhus")
+    _saved.practice(engine.host.paths).write_text("")
+    (engine.host.paths.records / "maker").unlink()
+    build(engine, "chapter 10")
+    for _ in range(5):
+        ok("incident", "start", "aarhus")
+    ok("incident", "leave")
+    assert (disks(engine), kept(engine)[0]) == (["mine"] * 3, "chapter 10")
+
+
+def test_status_names_an_incident_and_whose_clusters_are_kept(engine, monkeypatch):
+    monkeypatch.setattr(Node, "answers", False)
+    for _ in range(2):
+        ok("incident", "start", "aarhus")
+    said = ok("status")
+    assert "halab incident leave" in said
+    assert "1`: your cluster" in said and "2`: halab's cluster" in said
+    assert json.loads(ok("status", "--json"))["incident"]
+
+
+def test_a_program_that_resets_keeps_the_cluster_too(engine):
+    reset.reset_to(current(), "06", print)
+    assert kept(engine) == ["mine"]
+
+
+@pytest.mark.parametrize(("options", "left"), [([], ["mine"]), (["--yes"], [])])
+def test_down_in_the_lab_host_keeps_the_cluster_unless_told(engine, options, left):
+    ok("down", *options)
+    assert (disks(engine), kept(engine)) == ([], left)
+
+
+def test_the_path_of_a_report_does_not_let_an_incident_into_a_run(engine, monkeypatch):
+    monkeypatch.setenv("HALAB_REPORT", "report.json")
+    with only_one(engine.host.paths.run_lock, "a run"):
+        assert halab("incident", "start", "aarhus").exit_code == 2
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_halabs_clusters_give_way_when_the_copies_get_too_large(engine, monkeypatch):
+    ok("run")
+    ok("run")
+    monkeypatch.setattr(_saved, "size", lambda top: len(kept(engine)) * 6 * 10**9)
+    work(engine, "more")
+    ok("run")
+    assert kept(engine) == ["mine", "more"]
+    work(engine, "too much")
+    assert halab("run").exit_code == 3
+    assert (disks(engine), kept(engine)) == (["too much"] * 3, ["mine", "more"])
