@@ -109,6 +109,7 @@ def install(locked: dict[str, str], group: str, folder: Path) -> None:
     options, variables = for_uv(settings)
     (folder / "builder").write_text(builder)
     options += [f"--build-constraints={(folder / 'builder').as_uri()}", "--require-build-hashes"]
+    options.append("--preview-features=build-dependency-hashes")
     # Only libvirt-python is compiled. It just passes calls on, and optimising it takes seconds.
     variables["CFLAGS"] = os.environ.get("CFLAGS", "-O0")
     uv = [sys.executable, "-m", "uv", "pip", "install", *options, f"--cache-dir={folder}/cache"]
