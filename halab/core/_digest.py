@@ -93,5 +93,8 @@ def _of_file(path: Path) -> str:
                 if cell["cell_type"] == "code":
                     code.append(["".join(cell["source"]), *map(cell["metadata"].get, METADATA)])
             return hashlib.sha256(json.dumps(code, sort_keys=True).encode()).hexdigest()
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
+    digest = hashlib.sha256()  # `hashlib.file_digest` takes three times as long for small files
+    with path.open("rb", buffering=0) as file:
+        while block := file.read(65536):
+            digest.update(block)
+    return digest.hexdigest()
