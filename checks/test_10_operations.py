@@ -219,7 +219,7 @@ def test_viewer_reads(lab: Lab) -> None:
     "viewer_reads",
 )
 def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
-    """The user viewer can change nothing"""
+    """The user viewer cannot change the configuration"""
     first, attribute = lab.nodes[0], "crm_attribute --name halab-test"
     wrote = first.run(f"{AS_VIEWER}{attribute} --update 1").ok
     if wrote:
