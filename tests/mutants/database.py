@@ -109,6 +109,5 @@ def both_standbys_must_confirm(lab):
 @alternative
 def the_first_standby_confirms(lab):
     """A commit waits for the first standby of a list of names."""
-    names = ", ".join(node.name for node in lab)
-    with edited(lab.nodes, SETTING, f"s/ANY 1 (.)/FIRST 1 ({names})/", RELOAD):
+    with edited(lab.nodes, SETTING, "s/ANY 1/FIRST 1/", RELOAD):
         yield
