@@ -231,7 +231,19 @@ def test_the_student_side_has_a_method_of_its_own_for_each_verb() -> None:
     about_nodes = {name for name in named if hasattr(Engine, name)}
     assert own - about_nodes == {"domain_xml", "disk", "hypervisor"}
     others = {name for name in named - own if "fence" not in name and "stranger" not in name}
-    # `halab.grading.client`, `halab.drills.prediction` and `halab incident` ask for these.
-    asked = {"check", "predict", "incident"}
+    # `halab.grading.client`, `halab.drills.prediction`, and commands ask for these.
+    asked = {"check", "predict", "incident", "version"}
     # The commands about whole clusters, and `halab.course.checkpoints`, ask for the rest.
     assert {name for name in others if "cluster" not in name and "reference" not in name} == asked
+
+
+def test_updates_do_not_use_up_the_limit_of_copies(lab, engine, monkeypatch):
+    folder = lab.settings.paths.checkpoints
+    names = [f"05-apache-{number:012x}" for number in range(verbs.MOST_KEPT + 2)]
+    (folder / f"04-virtual-ip-{0:012x}").mkdir(parents=True)
+    monkeypatch.setattr(verbs, "ROOM", 0)
+    monkeypatch.setitem(RESULTS, "kept_disks", [])
+    for name in names:
+        lab.engine.keep_disks(name)
+        (folder / name).mkdir()
+    assert sorted(path.name for path in folder.iterdir()) == [f"04-virtual-ip-{0:012x}", names[-1]]
