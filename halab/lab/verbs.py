@@ -24,6 +24,7 @@ from halab.access.addresses import Place
 from halab.core.capabilities import NodeState, refused
 from halab.core.command import python
 from halab.core.errors import LabError, UsageError, unknown
+from halab.core.files import remove_tree
 from halab.core.paths import LabPaths
 from halab.core.settings import PREFIX, Identity
 from halab.core.timeouts import SCALE
@@ -126,6 +127,10 @@ class Verbs:
     def keep_disks(self, name: KeptName) -> None:
         """Keep copies of all nodes' disks. Raises LabError if the machine's disk could get full."""
         with self._disks:
+            # This chapter's copies from before an update would use up the limit.
+            for old in self._settings.paths.checkpoints.glob(f"{name[:-12]}*"):
+                if old.name != name:
+                    remove_tree(old)
             others = set(self._engine.kept_disks()) - {name}
             if len(others) >= MOST_KEPT:
                 message = f"a lab keeps at most {MOST_KEPT} copies of its disks"
