@@ -86,16 +86,29 @@ def make_room(lab: Lab, by: str, line: Line) -> None:
     """Leave the lab without nodes; `by` names what replaces them. Raises LabError."""
     if _made_by_this_command(lab):
         lab.down()
-    _set_aside(lab, by, line)
+    set_aside(lab, by, line)
 
 
 def remove_nodes(lab: Lab, by: str, line: Line) -> None:
     """The same for a cell. If a command runs that cell, the next nodes serve the same purpose."""
     empty = in_command() and all(node.state is NodeState.ABSENT for node in lab)
-    if _made_by_this_command(lab) or (empty and _saved.maker(lab.settings.paths)):
-        lab.down()
+    ours = _made_by_this_command(lab) or (empty and _saved.maker(lab.settings.paths))
+    if ours or not lab.settings.capabilities.makes_nodes:
+        lab.down()  # raises UsageError for nodes of an inventory
     else:
-        _set_aside(lab, by, line)
+        set_aside(lab, by, line)
+
+
+def set_aside(lab: Lab, by: str, line: Line) -> None:
+    """The same with a copy in any case. The next cluster belongs to whoever asks for this."""
+    if not lab.settings.capabilities.makes_nodes:
+        return
+    broker = _broker(lab)
+    for text in broker.ask("set_cluster_aside", list[str], by=by, chapters=_close(lab)):
+        line(text)
+    if in_command():
+        broker.ask("mark_cluster", maker=os.environ[COMMAND])
+    lab.down()  # the network is left
 
 
 def begin_practice(lab: Lab, line: Line) -> None:
@@ -103,7 +116,7 @@ def begin_practice(lab: Lab, line: Line) -> None:
     if in_practice(lab):
         make_room(lab, _saved.INCIDENT, line)
     else:
-        _set_aside(lab, _saved.INCIDENT, line)
+        set_aside(lab, _saved.INCIDENT, line)
 
 
 def end_practice(lab: Lab, line: Line) -> None:
@@ -146,17 +159,6 @@ def restore(lab: Lab, number: int, line: Line) -> None:
 
 def _made_by_this_command(lab: Lab) -> bool:
     return _saved.maker(lab.settings.paths) == os.environ.get(COMMAND)
-
-
-def _set_aside(lab: Lab, by: str, line: Line) -> None:
-    """Keep the disks that the lab has. The next cluster belongs to whoever asks for this."""
-    if lab.settings.capabilities.makes_nodes:
-        broker = _broker(lab)
-        for text in broker.ask("set_cluster_aside", list[str], by=by, chapters=_close(lab)):
-            line(text)
-        if in_command():
-            broker.ask("mark_cluster", maker=os.environ[COMMAND])
-    lab.down()  # the network is left; nodes of an inventory raise UsageError
 
 
 def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:

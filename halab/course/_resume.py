@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from halab.cluster import stonith
 from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.timeouts import eventually, stays
+from halab.course._clusters import choose, restore, set_aside  # noqa: F401 (released)
 from halab.grading import settled
 from halab.host import _saved
 from halab.host.broker import Client

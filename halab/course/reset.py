@@ -38,8 +38,7 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     """
     (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
     with _clusters.one_command():
-        if lab.settings.capabilities.makes_nodes:
-            _clusters.make_room(lab, f"halab reset {name}", line)
+        _clusters.make_room(lab, f"halab reset {name}", line)
         _to_end_of(lab, chapters.up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
     write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it

@@ -1,6 +1,7 @@
 """Branches run side by side on real labs. They are copies of a teacher's short chapter."""
 
 import json
+import re
 import signal
 from pathlib import Path
 
@@ -23,6 +24,7 @@ def live(tmp_path_factory):
             text = path.read_text()
             for name in ("50-motd", "chapter_50"):
                 text = text.replace(name, name.replace("50", str(number)))
+            text = re.sub(r'(--exercise |"exercise": ")motd', rf"\1motd-{number}", text)
             (course / path.name.replace("50", str(number))).write_text(text)
     with labs() as make:
         live = make(course=course).after("01")

@@ -9,6 +9,7 @@ import pytest
 from halab.core.errors import LabError
 from halab.core.settings import Settings
 from halab.course import chain, reset
+from halab.host.broker import Client
 from tests.unit.core.test_inventory import machine
 
 NAMES = ["01-environment", "02-corosync", "03-pacemaker"]
@@ -35,7 +36,8 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             return self.lab.ends
 
     monkeypatch.setattr(reset.chapters, "names", lambda: NAMES)
-    monkeypatch.setattr(reset._clusters, "make_room", lambda lab, by, line: lab.down())
+    monkeypatch.setattr(reset._clusters, "_close", lambda lab: 0)
+    monkeypatch.setattr(Client, "ask", lambda *_, **__: [])
     monkeypatch.setattr(chain, "Run", FakeRun)
     monkeypatch.setattr(reset.checkpoints, "newest", lambda lab, before: lab.there)
 
