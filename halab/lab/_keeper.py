@@ -260,6 +260,7 @@ class Keeper:
             if self._engine.state(node) is not NodeState.ABSENT:
                 self._engine.power_off(node)
                 self._engine.undefine(node)
+                self._engine.power_off(node)  # the fence device may have been faster
         for node in self._settings.identities:  # a container holds the mounts of the others
             self._engine.detach_disk(node)
 
