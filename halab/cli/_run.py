@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -132,7 +133,7 @@ def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
     """Run a branch in a new lab. If the run was killed, nobody else would remove that lab."""
     from halab.course import checkpoints
 
-    code = INTERRUPTED
+    code, run = INTERRUPTED, os.getppid()
     try:
         host, options = _started(request)
         if before := chapters.up_to(request.asked[0])[:-1]:
@@ -140,7 +141,7 @@ def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
             _reference.borrow(host, users, checkpoints.name_of(before))
         code = _run_and_publish(host, *options)
     finally:
-        if code == INTERRUPTED:
+        if code == INTERRUPTED or os.getppid() != run:  # a broken pipe may come first
             end(lab.host)
     return code
 
