@@ -1,11 +1,13 @@
-"""What 0.1 and 0.2 stored goes on in a real lab."""
+"""What the releases stored goes on in a real lab."""
 
 import json
+import subprocess
 
 import pytest
 
 from halab.classes.results import Results
 from halab.desk.jupyterlab import lay_out
+from tests.live.livelab import REPOSITORY, Live
 from tests.released import unpack
 
 
@@ -24,6 +26,50 @@ def test_the_disks_of_0_2_boot(new_lab, image, tmp_path):
     live.up("--empty")
     assert live.halab("ssh", "pacemaker02", "cat /root/notes").stdout == "mine\n"
     assert live.halab("ssh", "pacemaker01", "curl -s http://www.example.org/").ok
+
+
+@pytest.fixture
+def code_of_797b6cf(tmp_path):
+    """That commit from git's history. Disks of a lab with keys do not belong into a fixture."""
+    folder = tmp_path / "797b6cf"
+    (folder / "halab.egg-info").mkdir(parents=True)
+    (folder / "halab.egg-info" / "PKG-INFO").write_text("Name: halab\nVersion: 0.2.0\n")
+    parts = ["halab", "checks", "notebooks", "pyproject.toml"]
+    git = ["git", "-C", REPOSITORY, "archive", "797b6cf", *parts]
+    archive = subprocess.run(git, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip("this clone lacks commit 797b6cf; `git fetch --unshallow` gets it")
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return folder
+
+
+def ok(live, *argv):
+    done = live.halab(*argv, timeout=600)
+    assert done.ok, done.stdout + done.stderr
+    return done.stdout
+
+
+def test_a_lab_that_797b6cf_stopped_resumes_and_restores(new_lab, code_of_797b6cf):
+    live = new_lab(nodes=2)
+    old = Live(live.env | {"PYTHONPATH": str(code_of_797b6cf)}, folder=code_of_797b6cf)
+    ok(old, "up")
+    which = ok(old, "exec", "--", "python", "-P", "-c", "import halab; print(halab.__file__)")
+    assert which.startswith(str(code_of_797b6cf))
+    ok(old, "ssh", "pacemaker02", "echo kept > /root/notes")
+    ok(old, "reset", "01")
+    ok(old, "up")
+    ok(old, "ssh", "pacemaker02", "echo present > /root/notes")
+    ok(old, "stop")
+
+    seen = json.loads(live.halab("status", "--json").stdout)
+    assert seen["stopped"] and [one["number"] for one in seen["replaced"]] == [1]
+    ok(live, "up")
+    assert ok(live, "ssh", "pacemaker02", "cat /root/notes") == "present\n"
+    ok(live, "restore")
+    assert ok(live, "ssh", "pacemaker02", "cat /root/notes") == "kept\n"
+    ok(live, "ssh", "pacemaker01", "curl -s http://www.example.org/")
+    ok(live, "restore")
+    assert ok(live, "ssh", "pacemaker02", "cat /root/notes") == "present\n"
 
 
 def test_results_of_0_2_regrade_and_continue(new_lab, tmp_path):
