@@ -142,6 +142,18 @@ def test_outputs_are_committed(path: Path) -> None:
     assert not [o for c in code for o in c.outputs if o.output_type == "error"]
 
 
+def test_no_output_refutes_our_own_prediction(path):
+    """`against` marks a wrong prediction with a cross, and a run still passes with it."""
+    lines = [(c.id, line) for c in cells(path, "code") for line in texts(c).splitlines()]
+    assert not [(cell, line) for cell, line in lines if "✘" in line]
+
+
+def test_links_lead_to_the_manuals_of_the_pacemaker_that_the_nodes_run():
+    text = "".join(p.read_text() for p in [*NOTEBOOKS, NOTEBOOKS[0].with_name("glossary.md")])
+    running = set(re.findall(r"Current DC: \w+ \(version (\d+\.\d+)", text))
+    assert set(re.findall(r"pacemaker/doc/(\d+\.\d+)/", text)) == running != set()
+
+
 def test_every_output_is_compared(path: Path) -> None:
     """tests/nbval.cfg names what may differ. No cell is left out, not even a silent one."""
     tags = [c.metadata.get("tags", []) for c in cells(path, "code")]
