@@ -7,10 +7,13 @@ dpkg's checksums there, so ours come from the golden image and its package repos
 (deb-md5sums(5)). Only the files of containers can be read from outside.
 """
 
+import errno
 import hashlib
 import os
 import re
 import stat
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from pydantic import BaseModel
@@ -66,15 +69,42 @@ def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[st
     `root` and `golden` are the root folders of a node and of the golden image. `expected` is the
     result of `checksums`.
     """
-    folders = {os.path.dirname(path) for path in expected}
-    folders |= {str(parent) for folder in folders for parent in Path(folder).parents}
+    by_folder: dict[str, list[str]] = {}
+    for path in expected:
+        by_folder.setdefault(os.path.dirname(path), []).append(path)
     changed = set()
-    for folder in folders:
-        if os.path.islink(root + folder) and not os.path.islink(golden + folder):
-            changed.add(folder)
-    if changed:
-        return changed  # we would follow these links to the machine's own files
-    return {path for path, md5 in expected.items() if _differs(root + path, golden + path, md5)}
+    for folder, paths in by_folder.items():
+        try:
+            with _held(root, folder) as place:
+                for path in paths:
+                    if _differs(f"{place}/{os.path.basename(path)}", golden + path, expected[path]):
+                        changed.add(path)
+        except NotADirectoryError as error:
+            changed.add(error.filename)
+    return changed
+
+
+@contextmanager
+def _held(root: str, folder: str) -> Iterator[str]:
+    """Give a path that stays this folder of a node. Raises NotADirectoryError for a link.
+
+    A running node can put a link on the way at any moment, and root would follow it to the
+    machine's own files. So each folder is opened from the one above it.
+    """
+    place, name = root, "/"
+    with ExitStack() as handles:
+        for part in Path(folder).parts[1:]:
+            name = os.path.join(name, part)
+            try:
+                handle = os.open(f"{place}/{part}", os.O_PATH | os.O_NOFOLLOW)
+            except (FileNotFoundError, NotADirectoryError):
+                place = os.devnull  # no file is below it
+                break
+            handles.callback(os.close, handle)
+            if stat.S_ISLNK(os.fstat(handle).st_mode):
+                raise NotADirectoryError(errno.ENOTDIR, "a link", name)
+            place = f"/proc/self/fd/{handle}"
+        yield place
 
 
 def _differs(path: str, original: str, md5: str) -> bool:

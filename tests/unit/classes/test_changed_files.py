@@ -56,6 +56,21 @@ def test_a_folder_that_became_a_link_is_a_change(tmp_path: Path, program: Path) 
     assert changed(tmp_path) == {"/usr/sbin"}
 
 
+def test_a_folder_that_becomes_a_link_meanwhile_leads_nowhere(tmp_path, program, monkeypatch):
+    (tmp_path / "machine").mkdir()
+    (tmp_path / "machine" / program.name).write_text("true")
+    program.write_text("fake")
+    differs = changed_files._differs
+
+    def swap_first(*arguments):
+        program.parent.rename(tmp_path / "moved")
+        program.parent.symlink_to(tmp_path / "machine")
+        return differs(*arguments)
+
+    monkeypatch.setattr(changed_files, "_differs", swap_first)
+    assert changed(tmp_path) == {PROGRAM}
+
+
 def test_a_preloaded_library_is_a_change(tmp_path: Path) -> None:
     (tmp_path / "etc").mkdir()
     for text, found in (("", set()), ("/root/forge.so", {"/etc/ld.so.preload"})):
