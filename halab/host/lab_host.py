@@ -40,6 +40,9 @@ PASSED_ON = re.compile(
     rf"{PREFIX}.*|LC_.*|LANG|TZ|TERM|COLORTERM|NO_COLOR|COLUMNS|LINES|PATH|PYTHONPATH|PYTHONUTF8"
 )
 
+#: A proxy is for downloads. It cannot reach the nodes, and its address may have a password.
+_PROXY = re.compile(r"(?i)(https?|all|no)_proxy")
+
 #: Names the lab whose lab host a process runs in.
 INSIDE = "HALAB_INSIDE"
 #: A lab host shares the user's files with the machine, and none of these.
@@ -423,6 +426,7 @@ class Host:
             # The record in there has the inventory, and the network that halab.toml gives beside
             # it.
             *(f"--unset={PREFIX}{key}" for key in ("ENGINE", "HOST", "MACHINES")),
+            *(f"--unset={name}" for name in os.environ if _PROXY.fullmatch(name)),
             *(f"{key}={value}" for key, value in self._environment(owner, record, as_root).items()),
             *argv,
         ]

@@ -23,7 +23,7 @@ from halab.core.timeouts import eventually, seconds
 from halab.host import _saved
 from halab.host.host_record import HostRecord
 from halab.host.idmap import STUDENTS
-from halab.host.lab_host import RESTART, START_AFRESH
+from halab.host.lab_host import _PROXY, RESTART, START_AFRESH
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -213,6 +213,7 @@ def _launch(host: Host) -> None:
         holder = subprocess.Popen(
             python("halab.host.supervisor", str(host.folder), "hold", *map(str, host.lock)),
             cwd="/",
+            env={name: value for name, value in os.environ.items() if not _PROXY.fullmatch(name)},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,

@@ -349,6 +349,13 @@ def test_a_command_inside_gets_no_secrets_of_the_caller(
     assert not any("a secret" in word for word in command)
 
 
+def test_not_even_root_gets_the_callers_proxy_inside(runs, settings, monkeypatch):
+    monkeypatch.setenv("HTTPS_PROXY", "http://ada:secret@127.0.0.1:3128")
+    command = Host(settings).command_inside("printenv", as_root=True)
+    inside = subprocess.check_output(command[command.index("env") :], text=True)
+    assert "HALAB_INSIDE" in inside and "ada:secret" not in inside
+
+
 def test_a_folder_that_is_no_labs_is_not_removed(settings: Settings) -> None:
     settings.folder.mkdir(parents=True)
     thesis = settings.folder / "thesis"
