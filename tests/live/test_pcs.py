@@ -27,7 +27,7 @@ SCRIPT = Path(__file__).with_name("pcs.sh")
 #: Runs the script where nobody sees its mounts and processes, and ends it together with the test.
 PRIVATE = "setpriv --pdeathsig KILL unshare --mount --net --pid --fork --kill-child".split()
 #: Commands that need a running cluster.
-LIVE = ("crm node", "crm resource cleanup")
+LIVE = ("crm node", "crm report", "crm resource cleanup")
 
 
 def typed() -> list[str]:

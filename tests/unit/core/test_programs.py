@@ -20,7 +20,8 @@ from tests.unit.core.test_inventory import machine
 ESSENTIAL = {
     "coreutils": (
         "cat chmod chown cp cut dirname du env ls mkdir mv rm sleep stat timeout".split()
-        + ["chroot", "rmdir", "sort", "sync", "truncate", "uniq"]
+        + ["chroot", "head", "mknod", "numfmt", "od", "rmdir", "sort", "sync", "tr", "truncate"]
+        + ["uniq"]
     ),
     "dash": ["sh"],
     "dpkg": ["dpkg", "dpkg-deb"],
@@ -59,15 +60,18 @@ BY_HAND: dict[str, tuple[str, str]] = {
         "what student_side.command runs",
     ),
     "host.daemons.spawn": ("", "what its callers name"),
+    "host.daemons._until_listening": ("ip ss", "behind the way into a network"),
     "host.daemons._until": ("", "what its callers name"),
     "cli.lab_host_entry.as_root": ("python", "behind variables for env(1)"),
     "cli.lab_host_entry.enter": ("nsenter", "host.door"),
     "cli.lab_host_entry.run_inside": ("nsenter", "host.door"),
     "lab._keeper._connect": ("nft nsenter", "on the student's side"),
-    "lab.engines.lxc._script": (
-        "cat chmod chown cp dirname e2fsck mkdir mkfs.ext4 mount mv rm sync truncate",
+    "lab.engines.lxc._run": (
+        "cat chmod chown cp dirname e2fsck head losetup mkdir mkfs.ext4 mknod mount mv numfmt od "
+        "rm stat sync tr truncate",
         "made for each node",
     ),
+    "lab.engines.vm.attach_disk": ("qemu-img", "its words are put together step by step"),
     "lab.engines.ssh.agent": ("", "the fence agent that the user's halab.toml names"),
     "lab.fence_daemon._spawn": ("cut", "what its callers name, and REMEMBER"),
     "host.idmap.user_namespace": ("cat unshare", "with options for further namespaces"),
