@@ -14,6 +14,7 @@ from halab.cli import _run_progress
 from halab.cli._side_by_side import Cell, Part, SideBySide
 from halab.cli.lab_host_entry import (
     INTERRUPTED,
+    _refuse_run,
     _run_and_publish,
     as_owner,
     as_root,
@@ -26,12 +27,12 @@ from halab.cli.lab_host_entry import (
 )
 from halab.core.errors import UsageError
 from halab.core.files import caller, make_folder, refuse_untrusted
-from halab.core.locks import held
+from halab.core.locks import only_one
 from halab.core.paths import RUNS
 from halab.course import _branches, _clusters, chapters
 from halab.grading import export
 from halab.grading.report import Report, summary
-from halab.host import _ownership
+from halab.host import _ownership, _saved
 from halab.host.lab_host import Host
 from halab.lab import _other_labs, _reference
 
@@ -113,18 +114,20 @@ def _require_notebooks(folder: Path, names: list[str]) -> None:
 def _outside(lab: Lab, request: Request, names: list[str]) -> int:
     """Run this command again inside the lab host, or its branches side by side."""
     host, options = _started(request)
-    labs = min(request.labs, _other_labs.labs_here())
+    labs = min(request.labs, _other_labs.labs_here(host.settings))
     if not host.settings.capabilities.private_host:  # two such labs would have the same addresses
         labs = 1
     schedule = _branches.Schedule(_branches.split(names, host.settings, host.record.accel), labs)
     if not schedule.needs_other_labs:
         return _run_and_publish(host, *options)
-    if held(host.paths.run_lock):  # the part in this lab would say so, but only after others began
-        raise UsageError("a run is already in progress in this lab", fix="wait for it to end")
+    _refuse_run(host.paths)
     _name_left_out(lab, request.asked, names)
-    folder = request.results or _new_folder()
-    run = SideBySide(host, schedule, folder, request.notebooks)
-    code = _run_progress.execute(run)
+    lock = _saved.branches_lock(host.paths)
+    with only_one(lock, "a run"):
+        lock.chmod(0o644)  # the student's side looks at it, whatever our umask(2) is
+        folder = request.results or _new_folder()
+        run = SideBySide(host, schedule, folder, request.notebooks)
+        code = _run_progress.execute(run)
     _print_report(run.report, folder, as_json=request.as_json)
     return code
 
@@ -200,7 +203,8 @@ def _inside(lab: Lab, request: Request, names: list[str]) -> int:
 
     part, line = request.part, printer()
     _name_left_out(lab, request.asked, names)
-    with only_run(lab), _clusters.one_command(part.command if part else ""):
+    alone = only_one(lab.settings.paths.run_lock, "a run") if part else only_run(lab)
+    with alone, _clusters.one_command(part.command if part else ""):
         first = request.asked[0]
         anew = first == chapters.names()[0] and lab.settings.capabilities.makes_nodes
         if anew:

@@ -148,7 +148,8 @@ class SideBySide:
         other = "".join(f", with {key}={value}" for key, value in branch.settings.items())
         line(f"in a lab of its own{other}")
         # `bridge` may be the shorthand for a type of bridge, which would win.
-        settings = {"name": name, "bridge": self._host.settings.bridge, **branch.settings}
+        bridge = self._host.settings.model_dump(include={"bridge", "bridge_type"})
+        settings = {"name": name, **bridge, **branch.settings}
         env = {f"{PREFIX}{key.upper()}": value for key, value in settings.items()}
         command = self._part(branch, folder, reset=True, beside=self._host.settings.name)
         return stack.enter_context(_other_labs.running(command, line, env=env))
@@ -182,8 +183,10 @@ class SideBySide:
         """Remove what another run left in the folder about these chapters, as `chain.Run` does."""
         path = self.folder / "report.json"
         with as_owner():
-            earlier = Report.load(path).chapters if path.exists() else []
-            self.report.chapters = [one for one in earlier if one.name not in self.names]
+            earlier = Report.load(path) if path.exists() else self.report
+            if earlier.lab == self.report.lab:
+                others = [one for one in earlier.chapters if one.name not in self.names]
+                self.report.chapters = others
             self.report.save(path)
             for name in self.names:
                 (self.folder / f"{name}.error").unlink(missing_ok=True)

@@ -354,7 +354,7 @@ def reset(chapter: str) -> int:
     with only_run(lab):
         reset_to(lab, name, printer())
     screen.print(f"the lab is at the start of {name}")
-    _hand_to_jupyterlab(lab)
+    _mention_kernels(lab)
     return 0
 
 
@@ -375,14 +375,12 @@ def restore(number: int | None) -> int:
     with only_run(lab):
         _clusters.restore(lab, number, printer())
     screen.print(f"cluster {number} is back")
-    _hand_to_jupyterlab(lab)
+    _mention_kernels(lab)
     return 0
 
 
-def _hand_to_jupyterlab(lab: Lab) -> None:
-    """If JupyterLab is open, its user goes on in the new cluster."""
+def _mention_kernels(lab: Lab) -> None:
     if jupyterlab_open(lab):
-        _clusters.take_over(lab)
         screen.print("restart the kernels of your open notebooks: they still know the old nodes")
 
 

@@ -27,7 +27,6 @@ from halab.cli.lab_host_entry import (
 )
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import full_path
-from halab.core.locks import held
 from halab.core.settings import load
 from halab.course import _clusters, _packages
 from halab.host import _saved, student_side
@@ -101,7 +100,7 @@ def status(as_json: bool) -> int:
         if lab.host.running:
             return run_inside(lab.host, *sys.argv[1:])
     seen = lab.status()
-    seen["run"] = seen["running"] and held(lab.settings.paths.run_lock)
+    seen["run"] = seen["running"] and _saved.in_a_run(lab.settings.paths)
     seen |= _on_disk(lab, running=seen["running"])
     if as_json:
         click.echo(json.dumps(seen, indent=1))

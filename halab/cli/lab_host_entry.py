@@ -23,8 +23,8 @@ from halab.cli import doctor
 from halab.core.command import python
 from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
 from halab.core.files import caller
-from halab.core.locks import held, only_one
-from halab.core.paths import IN_CHECKOUT, WRITABLE
+from halab.core.locks import only_one
+from halab.core.paths import IN_CHECKOUT, WRITABLE, LabPaths
 from halab.core.settings import PREFIX, Settings, load
 from halab.core.timeouts import eventually
 from halab.course import _clusters, _packages
@@ -261,7 +261,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 def _end_older_broker(host: Host) -> None:
     """End the broker of another version of halab, which lacks verbs. `start` starts a new one."""
     broker = Client(host.paths.broker)
-    if not broker.answers or held(host.paths.run_lock):
+    if not broker.answers or _saved.in_a_run(host.paths):
         return
     with suppress(UsageError):  # 0.2 does not know this verb
         if broker.ask("version", str) == metadata.version("halab"):
@@ -405,4 +405,12 @@ def jupyterlab_open(lab: Lab) -> bool:
 
 def only_run(lab: Lab) -> AbstractContextManager[IO]:
     """Hold the lab for one run. Raises UsageError if another one is in progress."""
+    _refuse_run(lab.settings.paths)
     return only_one(lab.settings.paths.run_lock, "a run")
+
+
+def _refuse_run(paths: LabPaths) -> None:
+    """Raise UsageError while a run is in progress, even if it is busy in other labs only."""
+    if _saved.in_a_run(paths):
+        message = "a run is already in progress in this lab; only one can run at a time"
+        raise UsageError(message, fix="wait for it to end, or interrupt it")

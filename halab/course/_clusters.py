@@ -2,7 +2,7 @@
 
 A cluster in which a person may have worked is never removed without a copy. So halab removes only
 a cluster that the running command has made, and that nobody has entered. A command therefore sets
-at most one cluster aside: the one that it found.
+only the cluster aside that it found, unless somebody enters another one meanwhile.
 
 A cluster that a command has made is halab's until a person takes it over. Copies of halab's
 clusters have a limit of their own, so they never push out a student's (`halab.lab._keeper`).
@@ -17,8 +17,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from halab.core.capabilities import NodeState
-from halab.core.errors import HalabError, UsageError
-from halab.core.locks import held
+from halab.core.errors import HalabError, LabError, UsageError
 from halab.host import _saved
 from halab.host.broker import Client
 
@@ -69,7 +68,7 @@ def enter(lab: Lab) -> None:
     paths = lab.settings.paths
     if not _saved.maker(paths) or in_command():
         return
-    visit = in_practice(lab) or held(paths.run_lock)
+    visit = in_practice(lab) or _saved.in_a_run(paths)
     with suppress(HalabError):  # SSH works without the broker, and the cluster gets a copy anyway
         _broker(lab).ask("mark_cluster", maker=_saved.EARLIER if visit else "")
 
@@ -103,7 +102,7 @@ def set_aside(lab: Lab, by: str, line: Line) -> None:
     """The same with a copy in any case. The next cluster belongs to whoever asks for this."""
     if not lab.settings.capabilities.makes_nodes:
         return
-    broker = _broker(lab)
+    broker = _present_broker(lab)
     for text in broker.ask("set_cluster_aside", list[str], by=by, chapters=_close(lab)):
         line(text)
     if in_command():
@@ -165,7 +164,7 @@ def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
     if _made_by_this_command(lab):
         lab.down()
     about = {"number": number, "chapters": _close(lab), "by": by}
-    for text in _broker(lab).ask("bring_cluster_back", list[str], **about):
+    for text in _present_broker(lab).ask("bring_cluster_back", list[str], **about):
         line(text)
 
 
@@ -185,6 +184,16 @@ def _close(lab: Lab) -> int:
             chapters = prerequisites.reached(lab)
     lab.close()
     return chapters
+
+
+def _present_broker(lab: Lab) -> Client:
+    """The broker, before anything changes. Raises LabError for that of halab 0.2."""
+    try:
+        _broker(lab).ask("version", str)
+    except UsageError:
+        message = "this lab was started by an older halab, so its cluster stays as it is"
+        raise LabError(message, fix="run `halab up` on your machine, then try again") from None
+    return _broker(lab)
 
 
 def _broker(lab: Lab) -> Client:

@@ -29,14 +29,15 @@ from halab.core.command import Result, run_here
 from halab.core.errors import CommandFailed, DeadlinePassed, UsageError
 from halab.core.long_texts import LONGEST, shortened
 from halab.core.timeouts import seconds
-from halab.course import exercises, questions
+from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
-#: Seconds that the commands of a cell may take.
-DEADLINE = 120
+#: Seconds that the commands of a cell may take: a little less than a cell of a batch run. Beside
+#: two other labs, installing a database on three nodes takes 100 s.
+DEADLINE = 280
 #: Escape sequences of a terminal (ECMA-48): colours and movements of the cursor.
 ANSI = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 #: What comes along when somebody pastes from a web page or an editor on Windows.
@@ -174,7 +175,9 @@ class LabMagics(Magics):
     def _lab(self) -> Lab:
         """The notebook's own `lab`, so that its connections are shared; else the current lab."""
         lab = self.shell.user_ns.get("lab") if self.shell else None
-        return lab if isinstance(lab, Lab) else current()
+        lab = lab if isinstance(lab, Lab) else current()
+        _clusters.enter(lab)  # this kernel may be older than the cluster
+        return lab
 
 
 def register(shell) -> None:

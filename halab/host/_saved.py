@@ -21,6 +21,7 @@ from pydantic import BaseModel
 
 from halab.core.command import run_here
 from halab.core.errors import LabError
+from halab.core.locks import held
 from halab.core.paths import LabPaths
 from halab.core.records import read_record
 
@@ -108,6 +109,16 @@ def _text(mark: Path) -> str:
     with suppress(OSError, ValueError):
         return mark.read_text(encoding="ascii")
     return ""
+
+
+def branches_lock(paths: LabPaths) -> Path:
+    """Held by a run in several labs, also while none of its branches runs in this one."""
+    return paths.records / "branches.lock"
+
+
+def in_a_run(paths: LabPaths) -> bool:
+    """True while a run, a reset or a command about an incident is in progress."""
+    return held(paths.run_lock) or held(branches_lock(paths))
 
 
 def replaced_folder(paths: LabPaths) -> Path:

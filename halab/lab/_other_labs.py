@@ -9,27 +9,37 @@ import re
 import signal
 import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from threading import Thread
 from typing import IO
 
 import psutil
 
 from halab.core.command import python
-from halab.core.settings import load
+from halab.core.settings import Settings, load
 from halab.core.timeouts import seconds
 
 #: What one lab of three nodes needs: memory in bytes, and processor cores. Labs mostly wait.
 MEMORY, CORES = 1_500_000_000, 0.5
+#: The memory limit of a container, with cgroups v2 and v1. psutil sees the whole machine.
+LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 #: Seconds in which an interrupted process must end its notebook and remove its lab.
 CLEAN_UP = 120
 #: Seconds that `halab down` may take.
 DOWN = 600
 
 
-def labs_here() -> int:
-    """Return how many labs this machine holds side by side."""
-    memory = psutil.virtual_memory().available // MEMORY
+def labs_here(settings: Settings | None = None) -> int:
+    """Return how many labs this machine holds side by side, by default of three containers."""
+    each = MEMORY
+    if settings and settings.capabilities.boots_kernel:
+        each += settings.nodes * settings.memory << 20
+    free = psutil.virtual_memory().available
+    for limit in LIMITS:
+        with suppress(OSError, ValueError):  # "max" is no limit
+            free = min(free, int(Path(limit).read_text()))
+    memory = free // each
     cores = len(os.sched_getaffinity(0)) / CORES
     return int(max(1, min(memory, cores)))
 

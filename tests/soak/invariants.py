@@ -7,9 +7,8 @@ from pathlib import Path
 import psutil
 
 from halab.core.files import mount_points
-from halab.core.locks import held
 from halab.core.timeouts import eventually
-from halab.host import cgroups
+from halab.host import _saved, cgroups
 from tests.live.livelab import Live
 
 #: The beginnings of the names of temporary folders: ours, those of Python, those of mmdebstrap.
@@ -56,9 +55,9 @@ def a_synced_file_survives(live: Live, number: int, text: str) -> Iterator[None]
 
 def no_branch_is_left(live: Live, run: int) -> None:
     """The other labs of the run with this process id end, and so does its part in this lab."""
-    state, lock = live.settings.state, live.settings.paths.run_lock
+    state, paths = live.settings.state, live.settings.paths
     eventually(
-        lambda: [*state.glob(f"branch-*-pid{run}"), held(lock)],
+        lambda: [*state.glob(f"branch-*-pid{run}"), _saved.in_a_run(paths)],
         lambda left: not any(left),
         within=60,
         what="no branch of the run is left",

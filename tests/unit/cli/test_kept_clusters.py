@@ -9,12 +9,15 @@ import pytest
 
 from halab.cli import _incident, course_commands
 from halab.core import _course
+from halab.core.command import Result
 from halab.core.locks import only_one
 from halab.core.paths import CHECKS
 from halab.course import _resume, begin, chain, checkpoints, incident, prerequisites, reset
+from halab.desk.magics import LabMagics
 from halab.grading.report import Check
 from halab.host import _saved
 from halab.host.broker import Broker
+from halab.host.lab_host import Host
 from halab.host.network import Network
 from halab.lab import _incident_record as record
 from halab.lab import _keeper, verbs
@@ -95,6 +98,7 @@ def engine(inside, settings, tmp_path, monkeypatch):
     with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
         thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
         thread.start()
+        engine.broker = broker
         build(engine, "mine")
         yield engine
         broker.shutdown()
@@ -161,16 +165,39 @@ def test_a_cluster_is_kept_even_if_nobody_was_seen_in_it(engine):
     assert kept(engine) == ["mine", "changed"]
 
 
-@pytest.mark.parametrize(("opened", "restored"), [(True, "changed"), (False, "mine")])
-def test_a_reset_beside_jupyterlab_gives_the_student_a_cluster(
-    engine, monkeypatch, opened, restored
-):
-    monkeypatch.setattr(course_commands, "jupyterlab_open", lambda lab: opened)
-    ok("reset", "06")
-    build(engine, "changed")
-    ok("run")
+def test_resets_beside_jupyterlab_push_nothing_out(engine, monkeypatch):
+    monkeypatch.setattr(course_commands, "jupyterlab_open", lambda lab: True)
+    for _ in range(11):
+        ok("reset", "02")
     ok("restore")
-    assert disks(engine) == [restored] * 3
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_a_cell_of_an_older_kernel_takes_the_cluster_over(engine, monkeypatch):
+    ok("reset", "06")
+    monkeypatch.setattr(Host, "run", lambda *_, **__: Result("host", "true", 0, "", ""))
+    LabMagics().host("", "true")
+    build(engine, "changed")
+    ok("reset", "06")
+    ok("restore")
+    assert disks(engine) == ["changed"] * 3
+
+
+def test_a_run_that_is_busy_in_other_labs_still_holds_this_one(engine):
+    ok("reset", "06")
+    with only_one(_saved.branches_lock(engine.host.paths), "a run"):
+        assert halab("reset", "02").exit_code == halab("run").exit_code == 2
+        work(engine, "visited")
+    ok("restore")
+    assert (disks(engine), kept(engine)) == (["mine"] * 3, ["visited"])
+
+
+@pytest.mark.parametrize("command", [("reset", "02"), ("incident", "start", "aarhus")])
+def test_the_broker_of_an_older_halab_moves_no_cluster(engine, command):
+    del engine.broker.verbs["version"], engine.broker.verbs["mark_cluster"]
+    done = halab(*command)
+    assert done.exit_code == 3 and "`halab up` on your machine" in done.output
+    assert disks(engine) == ["mine"] * 3
 
 
 def test_whoever_looks_into_a_run_gets_a_copy_but_takes_nothing_over(engine, monkeypatch):

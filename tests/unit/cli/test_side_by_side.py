@@ -5,6 +5,7 @@ import os
 import signal
 import sys
 from contextlib import nullcontext
+from types import SimpleNamespace
 
 import pytest
 
@@ -28,6 +29,7 @@ options = dict(zip(sys.argv[2::2], sys.argv[3::2]))
 chapter, folder = options["--from"], pathlib.Path(options["--results"])
 (lab / "records").mkdir(parents=True, exist_ok=True)
 seen = json.loads(options["--part"]) | {"lab": name, "release": os.environ.get("HALAB_RELEASE")}
+seen["bridge_type"] = os.environ.get("HALAB_BRIDGE_TYPE")
 pathlib.Path(f"began-{chapter[:2]}").write_text(json.dumps(seen))
 print(json.dumps({"chapter": chapter, "done": 1, "cells": 2}))
 print("02-corosync: passed", flush=True)
@@ -59,8 +61,9 @@ def prepare(settings, about, tmp_path, monkeypatch):
     (tmp_path / "run").mkdir()
 
     def prepare(names=LATER, **other):
-        schedule = Schedule(split(names, settings.model_copy(update=other)), 3)
-        run = _side_by_side.SideBySide(Host(settings), schedule, tmp_path / "run", None)
+        users = settings.model_copy(update=other)
+        schedule = Schedule(split(names, users), 3)
+        run = _side_by_side.SideBySide(Host(users), schedule, tmp_path / "run", None)
         run.report.save(tmp_path / "empty.json")
         return run
 
@@ -97,6 +100,35 @@ def test_the_first_branch_keeps_the_cluster_and_another_gets_its_settings(prepar
     parts = began(tmp_path)
     assert (parts["11"]["lab"], parts["11"]["reset"]) == ("halab", False)
     assert (parts["12"]["release"], parts["12"]["beside"]) == ("trixie", "halab")
+
+
+def test_a_branch_has_the_users_bridge_unless_it_demands_another(prepare, tmp_path):
+    prepare(LATER[:3], bridge_type="openvswitch").execute(print)
+    parts = began(tmp_path)
+    assert (parts["08"]["bridge_type"], parts["10"]["bridge_type"]) == ("openvswitch", "linux")
+
+
+def test_verdicts_of_another_lab_in_the_folder_do_not_become_this_labs(prepare):
+    run = prepare(LATER[:2])
+    other = run.report.lab.model_copy(update={"instance": "other"})
+    Report(schema=1, lab=other, chapters=[Chapter(name="07-fencing")]).save(
+        run.folder / "report.json"
+    )
+    run.execute(print)
+    assert [one.name for one in run.report.chapters] == LATER[:2]
+
+
+@pytest.mark.parametrize(
+    ("engine", "limit", "count"), [("lxc", "max", 4), ("vm", "max", 1), ("lxc", "3000000000", 2)]
+)
+def test_virtual_machines_and_a_containers_limit_leave_room_for_fewer_labs(
+    settings, tmp_path, monkeypatch, engine, limit, count
+):
+    (tmp_path / "limit").write_text(f"{limit}\n")
+    monkeypatch.setattr(_other_labs, "LIMITS", [tmp_path / "limit"])
+    monkeypatch.setattr("psutil.virtual_memory", lambda: SimpleNamespace(available=6 * 10**9))
+    monkeypatch.setattr("os.sched_getaffinity", lambda pid: range(8))
+    assert _other_labs.labs_here(settings.model_copy(update={"engine": engine})) == count
 
 
 @pytest.mark.parametrize(("how", "code"), [("1", 1), ("3", 3), ("killed", 3)])
