@@ -28,7 +28,7 @@ def graded(student, solution, tmp_path):
     variant = Variant.of(student)
     first = f"{variant.node_name}01"
     notebook = student_edition.read(NAME, variant.node_name)
-    # A cell has two minutes, which is short for both parts on a busy machine.
+    # The time of a cell is short for both parts on a busy machine.
     install, wait, configure = solution.partition("until crm_mon")
     student_edition._with_solutions(notebook, {"exam": wait + configure})
     place = [cell.id for cell in notebook.cells].index("09-07")

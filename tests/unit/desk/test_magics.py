@@ -213,7 +213,7 @@ def test_a_timeout_does_not_repeat_the_script(lab: Lab, monkeypatch: pytest.Monk
     node = lab.node("pacemaker01")
     monkeypatch.setattr(node, "run", late)
     with pytest.raises(
-        DeadlinePassed, match=r"^pacemaker01: the commands of the cell did not end within 120 s$"
+        DeadlinePassed, match=r"^pacemaker01: the commands of the cell did not end within 280 s$"
     ):
         magics._run_on(node, magics.script(lab, "sleep 1000"))
 
