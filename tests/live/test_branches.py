@@ -27,7 +27,8 @@ def live(tmp_path_factory):
             text = re.sub(r'(--exercise |"exercise": ")motd', rf"\1motd-{number}", text)
             (course / path.name.replace("50", str(number))).write_text(text)
     with labs() as make:
-        live = make(course=course).after("01")
+        live = make(course=course, token_timeout=1001).up("--empty")  # the cache has nothing for it
+        assert live.halab("exec", "--", "halab", "reset", "50", timeout=600).ok
         assert live.halab("ssh", "pacemaker01", "echo mine > /root/notes").ok
         yield live
 
@@ -46,6 +47,7 @@ def test_one_report_has_all_branches_and_the_last_one_ends_in_the_users_lab(live
     eventually(lambda: len(other_labs(live, process)) == 2, within=120)
     done = finish(process, 600)
     assert done.ok, done.stderr
+    assert "01-environment: passed" not in done.stderr  # the other labs borrow its disks
     points = {one["name"]: one["points"] for one in json.loads(done.stdout)["chapters"]}
     assert points == dict.fromkeys(NAMES, 3)
     files = sorted(path.name for path in (tmp_path / "out").iterdir())
