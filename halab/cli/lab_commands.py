@@ -145,7 +145,9 @@ def _print_status(lab: Lab, seen: dict) -> None:
     for one in seen["replaced"]:
         whose = "halab's" if one["maker"] else "your"
         what = f"{whose} cluster that {one['by']} replaced on {one['time']}"
-        if one["chapters"]:
+        if one["incident"]:
+            what += ", made for an incident"
+        elif one["chapters"]:
             what += f", with the results of chapter {one['chapters']:02d}"
         screen.print(f"  `halab restore {one['number']}`: {what}")
 

@@ -22,7 +22,7 @@ SLOW = (
 )
 PRACTICE = (
     "This lab has the cluster of an incident. halab.incident.leave() brings your own cluster "
-    "back, and keeps this one for `halab restore`."
+    "back, and keeps this one among yours, for `halab restore`."
 )
 
 

@@ -55,6 +55,8 @@ class Replaced(BaseModel):
     chapters: int = 0
     #: The command of halab that made it; empty for a student's cluster.
     maker: str = ""
+    #: True if it was made for an incident. It may be broken, so `chapters` says little.
+    incident: bool = False
 
 
 def cluster(folder: Path) -> Cluster | None:

@@ -170,7 +170,7 @@ class Keeper:
                 return ["your own cluster is kept; it comes back afterwards"] if kept else []
             if by == _saved.INCIDENT:
                 write_text(practice, str(own))
-            return [_is_kept(kept, practice=again), *self._drop_oldest(kept)] if kept else []
+            return [_is_kept(kept), *self._drop_oldest(kept)] if kept else []
 
     def bring_back(self, number: int, chapters: int = 0, by: str = "halab restore") -> list[str]:
         """Exchange the cluster for a replaced one, which `resume` then boots.
@@ -181,7 +181,6 @@ class Keeper:
             known = {one.number: one for one in _saved.replaced(self._paths)}
             if number not in known:
                 raise unknown("cluster", str(number), [str(one) for one in known])
-            practice = _saved.practice(self._paths).exists()
             kept = self._move_out(by, chapters, spare=number)
             folder = _saved.replaced_folder(self._paths) / str(number)
             _saved.stopped(self._paths).touch()
@@ -194,7 +193,7 @@ class Keeper:
             if not kept:
                 return []
             dropped = self._drop_oldest(kept) if kept.maker else []
-            return [_is_kept(kept, practice=practice), *dropped]
+            return [_is_kept(kept), *dropped]
 
     def _move_out(self, by: str, chapters: int, spare: int = 0) -> Replaced | None:
         """Leave the lab without nodes and without a fence device. Returns what was kept."""
@@ -207,6 +206,7 @@ class Keeper:
             if not maker and _saved.untouched(self._paths).exists():
                 maker = _saved.EARLIER
             kept = Replaced(number=number, by=by, time=now, chapters=chapters, maker=maker)
+            kept.incident = _saved.practice(self._paths).exists()
             self._require_room(spare)
             new = self._new_folder(kept)
             # From here on a crash leaves the record as it is, and the next start boots the disks.
@@ -284,8 +284,8 @@ class Keeper:
         return [one for one in _saved.replaced(self._paths) if one.number != own]
 
 
-def _is_kept(kept: Replaced, *, practice: bool) -> str:
-    which = "the incident's" if practice else "the old"
+def _is_kept(kept: Replaced) -> str:
+    which = "the incident's" if kept.incident else "the old"
     return f"{which} cluster is kept; `halab restore {kept.number}` brings it back"
 
 

@@ -283,6 +283,7 @@ def test_status_names_an_incident_and_whose_clusters_are_kept(engine, monkeypatc
     said = ok("status")
     assert "halab incident leave" in said
     assert "1`: your cluster" in said and "2`: halab's cluster" in said
+    assert said.count("made for an incident") == 1
     assert json.loads(ok("status", "--json"))["incident"]
 
 
