@@ -16,7 +16,7 @@ from writer import Writer, query
 
 from halab.cluster import pacemaker
 from halab.core.errors import HalabError, StudentError
-from halab.core.timeouts import eventually
+from halab.core.timeouts import WAITS, eventually
 from halab.desk.colours import BAD, OFF, PALE
 from halab.desk.picture import Picture
 from halab.drills import until
@@ -27,7 +27,8 @@ from trouble import Trouble
 #: The last number of the primary's address.
 PRIMARY = 201
 BIN, DATA = "/usr/lib/postgresql/17/bin", "/var/lib/postgresql/17/main"
-PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D /etc/postgresql/17/main -l /tmp/postgresql.log"
+CONFIG = "/etc/postgresql/17/main"
+PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG} -l /tmp/postgresql.log"
 #: The agent refuses a server that has crashed. A start recovers its data, and a stop is clean.
 RECOVER = f"cd /; systemctl -q is-active pacemaker || {{ {PG_CTL} start && {PG_CTL} stop; }}"
 #: The old data goes only when the copy is whole.
@@ -80,7 +81,10 @@ def flaw_of(setting: str, standbys: list[str]) -> str:
 
 def primary(lab: Lab) -> Node:
     """The node that answers at the primary's address. Raises StudentError."""
-    return lab.node(query(address(lab, PRIMARY), "show cluster_name")[0][0])
+    name = query(address(lab, PRIMARY), "show cluster_name")[0][0]
+    if name not in [node.name for node in lab]:
+        raise StudentError("each server has its node's name", f"its cluster_name is '{name}'")
+    return lab.node(name)
 
 
 def until_whole(lab: Lab) -> None:
@@ -238,7 +242,7 @@ def stale(lab: Lab) -> list[str]:
                 waiting.remove(node)
         return not waiting
 
-    happens(arrived, 5)
+    happens(arrived, WAITS["fact"])
     return [node.name for node in waiting]
 
 

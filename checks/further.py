@@ -3,17 +3,19 @@
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from ipaddress import IPv4Address
 from typing import TypeVar
 
 import pytest
 from crash_test import all_ready, happens
 
+import invariants
 from halab.cluster import fencing, pacemaker
 from halab.core import answers
 from halab.core.errors import HalabError
 from halab.core.timeouts import full_waits
-from halab.grading.expect import require, require_soon
+from halab.grading.expect import hinted, require, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -98,6 +100,22 @@ def require_healthy(*members: Node) -> None:
         observed="the cluster would not fence a lost node",
         command="crm configure show type:property",
     )
+
+
+def require_invariants(lab: Lab) -> None:
+    """Raise Mismatch unless the invariants hold that `require_healthy` leaves out.
+
+    All nodes of the lab must be members.
+    """
+    for test in (
+        invariants.test_one_holder_each,
+        invariants.test_agreement,
+        invariants.test_no_orphans,
+        invariants.test_no_cores,
+    ):
+        words = vars(test)["pytestmark"][0].kwargs
+        with hinted(partial("{hint}\n{more}".format_map, words)):
+            test(lab)
 
 
 #: The marker of the check that calls `require_healthy`.

@@ -1,11 +1,24 @@
 """Chapter 12: PostgreSQL as a promotable clone that loses no acknowledged row."""
 
+import copy
+
 import chapter_12
 import pytest
-from chapter_12 import BIN, DATA, PRIMARY, Rows
-from further import HEALTHY, address, at_address, check, drilled, require_healthy
-from writer import query
+import standbys
+from chapter_12 import BIN, CONFIG, DATA, PRIMARY, Rows
+from further import (
+    HEALTHY,
+    address,
+    at_address,
+    check,
+    drilled,
+    require_healthy,
+    require_invariants,
+)
+from lxml import etree
+from writer import PASSWORD, SILENT, query
 
+from facts import starts_at_boot
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
@@ -19,12 +32,19 @@ MANUAL = "PostgreSQL's manual, Log-Shipping Standby Servers"
 PAF = "PAF's documentation, Administration"
 #: The levels of synchronous_commit that wait for a standby.
 WAITING = ("on", "remote_write", "remote_apply")
+#: What starts the cluster, in a unit or in a script.
+STARTS = (
+    r"\b(systemctl|service|invoke-rc\.d)\b(?=.*\b(re)?start\b)"
+    r".*\b(corosync|pacemaker)(\.service)?(?![\w.-])"
+    r"|\b(crm|pcs)\b.*\bcluster +start\b"
+)
 
 
 @HEALTHY
 def test_healthy(lab: Lab) -> None:
     """All nodes are ready, nothing has failed, and fencing is on"""
     require_healthy(*lab)
+    require_invariants(lab)
 
 
 @check(
@@ -77,34 +97,47 @@ def test_copies(lab: Lab) -> None:
 def test_roles(lab: Lab) -> None:
     """There is one primary, and the cluster and PostgreSQL agree on it"""
 
+    refusals: dict[str, str] = {}
+
+    def writable(node: Node) -> bool:
+        try:
+            return query(node.address, "select pg_is_in_recovery()")[0][0] is False
+        except StudentError as error:
+            if error.seen != SILENT:
+                refusals[node.name] = str(error.seen)
+            return False
+
     def view() -> dict[str, list[str]]:
+        refusals.clear()
         status = pacemaker.status(lab.nodes[0])
-        sql = "select pg_is_in_recovery()"
-        return {
+        seen = {
             "the cluster runs Db on": sorted(status.resources.get("Db", ())),
             "it has promoted": [node for name, node in status.promoted if name == "Db"],
-            "writable": [node.name for node in lab if _answer(node, sql) is False],
+            "writable": [node.name for node in lab if writable(node)],
         }
+        return seen | {f"{name} refuses the check": [said] for name, said in refusals.items()}
 
-    require_soon(
-        view,
-        lambda seen: (
-            len(seen["the cluster runs Db on"]) == len(lab.nodes)
-            and len(seen["writable"]) == 1
-            and seen["writable"] == seen["it has promoted"]
-        ),
-        within="election",
-        expected="Db on every node, and one promoted server that alone is writable",
-        command="crm_mon -1 --inactive",
-    )
+    def password() -> str:
+        if PASSWORD not in refusals.values():
+            return ""
+        return (
+            "a server asks for a password, but the checks have none\nin pg_hba.conf, keep `trust` "
+            f"for the users postgres and app from {lab.settings.host_address}; then reload"
+        )
 
-
-def _answer(node: Node, sql: str, user: str = "postgres") -> object:
-    """The first value of a statement's result; None if the server does not answer."""
-    try:
-        return query(node.address, sql, user)[0][0]
-    except StudentError:
-        return None
+    with hinted(password):
+        require_soon(
+            view,
+            lambda seen: (
+                len(seen["the cluster runs Db on"]) == len(lab.nodes)
+                and len(seen["writable"]) == 1
+                and seen["writable"] == seen["it has promoted"]
+                and not refusals
+            ),
+            within="election",
+            expected="Db on every node, and one promoted server that alone is writable",
+            command="crm_mon -1 --inactive",
+        )
 
 
 @check(
@@ -117,36 +150,68 @@ def _answer(node: Node, sql: str, user: str = "postgres") -> object:
 def test_address(lab: Lab, cib: Element) -> None:
     """The address is on the primary, and would follow it in the right order"""
     first, there = lab.nodes[0], at_address(lab, PRIMARY)
-    old = next(node for name, node in pacemaker.status(first).promoted if name == "Db")
+    promoted = [node for name, node in pacemaker.status(first).promoted if name == "Db"]
     require_soon(
         lambda: holder_names(there),
-        lambda names: names == [old],
+        lambda names: len(names) == 1 and names == promoted,
         within="resource",
         expected=f"only the primary holds {there.virtual_ip}",
         command="ip -brief address",
     )
-    graph = scheduler.graph(first, _with_another_primary(lab, cib, old))
-    steps = _steps(graph)
-    wrong = ""
-    if ("DbIP", "start") not in steps or ("Db", "promote") not in steps:
-        wrong = "the address would stay behind"
-    elif steps["DbIP", "start"].get("on_node") != steps["Db", "promote"].get("on_node"):
-        wrong = "the address would go to a standby"
-    elif not _waits(graph, steps["DbIP", "start"], steps["Db", "promote"]):
-        wrong = "it could start before the promotion"
-    elif not _waits(graph, steps["DbIP", "stop"], steps["Db", "demote"]):
-        wrong = "it could stop before the demotion"
+    require(
+        cib.find(".//primitive[@id='DbIP']") is not None,
+        expected="the address is the resource DbIP",
+        observed="there is no such resource",
+        command="crm_mon -1",
+    )
     expected = "at a planned switch: demote, stop the address; promote, start the address"
-    require(not wrong, expected=expected, observed=wrong, command="crm configure show")
+    free = scheduler.unplaced(cib)
+    for heir in reversed([node.name for node in lab if node.name not in promoted]):
+        wrong = _flaw_of_switch(first, free, heir)
+        if not wrong and _flaw_of_switch(first, cib, heir):
+            wrong = f"a location constraint keeps the primary or its address from {heir}"
+        require(not wrong, expected=expected, observed=wrong, command="crm configure show")
+    steps = _steps(scheduler.graph(first, _with_another_primary(free, None)))
+    require(
+        ("DbIP", "stop") in steps and ("DbIP", "start") not in steps,
+        expected="the address runs only on a primary",
+        observed="without a primary, it would run on a standby",
+        command="crm configure show type:colocation",
+    )
 
 
-def _with_another_primary(lab: Lab, cib: Element, old: str) -> Element:
-    """A copy of the CIB in which the agent prefers the last standby, and refuses the others."""
-    changed = scheduler.unplaced(cib)
-    heir = [node.name for node in lab if node.name != old][-1]
+def _flaw_of_switch(node: Node, cib: Element, heir: str) -> str:
+    """What would go wrong if this standby became the primary; empty if nothing."""
+    graph = scheduler.graph(node, _with_another_primary(cib, heir))
+    steps = _steps(graph)
+    if not steps.keys() >= {
+        ("DbIP", "stop"),
+        ("DbIP", "start"),
+        ("Db", "demote"),
+        ("Db", "promote"),
+    }:
+        return "the address would stay behind"
+    if steps["DbIP", "start"].get("on_node") != steps["Db", "promote"].get("on_node"):
+        return "the address would go to a standby"
+    if not _waits(graph, steps["DbIP", "start"], steps["Db", "promote"]):
+        return "it could start before the promotion"
+    if not _waits(graph, steps["DbIP", "stop"], steps["Db", "demote"]):
+        return "it could stop before the demotion"
+    return ""
+
+
+def _with_another_primary(cib: Element, heir: str | None) -> Element:
+    """A copy of the CIB in which the agent prefers this node, and refuses all others."""
+    changed = copy.deepcopy(cib)
+    for score in changed.findall(".//nvpair[@name='master-Db']"):
+        scheduler.remove(score)
     for node in changed.iterfind("./configuration/nodes/node"):
-        for score in node.iterfind(".//nvpair[@name='master-Db']"):
-            score.set("value", "1001" if node.get("uname") == heir else "-INFINITY")
+        name, value = (
+            f"what-if-{node.get('id')}",
+            "1001" if node.get("uname") == heir else "-INFINITY",
+        )
+        scores = etree.SubElement(node, "instance_attributes", id=name)
+        etree.SubElement(scores, "nvpair", id=f"{name}-score", name="master-Db", value=value)
     return changed
 
 
@@ -189,9 +254,31 @@ def test_streaming(lab: Lab) -> None:
     with hinted(lambda: "that standby receives the changes; find out whether it applies them"):
         require(
             not behind,
-            expected="a new row is on every node within 5 s",
+            expected="a new row is soon on every node",
             observed=f"it is missing on {', '.join(behind)}",
             command="psql -h NODE -U app -c 'select count(*) from rows'",
+        )
+    server = chapter_12.primary(lab)
+
+    def cannot_follow(node: Node) -> str:
+        heirs = [other for other in lab if other not in (node, server)]
+        return standbys.cannot_follow(node, heirs)
+
+    with hinted(lambda: f"any node may become the primary: compare {CONFIG} on all nodes"):
+        require_on_every_node(
+            lab,
+            cannot_follow,
+            "",
+            within="resource",
+            expected="each node could stream from whichever node becomes the primary",
+            command=f"cat {CONFIG}/pg_hba.conf; grep -r ^primary_conninfo {CONFIG}",
+        )
+        require_on_every_node(
+            lab,
+            standbys.refuses_later,
+            "",
+            expected="after its next start, each server still lets the other nodes replicate",
+            command="psql -h NODE -U postgres -c 'table pg_hba_file_rules'",
         )
 
 
@@ -205,10 +292,15 @@ def test_stays_out(lab: Lab) -> None:
     """No node starts the cluster or the database at boot"""
 
     def at_boot(node: Node) -> list[str]:
-        units = node.run("systemctl list-dependencies --plain default.target").stdout.split()
+        units = starts_at_boot(node, "^ExecStart")  # a masked unit has no text
         found = [name for name in ("corosync", "pacemaker") if f"{name}.service" in units]
-        auto = node.run("grep -qx auto /etc/postgresql/17/main/start.conf").ok
-        return found + (["postgresql"] if auto and "postgresql.service" in units else [])
+        found += [f"{name} starts the cluster" for name in starts_at_boot(node, STARTS)]
+        # Debian's generator takes a missing file for `auto`. Only `disabled` forbids every start.
+        mode = node.run(f"sed 's/#.*//' {CONFIG}/start.conf || echo auto").stdout.strip()
+        own_unit = node.run("systemctl is-enabled postgresql@17-main").stdout.strip() == "enabled"
+        if (mode == "auto" and "postgresql.service" in units) or (own_unit and mode != "disabled"):
+            found.append("postgresql")
+        return found
 
     require_on_every_node(
         lab,
@@ -230,21 +322,40 @@ def test_stays_out(lab: Lab) -> None:
 def test_synchronous(lab: Lab) -> None:
     """As a primary, each node would wait for one standby, whichever that is"""
 
-    def mode(node: Node) -> str:
-        setting = str(_answer(node, "show synchronous_standby_names", "app") or "")
-        others = [other.name for other in lab if other is not node]
-        if flaw := chapter_12.flaw_of(setting, others):
-            return flaw
-        level = _answer(node, "show synchronous_commit", "app")
-        return "it waits" if level in WAITING else f"synchronous_commit is {level}"
-
     require_on_every_node(
         lab,
-        mode,
+        _mode,
         "it waits",
         expected="a commit waits for a standby",
         command="psql -h NODE -U app -c 'show synchronous_standby_names'",
     )
+    with hinted(
+        lambda: "the files differ from what the server has loaded: correct them, and reload"
+    ):
+        require_on_every_node(
+            lab,
+            lambda node: _mode(node, restarted=True),
+            "it waits",
+            expected="a commit also waits for a standby after the server's next start",
+            command=f"grep -r ^synchronous_ {CONFIG} {DATA}/postgresql.auto.conf",
+        )
+
+
+def _mode(node: Node, *, restarted: bool = False) -> str:
+    """Whether the application's commits would wait for a standby there. Raises StudentError."""
+
+    def setting(name: str) -> str:
+        sql = f"select setting, source from pg_settings where name = '{name}'"
+        value, source = query(node.address, sql, "app")[0]
+        # What a role, a database or the command line sets wins over the files.
+        from_files = restarted and source in ("default", "configuration file")
+        return standbys.on_disk(node, name) if from_files else value
+
+    others = [other.name for other in node.lab if other is not node]
+    if flaw := chapter_12.flaw_of(setting("synchronous_standby_names"), others):
+        return flaw
+    level = setting("synchronous_commit")
+    return "it waits" if level in WAITING else f"synchronous_commit is {level}"
 
 
 @pytest.fixture(scope="module")
@@ -254,8 +365,8 @@ def crashed(lab: Lab) -> Rows:
 
 @check(
     3,
-    "after the loss of the primary, only one standby is left to confirm a write",
-    "a list of names must fit every primary; `ANY 1` waits for whichever standby is there",
+    "`crm_mon -1` shows whether the cluster has promoted a standby, and started the address there",
+    "if it has, pg_stat_replication there shows which standbys are left to confirm a write",
     "PostgreSQL's manual, Synchronous Replication",
     "healthy",
     "address",

@@ -19,6 +19,8 @@ from halab.core.timeouts import seconds
 EVERY, PATIENCE = 0.02, 1
 #: What the driver raises. It lets some errors of its socket through.
 ERRORS = (DatabaseError, InterfaceError, OSError)
+#: What a query has seen if the server did not answer, or did not trust the client.
+SILENT, PASSWORD = "no answer", "it asks for a password"
 Told = Literal["acknowledged", "failed", "unknown"]
 
 
@@ -33,9 +35,17 @@ class Write:
     server: str = ""
 
 
+class _WithoutPassword(Connection):
+    """A connection that says so if the server asks for a password. The driver would crash."""
+
+    def handle_AUTHENTICATION_REQUEST(self, data: bytes, context: object) -> None:
+        if data[:4] != bytes(4):  # AuthenticationOk (PostgreSQL's manual, Message Formats)
+            raise DatabaseError({"M": PASSWORD})
+
+
 def connect(host: object, user: str, patience: float) -> Connection:
     _guard.before_connecting(host)
-    return Connection(user, str(host), "app", timeout=seconds(patience), ssl_context=False)
+    return _WithoutPassword(user, str(host), "app", timeout=seconds(patience), ssl_context=False)
 
 
 def query(host: object, sql: str, user: str = "postgres") -> list[list[Any]]:
@@ -46,7 +56,7 @@ def query(host: object, sql: str, user: str = "postgres") -> list[list[Any]]:
             with _closed(connect(host, user, 10)) as link:
                 return link.run(sql) or []
         except ERRORS as error:
-            said = error.args[0]["M"] if isinstance(error, DatabaseError) else "no answer"
+            said = error.args[0]["M"] if isinstance(error, DatabaseError) else SILENT
             raise StudentError(f"PostgreSQL answers at {host}", said) from None
 
     return answers.ask(run, list[list[Any]], "SQL", str(host), user, sql)

@@ -7,6 +7,8 @@ from tests.mutants.pacemaker import configured
 
 STAGE = "12"
 SETTING = "/etc/postgresql/17/main/conf.d/synchronous.conf"
+HBA = "/etc/postgresql/17/main/pg_hba.conf"
+CLUSTER = "/etc/postgresql/17/main/conf.d/cluster.conf"
 RELOAD = "cd /; runuser -u postgres -- psql -c 'select pg_reload_conf()'"
 DRILL = "12/goes_on 12/no_lost_row"
 AFTER_ROLES = f"12/address 12/streaming 12/synchronous {DRILL}"
@@ -54,6 +56,28 @@ def a_standby_that_is_banned(lab):
         yield
 
 
+@mutant("12/roles", AFTER_ROLES)
+def servers_that_ask_for_a_password(lab):
+    """Clients need a password, as on real servers."""
+    with edited(lab.nodes, HBA, "/^host  *all/s/trust/scram-sha-256/", RELOAD):
+        yield
+
+
+@mutant("12/address", DRILL)
+def an_address_that_avoids_a_standby(lab):
+    """A ban keeps the address, and with it the primary, from one node."""
+    with configured(lab, f"crm resource ban DbIP {chapter()._standbys(lab)[0].name}"):
+        yield
+
+
+@mutant("12/address", DRILL)
+def an_address_that_only_prefers_the_primary(lab):
+    """The colocation has a finite score."""
+    line = "colocation ip-with-primary 1000: DbIP DbClone:Promoted"
+    with configured(lab, f"echo '{line}' | crm configure load update -"):
+        yield
+
+
 @mutant("12/address", DRILL)
 def an_address_with_any_instance(lab):
     """The colocation names the clone, and not its promoted role."""
@@ -77,6 +101,36 @@ def a_standby_that_replays_nothing(lab):
     chapter()._resume(lab)
 
 
+@mutant("12/streaming", DRILL)
+def a_standby_that_nobody_could_follow(lab):
+    """One standby lacks the line for replication in pg_hba.conf."""
+    with edited([standby(lab)], HBA, "/^host  *replication postgres/d", RELOAD):
+        yield
+
+
+@mutant("12/streaming", DRILL)
+def replication_until_the_restart(lab):
+    """The line for replication is gone from one pg_hba.conf, which is not loaded yet."""
+    with edited([standby(lab)], HBA, "/^host  *replication postgres/d"):
+        yield
+
+
+@mutant("12/streaming", DRILL)
+def a_standby_that_follows_one_node(lab):
+    """One primary_conninfo names today's primary, and not the address that follows the role."""
+    with edited([standby(lab)], CLUSTER, f"s/host=[^ ]*/host={chapter().primary(lab).name}/"):
+        yield
+
+
+@mutant("12/stays_out", DRILL)
+def a_script_that_starts_the_cluster(lab):
+    """Both units are disabled, but rc.local starts pacemaker on one node."""
+    node = standby(lab)
+    node.put(b"#!/bin/sh\nsystemctl --no-block start pacemaker\n", "/etc/rc.local", 0o755)
+    yield
+    node.check_output("rm /etc/rc.local")
+
+
 @mutant("12/stays_out", DRILL)
 def a_primary_that_would_return(lab):
     """Only corosync was disabled, and pacemaker pulls it in."""
@@ -89,6 +143,13 @@ def a_primary_that_would_return(lab):
 def synchronous_until_the_failover(lab):
     """One standby lacks the setting."""
     with edited([standby(lab)], SETTING, "d", RELOAD):
+        yield
+
+
+@mutant("12/synchronous")
+def synchronous_until_the_restart(lab):
+    """One standby has loaded the setting, but its file no longer has it."""
+    with edited([standby(lab)], SETTING, "d"):
         yield
 
 

@@ -1,0 +1,120 @@
+"""What the checks of chapter 12 conclude from the servers' answers."""
+
+import re
+import socket
+import struct
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from halab.cluster import pacemaker
+from halab.core import _course, timeouts
+from halab.core.errors import StudentError
+from halab.core.paths import CHECKS
+from halab.grading.expect import Mismatch
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from tests import listing
+
+checks = listing.modules()["12-database"]
+writer, standbys = _course.code(CHECKS / "writer.py"), checks.standbys
+
+
+@pytest.mark.parametrize(
+    ("method", "data"), [(3, b""), (5, b"salt"), (10, b"SCRAM-SHA-256\0\0")], ids=str
+)
+def test_a_server_that_asks_for_a_password_is_a_finding(method, data, monkeypatch):
+    client, server = socket.socketpair()
+    monkeypatch.setattr(socket, "create_connection", lambda *_: client)
+    with server:
+        server.sendall(b"R" + struct.pack("!ii", 8 + len(data), method) + data)
+        with pytest.raises(StudentError, match="it asks for a password"):
+            writer.query("localhost", "select 1")
+
+
+def test_a_primary_with_another_name_is_the_students_mistake(settings, monkeypatch):
+    monkeypatch.setattr(checks.chapter_12, "query", lambda *_: [["17/main"]])
+    with pytest.raises(StudentError, match="its cluster_name is '17/main'"):
+        checks.chapter_12.primary(Lab(settings))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        r"host=a,b user=copy password=it\'s",
+        r"user = 'copy'  host='a,b' password='it\'s'",
+        "postgresql://copy:it%27s@a:5432,b/",
+        "postgres://a,b?user=copy&password=it's",
+    ],
+)
+def test_each_form_of_a_connection_string_is_read(text):
+    assert standbys.parse_conninfo(text) == {"host": "a,b", "user": "copy", "password": "it's"}
+
+
+def rule(method, network="10.0.0.0", mask="255.255.255.0", database="replication", user="all"):
+    return [1, None, "host", [database], [user], network, mask, method]
+
+
+@pytest.mark.parametrize(
+    ("rules", "admitted"),
+    [
+        ([rule("trust")], True),
+        ([rule("reject", "10.0.0.9", "255.255.255.255"), rule("scram-sha-256")], True),
+        ([rule("reject", "::", "::"), rule("trust", "samenet", None)], True),
+        ([rule("reject", user="guest"), rule("trust")], True),
+        ([rule("reject"), rule("trust")], False),
+        ([rule("trust", database="all")], False),
+        ([rule("trust", "10.0.1.0")], False),
+    ],
+)
+def test_the_first_rule_for_replication_from_an_address_decides(rules, admitted):
+    assert standbys.may_replicate(rules, "10.0.0.1") is admitted
+
+
+@pytest.mark.parametrize(
+    ("line", "starts"),
+    [
+        ("ExecStart=/usr/bin/systemctl --no-block start pacemaker.service", True),
+        ("service corosync restart; exit 0", True),
+        ("@reboot root crm cluster start", True),
+        ("Before=corosync.service", False),
+        ("systemctl start corosync-delay", False),
+        ("systemctl stop pacemaker", False),
+    ],
+)
+def test_what_starts_the_cluster_at_boot(line, starts):
+    assert bool(re.search(checks.STARTS, line)) is starts
+
+
+@pytest.mark.parametrize(
+    ("source", "after"),
+    [("default", "synchronous_commit is off"), ("user", "it waits")],
+)
+def test_the_files_decide_after_a_restart_unless_the_role_has_a_setting(source, after, monkeypatch):
+    def query(address, sql, user):
+        return [["on", source] if "commit" in sql else ["*", "configuration file"]]
+
+    files = {"synchronous_standby_names": "*", "synchronous_commit": "off"}
+    monkeypatch.setattr(checks, "query", query)
+    monkeypatch.setattr(standbys, "on_disk", lambda node, name: files[name])
+    node = SimpleNamespace(address="", lab=[SimpleNamespace(name=name) for name in "ab"])
+    assert checks._mode(node) == "it waits"
+    assert checks._mode(node, restarted=True) == after
+
+
+def test_an_orphan_is_a_finding_with_the_hint_of_the_earlier_chapters(settings, monkeypatch):
+    for name in ("test_one_holder_each", "test_agreement"):
+
+        def holds(lab):
+            pass
+
+        holds.pytestmark = getattr(sys.modules["invariants"], name).pytestmark
+        monkeypatch.setattr(sys.modules["invariants"], name, holds)
+    monkeypatch.setattr(checks, "require_healthy", lambda *_: None)
+    monkeypatch.setattr(Node, "state", "running")
+    monkeypatch.setattr(pacemaker, "status", lambda _: SimpleNamespace(orphans=("Old",)))
+    monkeypatch.setitem(timeouts.WAITS, "fact", 0)
+    with pytest.raises(Mismatch, match="every node: Old") as raised:
+        checks.test_healthy(Lab(settings))
+    assert "deleted from the configuration" in raised.value.hint
