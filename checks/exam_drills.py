@@ -1,14 +1,19 @@
 """What the exam's checks do to a cluster. Each drill leaves it as healthy as it can."""
 
-from contextlib import suppress
+import re
+from contextlib import closing, suppress
 from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException
 
 from chapter_09 import Specification
 from crash_test import all_ready, crash_each, happens, steered
 
-from halab.access.http import ask
+from halab.access import _guard
+from halab.access.http import LARGEST, ask
 from halab.cluster import pacemaker
+from halab.core import answers
 from halab.core.errors import HalabError
+from halab.core.timeouts import seconds
 from halab.drills.probe import Probe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -33,7 +38,23 @@ class Site:
     def server(self) -> str | None:
         """The node that alone holds the address, if a client gets that node's page."""
         holder = self.lab.holder()
-        return holder if holder == ask(self.spec.url, 2) else None
+        if not holder or holder != ask(self.spec.url, 2) or len(self.named()) > 1:
+            return None
+        return holder
+
+    def named(self) -> list[str]:
+        """All nodes that the page names; none if there is no page."""
+
+        def get() -> list[str]:
+            _guard.before_connecting(self.spec.address)
+            client = HTTPConnection(str(self.spec.address), self.spec.port, timeout=seconds(2))
+            with suppress(OSError, HTTPException), closing(client):
+                client.request("GET", "/")
+                words = re.findall(r"\w+", client.getresponse().read(LARGEST).decode("latin-1"))
+                return [node.name for node in self.lab if node.name in words]
+            return []
+
+        return answers.ask(get, list[str], "names in", self.spec.url)
 
     def _probe(self) -> Probe:
         probe = Probe(self.lab, holders=True)

@@ -1,13 +1,16 @@
 """Chapter 09: the cluster meets its specification. A verdict says what was seen, and no remedy."""
 
+import re
 from collections.abc import Iterator
 
 import pytest
 from chapter_09 import Specification, specification
 from exam_drills import Outage, Site
 
-from halab.cluster import corosync, effective, pacemaker, scheduler
+from facts import starts_at_boot
+from halab.cluster import corosync, effective, pacemaker, scheduler, trial_start
 from halab.cluster.pacemaker import Element
+from halab.core.errors import StudentError
 from halab.core.timeouts import CHECK_WAITS, full_waits, seconds
 from halab.grading.expect import holder_names, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
@@ -15,6 +18,12 @@ from halab.lab.node import Node
 
 #: The fixtures that break the cluster.
 FAULTS = ("killed", "cut", "crashes", "black_out")
+#: What starts Apache, in a unit or in a script. `configtest` and `-t` only read its configuration.
+STARTS_APACHE = (
+    r"^ExecStart\w*=\S*/(apache2|apache2?ctl|httpd)\b(?!\s+(configtest|-[tSvVlLM]))"
+    r"|\b(apache2|apache2?ctl|httpd)\b.*\b(re)?start\b"
+    r"|\b(re)?start\b.*\bapache2\b"
+)
 
 
 def item(number: int, points: int, *needs: str) -> pytest.MarkDecorator:
@@ -43,6 +52,23 @@ def site(lab: Lab, spec: Specification) -> Iterator[Site]:
 def _in_time(gap: float, spec: Specification) -> bool:
     """A lab that is known to be slow gets more time (HALAB_TIMEOUT_SCALE)."""
     return gap <= spec.outage * max(1, seconds(1) / CHECK_WAITS)
+
+
+def _next_start(node: Node) -> dict[str, str]:
+    """The map that corosync would have after its next start, which reads the file anew."""
+    try:
+        return corosync.parse_cmap(trial_start.run(node, "corosync.service", "corosync-cmapctl"))
+    except StudentError:
+        return corosync.cmap(node)  # items 10 and 11 find a corosync that does not start
+
+
+def _identity(cmap: dict[str, str]) -> dict[str, object]:
+    """The cluster's name, and the different numbers of votes that its nodes have."""
+    votes = set()
+    for key in cmap:
+        if entry := re.match(r"nodelist\.node\.\d+\.", key):
+            votes.add(cmap.get(f"{entry[0]}quorum_votes", "1"))
+    return {"name": cmap.get("totem.cluster_name"), "votes of a node": sorted(votes)}
 
 
 @item(1, 3)
@@ -75,6 +101,30 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         expected=f"the cluster {spec.cluster}, with all nodes ready and one vote each",
         command="corosync-quorumtool -s; crm_mon -1",
     )
+    identity = {"name": spec.cluster, "votes of a node": ["1"]}
+    require_on_every_node(
+        lab,
+        lambda node: _identity(corosync.cmap(node)),
+        identity,
+        expected="one vote for each node",
+        command="corosync-quorumtool -s",
+    )
+    require_on_every_node(
+        lab,
+        lambda node: _identity(_next_start(node)),
+        identity,
+        expected=f"the cluster {spec.cluster} with one vote each, also after corosync's next start",
+        command="cat /etc/corosync/corosync.conf",
+    )
+    first = lab.nodes[0]
+    alone = scheduler.without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
+    started = set(scheduler.simulate(first, alone).after({})) - set(pacemaker.status(first).devices)
+    require(
+        not started,
+        expected="nodes without quorum run no resource",
+        observed=f"they would run {' and '.join(sorted(started))}",
+        command="crm_simulate --live-check --run --quorum false",
+    )
 
 
 @item(2, 2, "cluster")
@@ -86,6 +136,13 @@ def test_encrypted(lab: Lab) -> None:
         True,
         expected="corosync sends encrypted packets",
         command="corosync-cmapctl totem.crypto",
+    )
+    require_on_every_node(
+        lab,
+        lambda node: corosync.encrypts(_next_start(node)),
+        True,
+        expected="corosync also encrypts after its next start",
+        command="cat /etc/corosync/corosync.conf",
     )
 
 
@@ -101,7 +158,9 @@ def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
     for name in (spec.address_resource, spec.web_resource):
         if name not in known:
             wrong[name] = "no such resource"
-        elif name in unmanaged or not known[name].monitors:
+        elif name in unmanaged:
+            wrong[name] = "not managed"
+        elif not known[name].monitors:
             wrong[name] = "not monitored"
     require(not wrong, expected="two monitored resources", observed=wrong, command="crm_mon -1r")
 
@@ -111,11 +170,14 @@ def test_page(site: Site, spec: Specification) -> None:
     """Clients get the page of the one node that holds the address"""
 
     def view() -> dict[str, object]:
-        return {
+        seen: dict[str, object] = {
             "the holder's page comes from": site.server(),
             "the address is on": holder_names(site.lab),
             "the cluster runs Apache on": site.lab.where(spec.web_resource),
         }
+        if names := site.named():
+            seen["the page names"] = names
+        return seen
 
     require_soon(
         view,
@@ -139,12 +201,31 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
     moved = scheduler.only_on(scheduler.unplaced(cib), address, there)
     steps = ((web, "stop"), (address, "stop"), (address, "start"), (web, "start"))
     apart = scheduler.simulate(first, scheduler.only_on(moved, web, here)).after(now)
+    move = scheduler.simulate(first, moved)
     wrong = ""
-    if apart[web] not in (None, apart[address]):
+    if move.in_order((web, "start"), (address, "start")):
+        wrong = "Apache starts first, and the address after it"
+    elif apart[web] and not apart[address]:
+        wrong = "Apache could run without the address"
+    elif apart[web] not in (None, apart[address]):
         wrong = "Apache could run on another node than the address"
-    elif not scheduler.simulate(first, moved).in_order(*steps):
+    elif not move.in_order(*steps):
         wrong = "when the address moves, Apache does not stop first and start last"
     require(not wrong, expected="together, and in order", observed=wrong, command="crm_simulate")
+
+    def strays(node: Node) -> list[str]:
+        found = [f"{name} starts it at boot" for name in starts_at_boot(node, STARTS_APACHE)]
+        if node.runs("apache2") and lab.where(address) != node.name:
+            found.append("it runs there without the address")
+        return found
+
+    require_on_every_node(
+        lab,
+        strays,
+        [],
+        expected="Apache only where the address is, also after a boot",
+        command="pgrep -a apache2; systemctl list-dependencies --reverse apache2",
+    )
 
 
 @item(6, 2, "page")

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.drills import until
-from tests.mutants import everywhere, mutant
+from tests.mutants import edited, everywhere, mutant
 from tests.mutants.pacemaker import configured
 
 STAGE = "09"
@@ -35,6 +35,27 @@ def an_exam_without_quorum(lab):
         yield
 
 
+@mutant("09/cluster", f"09/encrypted 09/resources 09/page {AFTER_PAGE}")
+def an_exam_whose_address_needs_no_quorum(lab):
+    """The policy is right, but `requires=nothing` exempts the address from it."""
+    with configured(lab, f"crm resource meta {spec(lab).address_resource} set requires nothing"):
+        yield
+
+
+@mutant("09/cluster", f"09/encrypted 09/resources 09/page {AFTER_PAGE}")
+def an_exam_with_another_name_on_disk(lab):
+    """One node's file has another name for the cluster than its running corosync."""
+    with edited(lab.nodes[-1:], FILE, "s/cluster_name: .*/cluster_name: debian/"):
+        yield
+
+
+@mutant("09/encrypted")
+def an_exam_that_encrypts_until_the_restart(lab):
+    """The running corosync encrypts, but its file no longer says so."""
+    with edited(lab.nodes, FILE, "/crypto_/d"):
+        yield
+
+
 @mutant("09/encrypted")
 def an_exam_in_clear_text(lab):
     """The traffic is authenticated, but not encrypted."""
@@ -55,6 +76,29 @@ def an_exam_with_a_nameless_page(lab):
     everywhere(lab, "echo hello > /var/www/html/index.html")
     yield
     everywhere(lab, "uname -n > /var/www/html/index.html")
+
+
+@mutant("09/page", AFTER_PAGE)
+def an_exam_whose_page_names_all_nodes(lab):
+    """The page names its own node first, and then lists all nodes."""
+    with edited(lab.nodes, "/var/www/html/index.html", f"$a {' '.join(one.name for one in lab)}"):
+        yield
+
+
+@mutant("09/together")
+def an_exam_with_apache_at_boot(lab):
+    """Apache is enabled, as Debian leaves it: each node that boots starts a second one."""
+    everywhere(lab, "systemctl -q enable apache2")
+    yield
+    everywhere(lab, "systemctl -q disable apache2")
+
+
+@mutant("09/together")
+def an_exam_with_a_group_in_the_wrong_order(lab):
+    """A group has Apache first, and the address after it."""
+    group = f"crm configure group site {spec(lab).web_resource} {spec(lab).address_resource}"
+    with configured(lab, "crm configure delete together address-first", group):
+        yield
 
 
 @mutant("09/together")
