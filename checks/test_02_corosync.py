@@ -2,7 +2,8 @@
 
 import re
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 import packets
 import pytest
@@ -10,8 +11,10 @@ from diagnosis import corosync_error, invisible_character, quoting
 
 from facts import boot_problem, only_root_reads, service_state
 from halab.cluster import corosync
+from halab.core.errors import HalabError
 from halab.core.timeouts import seconds
 from halab.grading.expect import (
+    Mismatch,
     all_equal,
     describe,
     hinted,
@@ -30,6 +33,26 @@ SLOWEST_LINK = 30_000
 READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
 RESTS_ON = {"service": ("01-environment/running",)}
+
+
+@contextmanager
+def _naming_comments(lab: Lab) -> Iterator[None]:
+    """Give a hint to a finding that shows a comment of the file as a part of a value."""
+    try:
+        yield
+    except Mismatch as mismatch:
+        for node in lab:
+            with suppress(HalabError):
+                text = node.run("cat %s", FILE).stdout if node.state == "running" else ""
+                for number, line in enumerate(text.split("\n"), start=1):
+                    option, mark, comment = line.strip().partition("#")
+                    if option and mark and mark + comment in str(mismatch.seen):
+                        mismatch.hint = mismatch.hint or (
+                            f"corosync takes `{mark}{comment}` in line {number} of {FILE} for a "
+                            "part of the value: a comment needs its own line\nmove or remove it on "
+                            "every node, then `systemctl restart corosync` on each"
+                        )
+        raise
 
 
 @pytest.mark.check(
@@ -51,7 +74,7 @@ def test_service(lab: Lab) -> None:
         found = service_state(node, "corosync")
         return found if found == "active" else f"{found}, {corosync.start_problem(node)}"
 
-    with hinted(lambda: invisible_character(lab, FILE)):
+    with _naming_comments(lab), hinted(lambda: invisible_character(lab, FILE)):
         require_on_every_node(
             lab,
             state,
@@ -385,13 +408,14 @@ def test_consensus(lab: Lab) -> None:
 def test_identities(lab: Lab) -> None:
     """Every member's ID, name and address belong to the same machine"""
     want = {node.number: (node.name, str(node.address)) for node in lab}
-    require_on_every_node(
-        lab,
-        lambda node: corosync.identities(corosync.cmap(node)),
-        want,
-        expected=describe(want),
-        command="corosync-cmapctl nodelist.node.; corosync-cmapctl runtime.members.",
-    )
+    with _naming_comments(lab):
+        require_on_every_node(
+            lab,
+            lambda node: corosync.identities(corosync.cmap(node)),
+            want,
+            expected=describe(want),
+            command="corosync-cmapctl nodelist.node.; corosync-cmapctl runtime.members.",
+        )
 
 
 @pytest.mark.check(
@@ -453,7 +477,7 @@ def test_same_configuration(lab: Lab) -> None:
 )
 def test_in_force(lab: Lab) -> None:
     """Every node runs with the configuration that corosync would have after its next start"""
-    with hinted(lambda: invisible_character(lab, FILE)):
+    with _naming_comments(lab), hinted(lambda: invisible_character(lab, FILE)):
         require_on_every_node(
             lab,
             corosync.not_in_force,

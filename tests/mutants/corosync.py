@@ -298,6 +298,13 @@ def names_exchanged(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("02/identities")
+def a_comment_behind_a_name(lab: Lab) -> Iterator[None]:
+    """A comment follows a node's name in the same line, and becomes a part of that name."""
+    with reloaded(lab, f"s/name: {lab.nodes[-1].name}/&   # the last one/"):
+        yield
+
+
 @mutant("02/starts_at_boot 03/starts_at_boot")
 def nothing_enabled(lab: Lab) -> Iterator[None]:
     """The cluster runs, but one node does not start it at boot."""
