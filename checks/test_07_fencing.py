@@ -9,7 +9,7 @@ from facts import only_root_reads
 from fence_drill import Drill
 from halab.cluster import corosync, effective, fencing, pacemaker, stonith
 from halab.core.timeouts import full_waits
-from halab.grading.expect import describe, require, require_on_every_node, require_soon
+from halab.grading.expect import describe, hinted, require, require_on_every_node, require_soon
 from halab.lab.fence_daemon import STRANGER
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
@@ -581,12 +581,12 @@ def test_minority_fences_nobody(drills: tuple[Drill, ...]) -> None:
     needs=("fences",),
     hint=(
         "back too early: corosync must start at boot only after token + consensus and some more "
-        "seconds. Not back: corosync or pacemaker is not enabled there. Not powered on again: "
-        "stonith-action is off"
+        "seconds. Not back: `observed` names the missing step, and `journalctl -t "
+        "pacemaker-fenced` on the other nodes shows what the device did"
     ),
     more=(
         "a unit with `Before=corosync.service` that sleeps, enabled on every node; corosync and "
-        "pacemaker enabled too; `crm configure property stonith-action=reboot`"
+        "pacemaker enabled too"
     ),
     read="systemd.unit(5); sbd(8), SBD_DELAY_START",
 )
@@ -601,12 +601,30 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
             wrong[drill.victim] = "corosync did not run again"
         elif drill.late <= (token + consensus) / 1000:
             wrong[drill.victim] = "corosync started sooner after the machine did"
-    require(
-        not wrong,
-        expected=(
-            "all nodes ready again, and corosync on the fenced node started no sooner than token "
-            "+ consensus after its machine"
-        ),
-        observed=wrong,
-        command="systemctl is-enabled corosync pacemaker corosync-delay",
-    )
+    with hinted(lambda: _kept_off(lab)):
+        require(
+            not wrong,
+            expected=(
+                "all nodes ready again, and corosync on the fenced node started no sooner than "
+                "token + consensus after its machine"
+            ),
+            observed=wrong,
+            command="systemctl is-enabled corosync pacemaker corosync-delay",
+        )
+
+
+def _kept_off(lab: Lab) -> str:
+    """A hint that names each setting with which a fenced machine stays off."""
+    node = lab.nodes[0]
+    options = effective.options(node, pacemaker.cib(node))
+    found = {}
+    option = "fencing-action" if "fencing-action" in options else "stonith-action"
+    if options.get(option, "reboot") != "reboot":
+        found[f"`{option}={options[option]}`"] = f"`crm configure property {option}=reboot`"
+    for name, device in stonith.devices(node).items():
+        if device.runs("reboot") == "off":
+            remedy = f"`crm resource param {name} delete pcmk_reboot_action`"
+            found[f"`pcmk_reboot_action=off` of {name}"] = remedy
+    if not found:
+        return ""
+    return f"a fenced machine stays off with {' and '.join(found)}\n{' and '.join(found.values())}"

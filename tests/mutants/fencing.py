@@ -373,6 +373,13 @@ def nodes_that_stay_off(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("07/returns")
+def a_reboot_that_only_switches_off(lab: Lab) -> Iterator[None]:
+    """pcmk_reboot_action=off: the cluster asks for a reboot, and the device leaves the node off."""
+    with configured(lab, set_parameter("Fencing", "pcmk_reboot_action", "off")):
+        yield
+
+
 @mutant("07/device", AFTER_DEVICE)
 def a_static_list_that_leaves_a_node_out(lab: Lab) -> Iterator[None]:
     """pcmk_host_check=static-list, and the list lacks one node."""
