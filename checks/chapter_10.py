@@ -1,5 +1,6 @@
 """What chapter 10 does behind its cells, and the drills of its checks."""
 
+import re
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
@@ -10,7 +11,7 @@ from halab.access.http import ask, fetch
 from halab.cluster import pacemaker
 from halab.cluster.fencing import clock
 from halab.core.errors import StudentError
-from halab.core.timeouts import eventually
+from halab.core.timeouts import WAITS, eventually
 from halab.drills import until
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -24,6 +25,8 @@ HOSTS = "crm_resource --resource Ping --%s-parameter host_list"
 CONSTRAINTS = "/var/lib/halab-constraints.xml"
 #: Seconds that the exercises allow for a recovery.
 LIMIT = 30
+#: A part of an alert's line -> how it may look after a good start, in words or as a number.
+PARTS = {"the kind": r"resource", "the result": r"\b(ok|0|succe\w+|complete\w*)\b"}
 
 
 def has_files(lab: Lab) -> bool:
@@ -117,8 +120,23 @@ def tour(lab: Lab) -> dict[str, str]:
         now = {name: lab.node(name).run("cat %s", LOG).stdout for name in served}
         return {name: _added(before[name], text) for name, text in now.items()}
 
-    happens(lambda: all("Downloads" in text for text in alerts().values()), 3)
+    happens(lambda: all(_starts(name, text) for name, text in alerts().items()), WAITS["fact"])
     return alerts()
+
+
+def _starts(name: str, text: str) -> list[str]:
+    """The lines that report a start of Downloads on this node."""
+    words = (name, "Downloads", "start")
+    return [line for line in text.splitlines() if all(word in line for word in words)]
+
+
+def alert_lacks(name: str, text: str) -> str:
+    """What a node's new alerts do not say about its start of Downloads; empty if nothing."""
+    lines = "\n".join(_starts(name, text))
+    if not lines:
+        return "no line with node, resource and action" if text else "nothing appended"
+    lacks = [part for part, form in PARTS.items() if not re.search(form, lines, re.IGNORECASE)]
+    return f"its line lacks {' and '.join(lacks)}" if lacks else ""
 
 
 def _added(old: str, new: str) -> str:
@@ -142,8 +160,13 @@ def lose_gateway(lab: Lab) -> bool:
 def kill_program(lab: Lab) -> bool:
     """Whether the files come back after the death of the program that listens at their port."""
     home = lab.node(server(lab) or 1)
-    home.run("fuser --kill 8000/tcp")
-    eventually(lambda: not home.run("fuser 8000/tcp").ok, within="fact", what="the program ends")
+    killed = set(home.run("fuser --kill 8000/tcp").stdout.split())
+    eventually(
+        lambda: home.run("fuser 8000/tcp").stdout.split(),
+        killed.isdisjoint,  # the cluster may have started the next program already
+        within="fact",
+        what="the program ends",
+    )
     back = happens(lambda: has_files(lab), LIMIT)
     if not back:
         home.run("crm_resource --restart --resource Downloads --timeout 30s")

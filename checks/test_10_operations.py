@@ -1,19 +1,21 @@
 """Chapter 10: a group, a ping rule, an agent of the student's own, alerts, an ACL and a backup."""
 
 import chapter_10
+import own_agent
 import pytest
 from further import HEALTHY, check, drilled, require_healthy
 
-from halab.cluster import pacemaker, scheduler
+from halab.cluster import effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
-from halab.grading.expect import require, require_on_every_node, require_soon
+from halab.grading.expect import hinted, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: The fixtures that break the cluster.
 FAULTS = ("cut_off", "toured", "killed")
-AGENT = "/usr/lib/ocf/resource.d/course/Downloads"
+#: A file that every Debian has below /usr/share/doc.
+OFFERED = "base-files/copyright"
 BACKUP = "/root/cib-backup.xml"
 AS_VIEWER = "cd /; runuser -u viewer -- /usr/sbin/"
 GROUPS = "Pacemaker Explained, Collective Resources"
@@ -38,6 +40,18 @@ def test_group(cib: Element) -> None:
         observed=f"its members: {', '.join(map(str, members))}" if members else "no such group",
         command="crm configure show Site",
     )
+    loose = []
+    for pair in cib.iterfind(".//group[@id='Site']/meta_attributes/nvpair"):
+        name, value = pair.get("name"), pair.get("value", "true")
+        if name in ("ordered", "collocated") and not pacemaker.truth(value):
+            loose.append(f"{name}={value}")
+    with hinted(lambda: f"the group's meta attribute {loose[0]} switches that off"):
+        require(
+            not loose,
+            expected="a group that keeps its members on one node, and starts them in order",
+            observed=loose,
+            command="crm configure show Site",
+        )
 
 
 @check(
@@ -88,28 +102,27 @@ def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
     )
 
 
+@pytest.fixture(scope="module")
+def flaws(lab: Lab) -> dict[str, own_agent.Flaw]:
+    """A fixture, because the time limit of a check is too short for this on a busy machine."""
+    return {name: flaw for name, flaw in lab.each(own_agent.flaw).items() if flaw}
+
+
 @check(
     3,
     "run ocf-tester with your agent and a free port, on the node that is named",
     "a second start and a second stop must succeed; monitor returns 7 after a stop",
     AGENTS,
 )
-def test_agent_passes(lab: Lab) -> None:
+def test_agent_passes(flaws: dict[str, own_agent.Flaw]) -> None:
     """Your agent passes ocf-tester on every node"""
-
-    def verdict(node: Node) -> str:
-        if not node.run("test -x %s", AGENT).ok:
-            return f"{AGENT} is missing, or not executable"
-        # Into a file: a program that the agent leaves behind would keep a pipe open.
-        test = "cd /; timeout 20 ocf-tester -n halab-test -o port=8099 %s > /run/tester.log 2>&1"
-        if node.run(test, AGENT, timeout=100).ok:
-            return "passed"
-        node.run("fuser --kill 8099/tcp")
-        said = node.run("grep '^[*] ' /run/tester.log | grep -v -m 1 optional").stdout
-        return said.strip("* \n") or "it did not end within 20 s"
-
-    wrong = {name: seen for name, seen in lab.each(verdict).items() if seen != "passed"}
-    require(not wrong, expected="no complaint", observed=wrong, command=f"ocf-tester … {AGENT}")
+    with hinted(lambda: next(iter(flaws.values())).hint):
+        require(
+            not flaws,
+            expected="no complaint",
+            observed={name: flaw.seen for name, flaw in flaws.items()},
+            command=f"ocf-tester … {own_agent.AGENT}",
+        )
 
 
 @check(
@@ -131,6 +144,15 @@ def test_downloads(lab: Lab, cib: Element) -> None:
         expected="an answer at port 8000 of the virtual IP",
         command=f"curl http://{lab.virtual_ip}:8000/",
     )
+    url = f"http://{lab.virtual_ip}:8000/{OFFERED}"
+    with hinted(lambda: "the program answers; `pgrep -af http.server` shows its arguments"):
+        require_soon(
+            lambda: lab.nodes[0].run("curl -s -o /dev/null -w '%%{http_code}' %s", url).stdout,
+            lambda status: status == "200",
+            within="http",
+            expected=f"HTTP status 200 for the file /usr/share/doc/{OFFERED}",
+            command=f"curl --head {url}",
+        )
 
 
 @pytest.fixture(scope="module")
@@ -145,9 +167,20 @@ def killed(lab: Lab) -> bool:
     AGENTS,
     "downloads",
 )
-def test_restarts(killed: bool) -> None:
+def test_restarts(lab: Lab, cib: Element, killed: bool) -> None:
     """When your program dies, the cluster brings it back"""
     expected = "the files are back within 30 s"
+    # A rare monitor passes the drill whenever the program dies just before it.
+    first = lab.nodes[0]
+    monitors = effective.resources(first, cib, first.name)["Downloads"].monitors
+    interval = monitors[0].interval / 1000 if monitors else 0
+    with hinted(lambda: "a death can stay unnoticed for the whole interval of the monitor"):
+        require(
+            interval <= chapter_10.LIMIT,
+            expected=expected,
+            observed=f"a monitor only every {interval:g} s",
+            command="crm configure show Downloads",
+        )
     require(killed, expected=expected, observed="no answer", command="fuser --kill 8000/tcp")
 
 
@@ -182,16 +215,12 @@ def test_every_node(lab: Lab, toured: dict[str, str]) -> None:
 )
 def test_alerts(toured: dict[str, str]) -> None:
     """Each node writes a line when it starts a resource"""
-
-    def tells(name: str, line: str) -> bool:
-        return all(word in line for word in (name, "Downloads", "start"))
-
-    silent = {}
-    for name, text in toured.items():
-        if not any(tells(name, line) for line in text.splitlines()):
-            silent[name] = "no line with node, resource and action" if text else "nothing appended"
+    lacks = {name: chapter_10.alert_lacks(name, text) for name, text in toured.items()}
+    wrong = {name: lack for name, lack in lacks.items() if lack}
     expected = "a new line for the start of Downloads"
-    require(not silent, expected=expected, observed=silent, command=f"tail {chapter_10.LOG}")
+    written = all(lack.startswith("its line") for lack in wrong.values())
+    with hinted(lambda: "each part of the line has a variable CRM_alert_…" if written else ""):
+        require(not wrong, expected=expected, observed=wrong, command=f"tail {chapter_10.LOG}")
 
 
 @check(
@@ -220,18 +249,40 @@ def test_viewer_reads(lab: Lab) -> None:
 )
 def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     """The user viewer cannot change the configuration"""
-    first, attribute = lab.nodes[0], "crm_attribute --name halab-test"
-    wrote = first.run(f"{AS_VIEWER}{attribute} --update 1").ok
+    attribute = "crm_attribute --name halab-test"
+    command = "crm configure show type:role type:acl_target type:property"
+    # Each node has its own users and groups.
+    wrote = [node for node in lab if node.run(f"{AS_VIEWER}{attribute} --update 1").ok]
     if wrote:
-        first.run(f"{attribute} --delete")
-    roles = "//acl_target[@id='viewer' or @name='viewer']/role/@id | //acl_group/role/@id"
-    writes = cib.xpath(f"//acl_role[@id = ({roles})]/acl_permission[@kind='write']")
+        lab.nodes[0].run(f"{attribute} --delete")
+    where = "" if len(wrote) == len(lab.nodes) else f" on {', '.join(one.name for one in wrote)}"
+    expected = "no change is allowed"
     require(
-        not wrote and not writes,
-        expected="no change is allowed",
-        observed="viewer has set a property" if wrote else "a role of viewer may write",
-        command="crm configure show type:role type:acl_target type:property",
+        not wrote, expected=expected, observed=f"viewer has set a property{where}", command=command
     )
+    groups = lab.each(lambda node: node.run("id --name --groups viewer").stdout.split())
+    writing = {name: _writing_roles(cib, names) for name, names in groups.items()}
+    observed = {
+        name: f"may write with {', '.join(roles)}" for name, roles in writing.items() if roles
+    }
+    require(not observed, expected=expected, observed=observed, command=f"id viewer; {command}")
+
+
+def _writing_roles(cib: Element, groups: list[str]) -> list[str]:
+    """The roles that allow viewer to write, as a member of these groups.
+
+    The name of a user or group is its `name`, or else its `id` (Pacemaker Explained, ACLs).
+    """
+    found = []
+    for owner in cib.iter("acl_target", "acl_group"):
+        name = owner.get("name") or owner.get("id")
+        if name not in (groups if owner.tag == "acl_group" else ["viewer"]):
+            continue
+        for role in owner.iter("role"):
+            if cib.xpath("//acl_role[@id=$id]/*[@kind='write']", id=role.get("id", "")):
+                group = f" of the group {name}" if owner.tag == "acl_group" else ""
+                found.append(f"the role {role.get('id')}{group}")
+    return found
 
 
 def _contents(cib: Element) -> set[str]:
