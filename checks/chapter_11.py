@@ -127,18 +127,6 @@ def crash_one(lab: Lab) -> Requests:
     return Requests.of(probe.history)
 
 
-def break_a_page(lab: Lab) -> bool:
-    """Whether clients get only good pages soon after one back end has begun to refuse them."""
-    victim = lab.nodes[-1]
-    mode = victim.check_output("stat --format %%a %s", PAGE).strip()
-    try:
-        victim.check_output("chmod 600 %s", PAGE)
-        return happens(lambda: servers(lab) == {node.name for node in lab.nodes[:-1]}, 12)
-    finally:
-        victim.run("chmod %s %s", mode, PAGE)
-        happens(lambda: not missing(lab))
-
-
 def draw_requests(drills: dict[str, Requests]) -> Picture:
     """Draw one lane of requests for each drill."""
     titles = {f"{name}: {seen!r}": seen for name, seen in drills.items()}
@@ -237,22 +225,6 @@ def drop_vrrp(lab: Lab) -> Both:
         Event().wait(3)  # the length of the fault
     until.held(other)
     return {name: probe.history for name, probe in probes.items()}
-
-
-def stop_proxy(lab: Lab) -> dict[str, bool]:
-    """For each address: whether it leaves a node on which the cluster stops HAProxy."""
-    sides = addresses(lab)
-    # Without keepalived, we still test the other address.
-    victim = both_on_one_node(lab) if sides["keepalived"].holder() else lab.node(until.held(lab))
-
-    def left() -> dict[str, bool]:
-        return {name: one.holder() not in (None, victim.name) for name, one in sides.items()}
-
-    with banned("ProxyClone", victim):
-        happens(lambda: all(left().values()), 12)
-        found = left()
-    happens(lambda: not missing(lab))
-    return found
 
 
 def gaps(drill: Both) -> dict[str, float]:

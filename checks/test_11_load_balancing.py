@@ -1,14 +1,17 @@
 """Chapter 11: Apache as a clone behind HAProxy, and a second address with keepalived."""
 
+from functools import partial
+
 import chapter_11
+import proxies
 import pytest
-from chapter_11 import Requests
 from further import HEALTHY, check, drilled, require_healthy
+from proxies import Findings
 
 from halab.access.http import ask, fetch
 from halab.cluster import effective, pacemaker
 from halab.cluster.pacemaker import Element
-from halab.grading.expect import holder_names, require, require_on_every_node, require_soon
+from halab.grading.expect import hinted, holder_names, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -17,6 +20,9 @@ FAULTS = ("broken_page", "restarts", "crashed", "proxy_stopped")
 CLONES = "Pacemaker Explained, Clones"
 MANUAL = "HAProxy's configuration manual, section 4"
 FILE = "/etc/haproxy/haproxy.cfg"
+NO_LOSS = "every request gets a page within 2 s"
+#: A daemon's unit -> its file.
+FILES = {"haproxy": FILE, "keepalived": "/etc/keepalived/keepalived.conf"}
 
 
 def _require_clone(lab: Lab, cib: Element, name: str, unit: str) -> None:
@@ -57,6 +63,19 @@ def _page_of(node: Node) -> str:
     return "its page" if server == node.name else "something else" if answered else "no answer"
 
 
+def _require_loaded(lab: Lab, unit: str) -> None:
+    """The drills test what runs. After its next start, a daemon would run its file instead."""
+    hint = f"{unit} does not notice a change of its file\n`systemctl reload {unit}` on that node"
+    with hinted(lambda: hint):
+        require_on_every_node(
+            lab,
+            lambda node: "the file is newer" if proxies.unread(node, unit, FILES[unit]) else "",
+            "",
+            expected=f"{unit} has loaded {FILES[unit]} since its last change",
+            command=f"stat {FILES[unit]}; systemctl status {unit}",
+        )
+
+
 @HEALTHY
 def test_healthy(lab: Lab) -> None:
     """All nodes are ready, nothing has failed, and fencing is on"""
@@ -78,6 +97,7 @@ def test_back_ends(lab: Lab, cib: Element) -> None:
         "its page",
         expected="the node's own page at its port 8080",
         command="curl http://NODE:8080/",
+        within="http",
     )
 
 
@@ -126,59 +146,42 @@ def test_proxies(lab: Lab, cib: Element) -> None:
 )
 def test_balanced(lab: Lab) -> None:
     """The virtual IP, and every HAProxy, spread the requests over all nodes"""
-    places = {"the virtual IP": lab.virtual_ip} | {node.name: node.address for node in lab}
+    found = proxies.at_every_proxy(lab, partial(proxies.require_balanced, lab))
+    with hinted(lambda: "`ss -ltnp` on that node shows where its HAProxy listens"):
+        require(not found, expected="pages of all nodes", observed=found, command="ss -ltnp")
 
-    def left_out() -> dict[str, str]:
-        found = {}
-        for name, address in places.items():
-            seen = {ask(f"http://{address}/", 2) for _ in range(3 * len(lab.nodes))}
-            if idle := [node.name for node in lab if node.name not in seen]:
-                found[f"at {name}"] = f"no page of {', '.join(idle)}"
-        return found
 
-    require_soon(
-        left_out,
-        lambda found: not found,
-        within="resource",
-        expected="pages of all nodes",
-        command=f"curl http://{lab.virtual_ip}/",
-    )
+def _require_none(lab: Lab, found: Findings, expected: str) -> None:
+    """Report the findings of a drill, and name their places unless all HAProxies have the same."""
+    observed: object = {f"at {place}": text for place, text in found.items()}
+    if len(found) == len(lab.nodes) and len(set(found.values())) == 1:
+        observed = next(iter(found.values()))
+    require(not found, expected=expected, observed=observed, command="journalctl --unit haproxy")
 
 
 @pytest.fixture(scope="module")
-def broken_page(lab: Lab) -> bool:
-    return drilled(chapter_11.break_a_page, lab, bool)
+def broken_page(lab: Lab) -> Findings:
+    return drilled(proxies.broken_pages, lab, Findings)
 
 
 @check(
     2,
-    "a plain `check` only opens a connection, and a broken Apache still accepts that",
-    "let the health check request the page; `inter` times `fall` is how long it takes",
+    "look at what the health check of each server requests, and how often, in each node's file",
+    "a plain `check` only opens a connection; `inter` times `fall` is how long a verdict takes",
     MANUAL,
     "balanced",
 )
-def test_health_check(broken_page: bool) -> None:
+def test_health_check(lab: Lab, broken_page: Findings) -> None:
     """A back end with a broken page gets no requests"""
-    require(
-        broken_page,
-        expected="only good pages, 10 s after a back end began to answer with 403",
-        observed="clients still get the error",
-        command="journalctl --unit haproxy",
-    )
-
-
-def _require_no_failure(requests: Requests) -> None:
-    require(
-        requests.sent and not requests.failed,
-        expected="every request gets a page within 2 s",
-        observed="some requests failed",
-        command="journalctl --unit haproxy",
-    )
+    if broken_page:
+        _require_loaded(lab, "haproxy")
+    expected = "only good pages, 10 s after a back end began to answer with 403"
+    _require_none(lab, broken_page, expected)
 
 
 @pytest.fixture(scope="module")
-def restarts(lab: Lab) -> Requests:
-    return drilled(chapter_11.restart_each, lab, Requests)
+def restarts(lab: Lab) -> Findings:
+    return drilled(proxies.restarted_back_ends, lab, Findings)
 
 
 @check(
@@ -188,14 +191,15 @@ def restarts(lab: Lab) -> Requests:
     MANUAL,
     "balanced",
 )
-def test_restart(restarts: Requests) -> None:
+def test_restart(lab: Lab, restarts: Findings) -> None:
     """No request fails while each back end restarts"""
-    _require_no_failure(restarts)
+    _require_loaded(lab, "haproxy")
+    _require_none(lab, restarts, NO_LOSS)
 
 
 @pytest.fixture(scope="module")
-def crashed(lab: Lab) -> Requests:
-    return drilled(chapter_11.crash_one, lab, Requests)
+def crashed(lab: Lab) -> Findings:
+    return drilled(proxies.crashed_back_end, lab, Findings)
 
 
 @check(
@@ -205,9 +209,11 @@ def crashed(lab: Lab) -> Requests:
     MANUAL,
     "balanced",
 )
-def test_crash(crashed: Requests) -> None:
+def test_crash(lab: Lab, crashed: Findings) -> None:
     """No request fails when a back end dies before it answers"""
-    _require_no_failure(crashed)
+    if crashed:
+        _require_loaded(lab, "haproxy")
+    _require_none(lab, crashed, NO_LOSS)
 
 
 @check(
@@ -229,6 +235,7 @@ def test_vrrp(lab: Lab) -> None:
         expected="keepalived runs, and starts at boot",
         command="systemctl status keepalived",
     )
+    _require_loaded(lab, "keepalived")
     require_soon(
         lambda: holder_names(other),
         lambda names: len(names) == 1 and ask(f"http://{other.virtual_ip}/", 2),
@@ -239,34 +246,34 @@ def test_vrrp(lab: Lab) -> None:
 
 
 @pytest.fixture(scope="module")
-def proxy_stopped(lab: Lab) -> dict[str, bool]:
-    return drilled(chapter_11.stop_proxy, lab, dict[str, bool])
+def proxy_stopped(lab: Lab) -> Findings:
+    return drilled(proxies.wandering_proxy, lab, Findings)
 
 
-def _require_left(left: bool, command: str) -> None:
-    expected = "another node holds the address"
-    require(left, expected=expected, observed="it stayed, or no node has it", command=command)
+def _require_left(finding: str | None, command: str) -> None:
+    expected = "the address moves to a node with HAProxy, and a client gets a page there"
+    require(not finding, expected=expected, observed=finding, command=command)
 
 
 @check(
     1,
-    "nothing ties the address to a running HAProxy",
-    "a colocation with the score INFINITY does; the address comes first in it",
+    "look at the constraints that name the address, and at `bind` in the file of that node",
+    "a colocation with the score INFINITY ties the address to HAProxy; the address comes first",
     "Pacemaker Explained, Clone Constraints",
     "balanced",
 )
-def test_with_proxy(proxy_stopped: dict[str, bool]) -> None:
+def test_with_proxy(proxy_stopped: Findings) -> None:
     """The virtual IP leaves a node without HAProxy"""
-    _require_left(proxy_stopped["pacemaker"], "crm configure show type:colocation")
+    _require_left(proxy_stopped.get("pacemaker"), "crm configure show type:colocation")
 
 
 @check(
     1,
-    "keepalived knows nothing of HAProxy, unless a test tells it",
+    "keepalived's journal on that node shows the results of its script, and the states it chose",
     "the instance must name the script in its section track_script; restart after a change",
     "keepalived.conf(5)",
     "vrrp",
 )
-def test_follows(proxy_stopped: dict[str, bool]) -> None:
+def test_follows(proxy_stopped: Findings) -> None:
     """Keepalived's address leaves a node without HAProxy"""
-    _require_left(proxy_stopped["keepalived"], "journalctl --unit keepalived")
+    _require_left(proxy_stopped.get("keepalived"), "journalctl --unit keepalived")

@@ -1,5 +1,7 @@
 """Chapter 11: mistakes with clones, HAProxy and keepalived."""
 
+from contextlib import contextmanager
+
 from tests.mutants import alternative, edited, everywhere, mutant, spare
 from tests.mutants.pacemaker import configured
 
@@ -32,6 +34,7 @@ def a_typo_that_waits_for_a_restart(lab):
     """One node's file has a misspelt keyword, which its running HAProxy has not read."""
     with edited([spare(lab)], HAPROXY, "s/balance roundrobin/balanse roundrobin/"):
         yield
+    everywhere(lab, "systemctl reload haproxy")  # the restored file is newer than the daemon
 
 
 @mutant("11/proxies", AFTER_PROXIES)
@@ -89,6 +92,64 @@ def an_address_without_a_proxy(lab):
 def a_script_that_nobody_tracks(lab):
     """Keepalived has the test, and the instance does not use it."""
     with edited(lab.nodes, KEEPALIVED, "/track_script/,/}/d", "systemctl restart keepalived"):
+        yield
+
+
+@mutant("11/health_check")
+def a_spare_that_does_not_check_one_server(lab):
+    """The file of a node without the address has no health check for the first server."""
+    with haproxy_with([spare(lab)], f"/server {lab[1].address} /s/$/ no-check/"):
+        yield
+
+
+@mutant("11/crash")
+def a_spare_that_repeats_no_request(lab):
+    """A node without the address lacks `retry-on`."""
+    with haproxy_with([spare(lab)], "/retry-on/d"):
+        yield
+
+
+@mutant("11/restart")
+def retries_until_the_next_start(lab):
+    """One node's file has lost its retries, and its running HAProxy still has them."""
+    with edited([spare(lab)], HAPROXY, "s/retries 3/retries 0/"):
+        yield
+    everywhere(lab, "systemctl reload haproxy")
+
+
+@mutant("11/vrrp", "11/follows")
+def another_router_id_after_the_next_start(lab):
+    """One node's file has another virtual_router_id, which its keepalived has not read."""
+    with edited([lab[1]], KEEPALIVED, "s/virtual_router_id 51/virtual_router_id 52/"):
+        yield
+    lab[1].check_output("systemctl reload keepalived")
+
+
+@mutant("11/follows")
+def a_spare_whose_script_always_fails(lab):
+    """A node without keepalived's address tests for a misspelt program, so it never takes over."""
+    address = f"{lab.settings.names['PREFIX']}.200"
+    node = next(node for node in lab if address not in node.seen_addresses)
+    with edited(
+        [node], KEEPALIVED, "s/pidof haproxy/pidof haprox/", "systemctl restart keepalived"
+    ):
+        yield
+
+
+@contextmanager
+def nonlocal_bind(lab):
+    """Programs may bind an address that their node does not hold, also after a boot."""
+    path = "/etc/sysctl.d/nonlocal.conf"
+    everywhere(lab, f"echo net.ipv4.ip_nonlocal_bind=1 > {path}; sysctl --load {path}")
+    yield
+    everywhere(lab, f"rm {path}; sysctl net.ipv4.ip_nonlocal_bind=0")
+
+
+@alternative
+def haproxy_at_the_virtual_addresses_only(lab):
+    """HAProxy binds the two virtual addresses, and not those of its node."""
+    script = f"s/bind :80/bind {lab.virtual_ip}:80,{lab.settings.names['PREFIX']}.200:80/"
+    with nonlocal_bind(lab), haproxy_with(lab.nodes, script):
         yield
 
 
