@@ -34,6 +34,9 @@ FILES = (
 )
 #: The drills of the chapters have left lines that would mislead.
 EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
+#: A slow boot of kept disks ends with a restart of corosync (`halab.course.checkpoints`). If
+#: pacemaker's controller is still starting then, it dumps core. That must not count as a cause.
+NO_CORES = "rm -f /var/lib/pacemaker/cores/core*"
 MOVE = """crm_resource --move --resource WebSite --node %s
 crm_resource --wait; crm_resource --clear --resource WebSite"""
 IN_JOURNAL = "journalctl --quiet | grep -E -m 2 -e %s"
@@ -44,11 +47,11 @@ NO = ("false", "no", "off", "n", "0")
 
 
 def prepare(lab: Lab, after: str, active: Node) -> None:
-    """Let this node serve, and empty the logs. An optional chapter keeps its roles."""
+    """Let this node serve, and remove old logs and cores. An optional chapter keeps its roles."""
     if not _course.records()[after].optional and until.held(lab) != active.name:
         active.check_output(MOVE, active.name)
         until.held(lab, by=active)
-    lab.each(lambda node: node.check_output(EMPTY_LOGS))
+    lab.each(lambda node: node.check_output(f"{NO_CORES}; {EMPTY_LOGS}"))
 
 
 def logged(lab: Lab, pattern: str) -> list[str]:

@@ -267,6 +267,16 @@ def test_an_incident_begins_on_the_drawn_node_with_empty_logs(
         subprocess.run(["bash", "-n"], input="\n".join(node.commands), text=True, check=True)
 
 
+def test_a_core_file_from_the_boot_is_gone_before_the_fault(lab, tmp_path):
+    cores = tmp_path / "var/lib/pacemaker/cores"
+    cores.mkdir(parents=True)
+    (cores / "core").touch()
+    outcome.prepare(lab, FURTHER, lab[1])
+    command = lab[1].commands[-1].replace(" /var/", f" {tmp_path}/var/")
+    subprocess.run(["bash", "-c", f"journalctl() {{ :; }}; {command}"], check=True)
+    assert not list(cores.iterdir())
+
+
 def test_a_line_that_all_nodes_log_is_shown_once_and_files_come_second(lab):
     change = "pacemaker-based: ++ /cib/configuration/constraints: <rsc_location id='ban'/>"
     lab[1].answers = False
