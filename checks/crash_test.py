@@ -6,22 +6,24 @@ from contextlib import contextmanager, suppress
 
 from halab.cluster import pacemaker
 from halab.core.errors import DeadlinePassed, HalabError, StudentError
-from halab.core.timeouts import eventually
+from halab.core.timeouts import WAITS, eventually
 from halab.grading import settled
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: A transient attribute: the student's configuration stays as it is (crm_attribute(8)).
 STANDBY = "crm_attribute --node %s --name standby --lifetime reboot"
-#: Seconds that each step may take on a busy machine.
+#: Seconds that a wait takes at most, unless it names its own limit.
 STEP = 45
 #: Seconds before we ask whether the cluster has settled. That takes the nodes' processors.
 PATIENCE = 12
 
 
-def happens(state: Callable[[], object], within: float = STEP) -> bool:
+def happens(
+    state: Callable[[], object], within: str | float = STEP, *, patience: float = PATIENCE
+) -> bool:
     """Wait for a state, until the cluster has settled without it at the latest."""
-    judge, patient_until = settled.judge(), time.monotonic() + PATIENCE
+    judge, patient_until = settled.judge(), time.monotonic() + patience
 
     def hopeless(answer: object) -> bool:
         return bool(judge and time.monotonic() > patient_until and judge(answer))
@@ -65,14 +67,14 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
 
     try:
         with steered(lab, victim, heir):
-            happens(lambda: pacemaker.idle(heir))
+            happens(lambda: pacemaker.idle(heir), "resource")
             victim.check_output("killall -KILL corosync")
             victim.close()
-            if not happens(fenced, STEP / 2):
+            if not happens(fenced, "membership"):
                 return f"when {victim.name} crashed, it was not fenced"
-            if not happens(lambda: serves(heir)):
+            if not happens(lambda: serves(heir), "failover"):
                 return f"when {victim.name} crashed, {heir.name} did not take over"
-        if not happens(lambda: victim.answers and all_ready(lab)):
+        if not happens(lambda: victim.answers and all_ready(lab), "election"):
             return f"after its reboot, {victim.name} did not return as a node that can serve"
         return ""
     finally:
@@ -84,12 +86,12 @@ def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
     if not unless:
         victim.power_off()
         with suppress(HalabError):
-            peer.run("stonith_admin --confirm %s", victim.name, timeout=10)
+            peer.run("stonith_admin --confirm %s", victim.name, timeout=WAITS["fact"])
     with suppress(HalabError):  # the device may start it at this moment
         victim.start()
     with suppress(HalabError):
         victim.wait_for_ssh()
-        victim.run("systemctl is-system-running --wait", timeout=STEP)
+        victim.run("systemctl is-system-running --wait", timeout=WAITS["boot"])
 
 
 def crash_each(lab: Lab, serves: Callable[[Node], bool]) -> str:

@@ -162,13 +162,17 @@ def hint(lab: Lab) -> None:
 
 
 @incident.command()
-@click.option("--explain", is_flag=True, help="say all that the check saw, even the cause")
+@click.option("--explain", is_flag=True, help="show the last result in full, even the cause")
 @stay
 @inside
 def check(lab: Lab, explain: bool, stay: bool) -> None:
     """Test your repair. This crashes each node once, and takes a minute or two."""
     with _alone(lab):
-        if record.current(lab.settings.paths):
+        attempt = record.current(lab.settings.paths)
+        if attempt and attempt.result and explain:
+            click.echo(f"Your last check said:\n{attempt.result.verdicts}\n")
+            click.echo("getting the details; nodes crash only if halab sees a change since then")
+        elif attempt:
             click.echo("checking; if the service is back, nodes crash for about two minutes")
         click.echo(_ask(lab, "explain" if explain else "check"))
         if not stay:

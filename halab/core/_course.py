@@ -37,6 +37,17 @@ class Form(BaseModel):
     note: str = ""
 
 
+class AfterIncident(BaseModel):
+    """What must hold when an incident is solved. docs/incidents.md explains each field."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    checks: tuple[Word, ...] | Literal["all"] = ()
+    resources: tuple[Word, ...] = ()
+    units: tuple[Word, ...] = ()
+    fencing: bool = False
+
+
 class Record(BaseModel):
     """What halab needs to know about a chapter. docs/chapters.md explains each field."""
 
@@ -61,6 +72,7 @@ class Record(BaseModel):
     evidence: tuple[NodePath, ...] = ()
     shortcuts: tuple[str, ...] = ()
     renamed: dict[str, str] = {}
+    incident: AfterIncident = AfterIncident()
     pcs: tuple[Form, ...] = ()
     pcs_names: dict[str, tuple[str, ...]] = {}
 

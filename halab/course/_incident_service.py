@@ -22,7 +22,7 @@ from halab.course._incident_files import COMMON, Incident, filled, find
 from halab.grading import service, settled
 from halab.host import _saved
 from halab.lab import _incident_record as record
-from halab.lab._incident_record import Attempt
+from halab.lab._incident_record import Attempt, Result
 from halab.lab.lab import Lab, current
 
 
@@ -56,10 +56,12 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
 
     eventually(shows, within="resource", every=0.3, what=f"the symptom of {incident.name} shows")
     settled._let_transition_end(third)
+    broken = outcome().setup(lab)
     with record.changing(lab.settings.paths) as found:
         found[:] = [one for one in found if one.name != incident.name]
         watched = not _course.records()[incident.after].optional
         found.append(Attempt(name=incident.name, seed=seed, started=started, watched=watched))
+        found[-1].broken = broken
     return ticket(lab, incident, found[-1])
 
 
@@ -79,21 +81,59 @@ def hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
 
 
 def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = False) -> str:
-    """Return the verdicts if all are good. Raises StudentError with them otherwise."""
+    """Return the verdicts if all are good. Raises StudentError with them otherwise.
+
+    `explain` adds their details. If the last result still holds, it gives only the details of that.
+    Raises LabError if there is no verdict.
+    """
+    result, parts = attempt.result, [f"{incident.name} is not solved yet"]
+    # A hand-in cannot ask again, and a repair may escape the quick look.
+    may_reuse = explain and not _saved.confined(lab.settings.paths).exists()
+    if not (may_reuse and result and result.state == outcome().state(lab, incident.after)):
+        solved, verdicts, details = _judge(lab, incident, attempt)
+        if solved:
+            _close(lab, incident, solved=True)
+            return f"{verdicts}\n\n{incident.name} is solved. `halab incident debrief` explains it."
+        state = outcome().state(lab, incident.after)
+        result = Result(verdicts=verdicts, details=details, state=state)
+        _keep(lab, result)
+        parts.append(verdicts)
+    fix = "repair it, and check again; `halab incident hint` and `check --explain` say more"
+    if explain:
+        fix = "repair it, and run `halab incident check`; `halab incident hint` says more"
+        parts.append(_details(lab, incident, result))
+    raise StudentError("\n".join(parts), fix=fix)
+
+
+def _judge(lab: Lab, incident: Incident, attempt: Attempt) -> tuple[bool, str, str | None]:
+    """Whether it is solved, the verdicts, and their details. Only a verdict counts as a check."""
     began, logged = time.time(), attempt.logged or _logged(lab, incident, attempt)
+    untouched = attempt.broken == outcome().setup(lab)
     with record.changing(lab.settings.paths) as found:
-        found[-1].checks.append(began)
-        found[-1].logged, found[-1].checking = logged, True
+        found[-1].logged, found[-1].checking, found[-1].result = logged, True, None
     try:
-        solved, verdicts = outcome().judge(lab, incident.after, explain=explain)
+        verdict = outcome().judge(lab, incident.after, untouched=untouched)
     finally:
         with record.changing(lab.settings.paths) as found:
             found[-1].checking = False
-    if not solved:
-        fix = "repair it, and check again; `halab incident hint` and `check --explain` say more"
-        raise StudentError(f"{incident.name} is not solved yet\n{verdicts}", fix=fix)
-    _close(lab, incident, solved=True)
-    return f"{verdicts}\n\n{incident.name} is solved. `halab incident debrief` explains it."
+    with record.changing(lab.settings.paths) as found:
+        found[-1].checks.append(began)
+    return verdict
+
+
+def _keep(lab: Lab, result: Result) -> None:
+    with record.changing(lab.settings.paths) as found:
+        found[-1].result = result
+
+
+def _details(lab: Lab, incident: Incident, result: Result) -> str:
+    """A quick verdict has no details yet. Looking for them crashes no node."""
+    if result.details is None:
+        result.details = outcome().explain(incident.after)
+        _keep(lab, result)
+    if not result.details:
+        return "\nThe checks of the chapters add nothing to this."
+    return f"\nWhat the checks of the chapters say:\n{textwrap.indent(result.details, '  ')}"
 
 
 def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:

@@ -3,9 +3,13 @@
 The incident's cluster stays in the lab until `leave`.
 """
 
+from contextlib import suppress
+
 from halab.core.errors import LabError, StudentError, UsageError
+from halab.core.settings import load
 from halab.course import questions
 from halab.course.begin import _halab
+from halab.host import _saved
 
 __all__ = ["check", "debrief", "give_up", "hint", "leave", "start"]
 
@@ -23,12 +27,22 @@ def hint() -> None:
 
 
 def check(*, explain: bool = False) -> None:
-    """Test your repair. Raises StudentError if it falls short, except in a batch run."""
-    try:
-        _run("check", "--stay", *(["--explain"] if explain else []))
-    except StudentError:
-        if questions._interactive():
-            raise
+    """Test your repair. Raises StudentError if it falls short, except in a batch run.
+
+    `explain` shows the last result with all its details, if the cluster is as it was then. Raises
+    LabError if the check could not observe the cluster.
+    """
+    words = ["check", "--stay", *(["--explain"] if explain else [])]
+    if questions._interactive():
+        _run(*words)
+        return
+    # An error would end a hand-in's notebook, and cost the points of its other incidents, too.
+    hand_in = _saved.confined(load().paths).exists()
+    with suppress(StudentError, *([LabError] if hand_in else [])):
+        try:
+            _run(*words)
+        except LabError:  # nobody is there to ask again
+            _run(*words)
 
 
 def give_up() -> None:

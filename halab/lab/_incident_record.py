@@ -20,6 +20,15 @@ from halab.host import _saved
 MOST_CHANGES = 500
 
 
+class Result(BaseModel):
+    """The verdicts of a check that failed, and the state of the cluster for which they hold."""
+
+    verdicts: str
+    state: str
+    #: They may name the cause. None: no check has looked for it yet.
+    details: str | None = None
+
+
 class Attempt(BaseModel):
     """The last attempt at one incident. Times are in seconds since 1970."""
 
@@ -38,6 +47,10 @@ class Attempt(BaseModel):
     watched: bool = True
     logged: list[str] = []
     debriefing: str = ""
+    #: A digest of the setup as the fault left it.
+    broken: str = ""
+    #: What the last check said, unless it ended without a verdict.
+    result: Result | None = None
 
 
 def attempts(paths: LabPaths) -> list[Attempt]:

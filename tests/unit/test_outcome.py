@@ -10,8 +10,9 @@ from lxml import etree
 from halab.cluster.pacemaker import Status
 from halab.core import _course
 from halab.core.command import quote
-from halab.core.errors import HalabError
+from halab.core.errors import HalabError, LabError
 from halab.core.paths import CHECKS
+from halab.core.timeouts import CHECK_WAITS, WAITS, seconds
 from halab.grading.report import Chapter, Check, Report
 from tests.unit.classes.facts import FACTS
 
@@ -25,14 +26,16 @@ class Node:
     def __init__(self, lab, name):
         self.lab, self.name = lab, name
         self.commands, self.answers, self.apache = [], True, False
-        self.journal, self.files = [], []
+        self.journal, self.files, self.changed = [], [], "100.0"
 
     def run(self, command, *arguments):
         if not self.answers:
             raise HalabError(f"{self.name} does not answer")
         self.commands.append(quote(command, *arguments))
-        if command == "systemctl is-active apache2":
+        if self.commands[-1] == "systemctl is-active apache2":
             return SimpleNamespace(ok=self.apache)
+        if command == outcome.LAST_CHANGE:
+            return SimpleNamespace(stdout=self.changed)
         lines = {outcome.IN_JOURNAL: self.journal, outcome.IN_FILES: self.files}.get(command, [])
         return SimpleNamespace(stdout="\n".join(lines))
 
@@ -52,6 +55,8 @@ class Cluster:
         self.resources = {"ClusterIP": "ocf", "WebSite": "ocf", "Fence": "stonith"}
         self.crash = lambda: ""
         self.crashes, self.verdicts, self.checked = 0, {}, []
+        self.messages, self.looks, self.waits = {}, [], []
+        self.load, self.at_work = 0.5, False
 
     def __iter__(self):
         return iter(self.nodes)
@@ -60,7 +65,7 @@ class Cluster:
         return self.nodes[number - 1]
 
     def each(self, do):
-        return [do(node) for node in self]
+        return {node.name: do(node) for node in self}
 
     def holder(self):
         return self.holds
@@ -79,17 +84,35 @@ class Cluster:
         self.crashes += 1
         return self.crash()
 
+    def digest(self, node):
+        node.run("cibadmin --query")
+        return repr(self.options)
+
+    def happens(self, state, within, patience=None):
+        self.waits.append((within, patience))
+        return bool(state())
+
     def run_checks(self, names, path, *, only=(), separately=False):
-        """As `runner.run`, which adds to the report that is at `path`."""
+        """As `runner.run`. The first chapter has the checks in `verdicts`.
+
+        A list has the verdicts of one run after the other; its last one stays.
+        """
         self.checked += only or names
-        checks = [
-            Check(id=f"{names[0]}/x", title=title, verdict=verdict, message=f"why {title}")
-            for title, verdict in self.verdicts.items()
-        ]
+        checks = []
+        for title, verdict in self.verdicts.items():
+            name = f"{names[0]}/{title}"
+            if only and name not in only:
+                continue
+            if isinstance(verdict, list):
+                verdict = verdict.pop(0) if len(verdict) > 1 else verdict[0]
+            self.looks.append((title, seconds(CHECK_WAITS)))
+            message = self.messages.get(title, f"why {title}")
+            checks.append(Check(id=name, title=title, verdict=verdict, message=message))
         return Report(schema=1, lab=FACTS, chapters=[Chapter(name=names[0], checks=checks)])
 
-    def judge(self, after=BASIC, explain=False):
-        return outcome.judge(self, after, explain=explain)
+    def judge(self, after=BASIC, untouched=False):
+        solved, text, self.details = outcome.judge(self, after, untouched=untouched)
+        return solved, text
 
 
 @pytest.fixture
@@ -97,7 +120,11 @@ def lab(monkeypatch):
     made = Cluster()
     monkeypatch.setattr(outcome, "ask", lambda url, timeout: made.page)
     monkeypatch.setattr(outcome, "all_ready", lambda lab: made.ready)
-    monkeypatch.setattr(outcome, "happens", lambda state, within: bool(state()))
+    monkeypatch.setattr(outcome, "happens", made.happens)
+    monkeypatch.setattr(outcome.os, "getloadavg", lambda: (made.load, 0, 0))
+    monkeypatch.setattr(outcome.os, "cpu_count", lambda: 2)
+    monkeypatch.setattr(outcome.settled, "views", lambda lab: None if made.at_work else {})
+    monkeypatch.setattr(outcome.pacemaker, "digest", made.digest)
     monkeypatch.setattr(outcome, "crash_each", made.crash_each)
     monkeypatch.setattr(outcome.pacemaker, "cib", made.cib)
     monkeypatch.setattr(outcome.pacemaker, "status", made.status_on)
@@ -199,7 +226,7 @@ def test_other_safe_settings_cost_nothing(lab, change):
 def test_apache_outside_the_cluster_is_found_on_any_node(lab):
     lab[3].apache = True
     solved, text = lab.judge()
-    assert not solved and "systemd runs Apache on three" in text
+    assert not solved and "systemd runs apache2 on three" in text
 
 
 def test_only_a_further_chapter_may_lack_the_web_site(lab):
@@ -213,25 +240,63 @@ def test_only_a_further_chapter_may_lack_the_web_site(lab):
 
 
 @pytest.mark.parametrize("after", [BASIC, FURTHER])
-@pytest.mark.parametrize("explain", [False, True])
-def test_a_failed_check_prevents_solved_and_is_named_only_on_request(lab, after, explain):
-    lab.verdicts = {"the cause": "failed", "its consequence": "skipped"}
-    solved, text = lab.judge(after, explain)
-    assert not solved and words(text)[-1] == "failed"
-    assert ("why the cause" in text) == explain and "its consequence" not in text
+def test_a_failed_check_prevents_solved_and_is_named_only_in_the_details(lab, after):
+    lab.verdicts = {"the cause": "failed", "its consequence": "skipped", "broken": "error"}
+    solved, text = lab.judge(after)
+    assert not solved and words(text)[-1] == "failed" and "why" not in text
+    assert lab.details == "the cause\n  why the cause"
 
 
 @pytest.mark.parametrize("after", [BASIC, FURTHER])
-def test_a_check_that_could_not_look_is_no_pass(lab, after):
-    lab.verdicts = {"blind": "skipped"}
-    assert not lab.judge(after)[0]
-
-
-@pytest.mark.parametrize("after", [BASIC, FURTHER])
-def test_a_broken_check_is_not_blamed_on_the_student(lab, after):
-    lab.verdicts = {"broken": "error"}
-    with pytest.raises(HalabError, match="has no verdict"):
+@pytest.mark.parametrize("verdict", ["skipped", "error"])
+def test_a_check_that_could_not_look_is_no_pass_and_blames_nobody(lab, after, verdict):
+    lab.verdicts = {"blind": verdict}
+    with pytest.raises(LabError, match="blind has no verdict: why blind"):
         lab.judge(after)
+
+
+@pytest.mark.parametrize("first", ["failed", "skipped", "error"])
+def test_a_check_that_was_short_of_time_runs_again_with_full_waits(lab, first):
+    lab.verdicts = {"fine": "passed", "slow": [first, "passed"]}
+    assert lab.judge()[0]
+    assert lab.looks == [("fine", CHECK_WAITS), ("slow", CHECK_WAITS), ("slow", 1)]
+    assert seconds(1) == 1
+
+
+def test_a_check_that_needed_a_slow_one_still_finds_the_cause(lab):
+    lab.verdicts = {"slow": ["failed", "passed"], "the cause": ["skipped", "failed"]}
+    assert not lab.judge()[0] and lab.details == "the cause\n  why the cause"
+
+
+@pytest.mark.parametrize(("load", "solved"), [(1, False), (20, True)])
+def test_a_failed_drill_is_repeated_only_under_load_and_with_the_same_limits(lab, load, solved):
+    lab.verdicts, lab.load = {"drill": ["failed", "passed"]}, load
+    assert lab.judge(FURTHER)[0] is solved
+    assert {scale for _, scale in lab.looks} == {CHECK_WAITS}
+
+
+def test_no_finding_is_told_twice(lab):
+    lab.verdicts = {"address": "failed", "Apache": "failed", "other": "failed"}
+    lab.messages = {"address": "a ban", "Apache": "a ban"}
+    assert outcome.explain(BASIC) == "address\n  a ban\nother\n  why other"
+    shared = [
+        Check(id=f"{name}/ready", title="ready", verdict="failed", message=name) for name in "ab"
+    ]
+    assert outcome._told(shared) == "ready\n  a"
+
+
+def test_a_crash_that_failed_keeps_its_details(lab):
+    lab.crash, lab.verdicts = lambda: "two was not fenced", {"the map": "failed"}
+    assert not lab.judge()[0] and "why the map" in lab.details
+
+
+def test_the_verdict_on_a_crash_stands_if_the_checks_break(lab, monkeypatch):
+    def broken(*words, **options):
+        raise LabError("the checks did not run to the end")
+
+    lab.crash = lambda: "two was not fenced"
+    monkeypatch.setattr(outcome.runner, "run", broken)
+    assert "two was not fenced" in lab.judge()[1] and lab.details is None
 
 
 def test_a_further_chapter_is_judged_by_its_own_checks_alone(lab):
@@ -248,6 +313,102 @@ def test_each_quiet_check_exists(lab):
         chapter, _, check = name.partition("/")
         text = (CHECKS / f"test_{chapter.replace('-', '_')}.py").read_text()
         assert not check or f"def test_{check}(" in text
+
+
+# -- time and load --------------------------------------------------------------------------------
+
+
+def test_a_service_that_is_down_gets_its_verdict_without_any_check(lab):
+    lab.page = None
+    assert not lab.judge(untouched=True)[0]
+    assert (lab.waits, lab.checked, lab.details) == ([("http", 0)], [], None)
+
+
+def test_a_repair_has_more_time_to_work(lab):
+    lab.page = None
+    lab.judge()
+    ((within, patience),) = lab.waits
+    assert WAITS[within] > WAITS["http"] and patience > 0
+
+
+def test_a_hidden_fault_that_nobody_touched_is_found_without_a_crash(lab):
+    lab.verdicts = {"the cause": "failed"}
+    solved, text = lab.judge(untouched=True)
+    assert not solved and words(text) == ["passed", "passed", "failed"] and "took over" not in text
+    assert lab.crashes == 0 and "why the cause" in lab.details
+
+
+def test_a_repair_that_changed_no_file_is_tested_in_full(lab):
+    assert lab.judge(untouched=True)[0] and lab.crashes == 1
+
+
+def test_a_crash_that_fails_on_an_overloaded_machine_blames_nobody(lab):
+    lab.crash, lab.load = lambda: "two did not return", 20
+    with pytest.raises(LabError, match="overloaded: two did not return"):
+        lab.judge()
+
+
+def test_a_cluster_that_is_still_at_work_on_an_overloaded_machine_has_no_verdict(lab):
+    lab.ready, lab.at_work, lab.load = False, True, 20
+    with pytest.raises(LabError, match="overloaded"):
+        lab.judge()
+
+
+@pytest.mark.parametrize(("load", "at_work"), [(20, False), (1, True)])
+def test_load_excuses_no_cluster_that_has_settled_and_nothing_else_does(lab, load, at_work):
+    lab.page, lab.at_work, lab.load = None, at_work, load
+    assert words(lab.judge()[1])[0] == "failed"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda lab: vars(lab[3]).update(changed="200.0"),
+        lambda lab: vars(lab[2]).update(answers=False),
+        lambda lab: lab.options.update(x="y"),
+    ],
+)
+def test_the_setup_changes_with_a_file_a_node_or_the_configuration(lab, change):
+    before = outcome.setup(lab)
+    assert outcome.setup(lab) == before
+    change(lab)
+    assert outcome.setup(lab) != before
+
+
+def test_a_cleanup_changes_the_state_but_not_the_setup(lab):
+    before = outcome.setup(lab), outcome.state(lab, BASIC)
+    lab.status = replace(HEALTHY, failures=("WebSite",))
+    assert outcome.setup(lab) == before[0] and outcome.state(lab, BASIC) != before[1]
+
+
+# -- the records of the chapters ------------------------------------------------------------------
+
+
+def own_chapter(folder, monkeypatch, record):
+    (folder / "50-mail.ipynb").touch()
+    (folder / "50-mail.toml").write_text(record)
+    monkeypatch.setattr(_course, "own_folders", lambda: [folder])
+    return "50-mail"
+
+
+def test_a_teachers_record_says_what_must_hold(lab, tmp_path, monkeypatch):
+    record = """after = "07-fencing"
+        rebuilds = true
+        resources = ["Mail"]
+        incident = { resources = [], units = [] }"""
+    chapter = own_chapter(tmp_path, monkeypatch, record)
+    lab.resources, lab[1].apache = {"Fence": "stonith"}, True
+    assert "seen: the resource Mail is gone\n" in lab.judge(chapter)[1]
+    lab.resources["Mail"] = "ocf"
+    assert lab.judge(chapter)[0]
+    lab.options = {"stonith-enabled": "false"}
+    assert "fencing is off" in lab.judge(chapter)[1]
+
+
+def test_an_early_chapter_is_not_asked_for_the_results_of_later_ones(lab):
+    lab.resources, lab.options = {"ClusterIP": "ocf"}, {"stonith-enabled": "false"}
+    assert lab.judge("04-virtual-ip")[0]
+    assert (lab.checked, lab.crashes) == (["04-virtual-ip"], 0)
 
 
 # -- before and after -----------------------------------------------------------------------------

@@ -11,13 +11,14 @@ from types import SimpleNamespace
 import nbformat
 import pytest
 
+from halab.cli import _incident as command
 from halab.core import _course
-from halab.core.errors import StudentError, UsageError
+from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.paths import CHECKS, NOTEBOOKS, LabPaths
 from halab.core.settings import Settings
 from halab.course import _incident_files as files
 from halab.course import _incident_service as service
-from halab.course import chain, exercises
+from halab.course import chain, exercises, incident
 from halab.course.variant import Variant
 from halab.host import _saved
 from halab.lab import _incident_record as record
@@ -205,11 +206,144 @@ def test_a_hand_in_that_gives_up_finds_the_repair_nowhere(opened, settings):
     assert (attempt.state, attempt.debriefing) == ("abandoned", "")
 
 
+class Course:
+    """Stands for checks/outcome.py, and notes what it was asked for."""
+
+    def __init__(self):
+        self.verdict, self.now, self.asked = (False, "the verdicts", "the cause"), "broken", []
+
+    def setup(self, lab):
+        return self.now
+
+    def state(self, lab, after):
+        return self.now
+
+    def judge(self, lab, after, untouched):
+        self.asked.append("untouched" if untouched else "judge")
+        if isinstance(self.verdict, Exception):
+            raise self.verdict
+        return self.verdict
+
+    def explain(self, after):
+        self.asked.append("explain")
+        return "a late cause"
+
+
+@pytest.fixture
+def course(opened, monkeypatch):
+    made = Course()
+    monkeypatch.setattr(service, "outcome", lambda: made)
+    return made
+
+
+def refusal(action):
+    with pytest.raises(StudentError) as refused:
+        service.answer(action, "", "0")
+    return str(refused.value)
+
+
 @pytest.mark.parametrize(("solved", "state"), [(True, "solved"), (False, "open")])
-def test_only_a_good_verdict_closes_an_incident(opened, settings, monkeypatch, solved, state):
-    course = SimpleNamespace(judge=lambda lab, after, explain: (solved, "the verdicts"))
-    monkeypatch.setattr(service, "outcome", lambda: course)
+def test_only_a_good_verdict_closes_an_incident(course, settings, solved, state):
+    course.verdict = solved, "the verdicts", ""
     with nullcontext() if solved else pytest.raises(StudentError, match="the verdicts"):
         service.answer("check", "", "0")
     (attempt,) = record.attempts(settings.paths)
     assert (attempt.state, attempt.checking, len(attempt.checks)) == (state, False, 1)
+
+
+def test_explain_shows_the_kept_details_and_checks_nothing(course, settings):
+    plain, explained = refusal("check"), refusal("explain")
+    assert "the cause" not in plain and "--explain" in plain
+    assert explained.count("the cause") == 1 and "--explain" not in explained
+    assert course.asked == ["judge"] and len(record.current(settings.paths).checks) == 1
+
+
+def test_the_command_shows_the_last_verdicts_before_it_asks_for_details(
+    course, settings, monkeypatch, capsys
+):
+    def ask(lab, action):
+        print("asked")
+        return service.answer(action, "", "0")
+
+    refusal("check")
+    monkeypatch.setattr(command, "_alone", lambda lab: nullcontext())
+    monkeypatch.setattr(command, "_ask", ask)
+    with pytest.raises(StudentError, match="the cause") as refused:
+        command.check.callback.__wrapped__(service.current(), explain=True, stay=False)
+    assert re.search("the verdicts.*asked", capsys.readouterr().out, re.S)
+    assert "the verdicts" not in str(refused.value)
+
+
+def test_a_quick_verdict_gets_its_details_once(course):
+    course.verdict = False, "the verdicts", None
+    refusal("check")
+    assert course.asked == ["judge"]
+    assert "a late cause" in refusal("explain") and "a late cause" in refusal("explain")
+    assert course.asked == ["judge", "explain"]
+
+
+def test_explain_without_an_earlier_check_gives_verdicts_and_details(course):
+    assert re.search("the verdicts.*the cause", refusal("explain"), re.S)
+
+
+@pytest.mark.parametrize("why", ["changed", "hand-in"])
+def test_explain_tests_a_repair_that_came_after_the_last_check(course, settings, why):
+    refusal("check")
+    course.verdict = True, "all is well", ""
+    if why == "changed":
+        course.now = "repaired"
+    else:
+        _saved.confined(settings.paths).touch()
+    assert "odesa is solved" in service.answer("explain", "", "0")
+
+
+def test_the_course_learns_whether_the_setup_is_as_the_fault_left_it(course, settings):
+    with record.changing(settings.paths) as found:
+        found[-1].broken = course.now
+    refusal("check")
+    course.now = "changed"
+    refusal("check")
+    assert course.asked == ["untouched", "judge"]
+
+
+def test_a_check_without_a_verdict_is_neither_a_failure_nor_a_pass(course, settings):
+    refusal("check")
+    course.verdict = LabError("overloaded")
+    with pytest.raises(LabError):
+        service.answer("check", "", "0")
+    attempt = record.current(settings.paths)
+    assert (len(attempt.checks), attempt.checking, attempt.result) == (1, False, None)
+
+
+def test_an_attempt_of_797b6cf_goes_on(course, settings):
+    old = {"name": "odesa", "seed": 1, "state": "open", "started": 5.0, "hints": 2}
+    old |= {"checks": [9.0], "served": [[6.0, None]], "checking": False, "watched": True}
+    old |= {"logged": ["a line"], "debriefing": ""}
+    (settings.paths.records / "incidents.json").write_text(json.dumps([old]))
+    assert "the cause" in refusal("explain") and course.asked == ["judge"]
+    attempt = record.current(settings.paths)
+    assert (attempt.hints, attempt.checks[0], attempt.served) == (2, 9, [(6, None)])
+
+
+@pytest.mark.parametrize(
+    ("person", "hand_in", "statuses", "error"),
+    [
+        (True, False, [1], StudentError),
+        (True, False, [3], LabError),
+        (False, False, [1], None),
+        (False, False, [3, 0], None),
+        (False, False, [3, 3], LabError),
+        (False, True, [3, 3], None),
+    ],
+)
+def test_a_batch_run_asks_again_for_a_missing_verdict(
+    opened, settings, monkeypatch, person, hand_in, statuses, error
+):
+    left = list(statuses)
+    monkeypatch.setattr(incident, "_halab", lambda *words: left.pop(0))
+    monkeypatch.setattr(incident.questions, "_interactive", lambda: person)
+    if hand_in:
+        _saved.confined(settings.paths).touch()
+    with pytest.raises(error) if error else nullcontext():
+        incident.check()
+    assert not left
