@@ -82,8 +82,8 @@ on the same two cores meanwhile.
 
 Each first download also fetches Debian's lists of packages.
 
-`halab run --from 08 --to 13` took 832 s in three labs side by side, and 1427 s in turn with halab
-0.2.0. That is one pair on two idle cores, from saved disks, with the same verdicts. Chapter 08 is
+`halab run --from 08 --to 13` took 832 s in three labs side by side, and 1427 s in turn at commit
+797b6cf. That is one pair on two idle cores, from saved disks, with the same verdicts. Chapter 08 is
 the longest branch, and decides the time.
 
 ## Whole classes
