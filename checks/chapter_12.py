@@ -41,6 +41,7 @@ if %s; then cp -p {DATA}/postgresql.auto.conf {DATA}.new/ || true; fi
 runuser -u postgres -- touch {DATA}.new/standby.signal
 rm -rf {DATA}; mv {DATA}.new {DATA}
 systemctl start pacemaker"""
+SLOTS = "select slot_name from pg_replication_slots where slot_type = 'physical' and not temporary"
 #: Seconds for which the standbys get nothing before the power cut.
 BEHIND = 2
 #: Seconds in which the client must be able to write again.
@@ -237,11 +238,15 @@ def crash_and_rejoin(lab: Lab) -> Rows:
     with suppress(HalabError):
         until_whole(lab)
     old = primary(lab)
+    slots = query(old.address, SLOTS)
     rows = crash(old, patience="fact")  # on a busy machine, every write may take a second
     with suppress(HalabError):
         if old.name in missing(lab):
             _copy(old, keep_settings=True)  # the next grading must find what this one found
         until_whole(lab)
+        for (slot,) in slots:  # a copy has none (pg_basebackup omits pg_replslot)
+            if [slot] not in query(old.address, SLOTS):
+                query(old.address, f"select pg_create_physical_replication_slot('{slot}')")
         forget_failures(old)
     return rows
 

@@ -175,11 +175,11 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
     """Such a chapter has another service, or none. Its own checks know how to test it."""
     sacrificed, remains, details = _sacrificed(lab, chapter), None, ""
     if not sacrificed:
-        checks = _run([chapter], first_failure=True)
+        checks = _own_checks(chapter)
         doubtful = _with(checks, "failed", "skipped", "error")
         # No longer waits here: they would also relax the limits of the chapter's drills.
         if doubtful and (_overloaded() or not _with(checks, "failed")):
-            checks = _run([chapter], first_failure=True)
+            checks = _own_checks(chapter)
         details = _failures(checks)
         remains = "one of them fails" if details else ""
     verdicts = {
@@ -187,6 +187,12 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
         f"the cause is gone: the checks of {chapter} pass": remains,
     }
     return Verdict(remains == "", _text(verdicts), details)
+
+
+def _own_checks(chapter: str) -> list[Check]:
+    """A chapter's checks up to the first that fails, without those that a repair may fail."""
+    ignored = [f"{chapter}/{name}" for name in _course.records()[chapter].incident.ignored]
+    return [check for check in _run([chapter], first_failure=True) if check.id not in ignored]
 
 
 def _text(verdicts: dict[str, str | None]) -> str:

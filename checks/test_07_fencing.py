@@ -57,6 +57,11 @@ GRACE = "20s"
 KEY_SIZE, INTERVAL, LONGEST_DELAY = 4096, 60_000, 60
 #: Prints the size of a file, and its size after gzip. Random bytes keep half of it even as digits.
 SIZES = "wc -c < %s; gzip -c < %s | wc -c"
+#: Prints when the system and its network were up, and when corosync started, in µs.
+BOOT_TIMES = (
+    "systemctl show -P ActiveEnterTimestampMonotonic basic.target network.target; "
+    "systemctl show -P ExecMainStartTimestampMonotonic corosync"
+)
 #: The meaning of fence_xvm's exit status; with any other one, such as 1, nobody answered.
 ANSWERS = {0: "answered", 3: "refused"}
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
@@ -671,8 +676,7 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
             observed=wrong,
             command="systemctl is-enabled corosync pacemaker corosync-delay",
         )
-    longest = LONGEST_DELAY + seconds("daemon")  # the boot itself takes time, too
-    slow = [drill.victim for drill in drills if (drill.late or 0) > longest]
+    slow = [drill.victim for drill in drills if _waits_too_long(lab.node(drill.victim), drill.late)]
     with hinted(
         lambda: "`systemd-analyze critical-chain corosync.service` shows what it waits for"
     ):
@@ -682,6 +686,15 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
             observed=f"corosync started more than a minute after the machine: {describe(slow)}",
             command="systemd-analyze blame",
         )
+
+
+def _waits_too_long(node: Node, late: float | None) -> bool:
+    """Whether corosync waited longer than the task allows. A slow boot does not count."""
+    longest = LONGEST_DELAY + seconds("daemon")  # the units around the delay take time, too
+    if (late or 0) <= longest:
+        return False
+    *booted, started = map(int, node.check_output(BOOT_TIMES).split())
+    return (started - max(booted)) / 1e6 > longest
 
 
 def _kept_off(lab: Lab) -> str:

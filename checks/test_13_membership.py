@@ -6,6 +6,7 @@ import chapter_13
 import either_member
 import pytest
 import quorum_device
+import test_05_apache
 from chapter_13 import Split, members
 from further import (
     HEALTHY,
@@ -258,6 +259,7 @@ def split(lab: Lab) -> Split:
     command = "fence_xvm -o status -H NAME; crm configure show"
     with hinted(lambda: "on that member, look at the fence device, its key, and the constraints"):
         _require_on_members(lab, problem, expected, command, "membership")
+    require_invariant(test_05_apache.test_every_node_could_serve, only(*members(lab)))
     return drilled(chapter_13.lose_each_other, lab, Split)
 
 

@@ -43,6 +43,7 @@ class AfterIncident(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
     checks: tuple[Word, ...] | Literal["all"] = ()
+    ignored: tuple[Word, ...] = ()
     resources: tuple[Word, ...] = ()
     units: tuple[Word, ...] = ()
     fencing: bool = False

@@ -1,9 +1,11 @@
 """Chapter 12: mistakes with standbys, roles and synchronous replication."""
 
 from contextlib import contextmanager
+from functools import partial
 
 from halab.core import _course
 from halab.core.paths import CHECKS
+from halab.core.timeouts import eventually
 from tests.mutants import alternative, edited, everywhere, mutant
 from tests.mutants.pacemaker import configured
 
@@ -228,6 +230,20 @@ def a_slot_that_only_the_primary_has(lab):
     with added([standby(lab)], EXTRA, "primary_slot_name = third"):
         yield
     sql(server, "select pg_drop_replication_slot('third')")
+
+
+@alternative
+def a_slot_on_every_node(lab):
+    """One node uses a replication slot, which all servers have, also after the drill."""
+    for node in lab:
+        sql(node, "select pg_create_physical_replication_slot('third')")
+    with added([standby(lab)], EXTRA, "primary_slot_name = third"):
+        yield
+    everywhere(lab, RELOAD)
+    unused = "select 1 from pg_replication_slots where not active"
+    for node in lab:  # this fails if the drill has lost the slot
+        eventually(partial(chapter().query, node.address, unused), within="fact")
+        sql(node, "select pg_drop_replication_slot('third')")
 
 
 @mutant("12/streaming", DRILL)

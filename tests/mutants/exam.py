@@ -1,6 +1,7 @@
 """Chapter 09: clusters that miss one item of their specification."""
 
 from contextlib import contextmanager
+from datetime import UTC, datetime
 
 from halab.core import _course
 from halab.core.paths import CHECKS
@@ -235,6 +236,42 @@ def an_exam_with_the_other_stickiness(lab):
     """The site moves back if it should stay, and the other way round."""
     value = 100 if spec(lab).failback else 0
     with configured(lab, f"crm configure rsc_defaults resource-stickiness={value}"):
+        yield
+
+
+@mutant("09/failback")
+def an_exam_whose_stickiness_depends_on_the_hour(lab):
+    """The site does the right thing now, and the other thing some hours later."""
+    hour = (datetime.now(UTC).hour + 6) % 24
+    value = 100 if spec(lab).failback else 0
+    xml = (
+        '<meta_attributes id="later" score="10"><rule id="later-rule" score="0">'
+        '<date_expression id="later-date" operation="date_spec">'
+        f'<date_spec id="later-hours" hours="{hour}"/></date_expression></rule>'
+        f'<nvpair id="later-value" name="resource-stickiness" value="{value}"/></meta_attributes>'
+    )
+    with configured(lab, f"cibadmin --create --scope rsc_defaults --xml-text '{xml}'"):
+        yield
+
+
+@mutant("09/fenced")
+def an_exam_whose_address_needs_no_fencing(lab):
+    """With `requires=quorum`, the next node starts the address while the fencing goes on."""
+    with configured(lab, "crm configure rsc_defaults requires=quorum"):
+        yield
+
+
+@mutant("09/fenced")
+def an_exam_that_trusts_unseen_nodes(lab):
+    """With `startup-fencing=false`, a node that is missing at the start counts as stopped."""
+    with configured(lab, "crm configure property startup-fencing=false"):
+        yield
+
+
+@mutant("09/power_cut")
+def an_exam_with_a_long_token_on_disk(lab):
+    """The files have a token of a minute, which the next start would load."""
+    with edited(lab, FILE, "/token:/d; s/^totem {/&\\n  token: 60000/"):
         yield
 
 

@@ -223,6 +223,14 @@ def a_newcomer_that_may_not_serve(lab):
 
 
 @mutant("13/split", "13/returns")
+def a_member_whose_apache_would_not_start(lab):
+    """On the member that does not serve, Apache's configuration has a mistake."""
+    spare = [node for node in chapter().members(lab) if node.name != lab.holder()]
+    with edited(spare, "/etc/apache2/ports.conf", "s/^Listen 80/Lisen 80/"):
+        yield
+
+
+@mutant("13/split", "13/returns")
 def two_members_that_ignore_quorum(lab):
     """A guide for two nodes said to ignore quorum."""
     with configured(lab, "crm configure property no-quorum-policy=ignore"):

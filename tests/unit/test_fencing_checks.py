@@ -1,5 +1,7 @@
 """The hints of chapter 07 name only settings that the cluster has."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from halab.cluster import effective, pacemaker, stonith
@@ -26,3 +28,12 @@ def test_each_setting_that_keeps_a_node_off_is_named(options, params, named, set
     monkeypatch.setattr(stonith, "devices", lambda _: {"Fencing": device})
     hint = checks._kept_off(Lab(settings))
     assert [name for name in ("stonith-action", "pcmk_reboot_action") if name in hint] == named
+
+
+@pytest.mark.parametrize(
+    ("late", "booted", "too_long"), [(58, 3, False), (95, 40, False), (95, 3, True)]
+)
+def test_a_slow_boot_does_not_count_as_the_delay(late, booted, too_long):
+    times = f"{(1000 + booted - 1) * 10**6}\n\n{(1000 + booted) * 10**6}\n{(1000 + late) * 10**6}\n"
+    node = SimpleNamespace(check_output=lambda command: times)
+    assert listing.modules()["07-fencing"]._waits_too_long(node, late) is too_long

@@ -14,6 +14,7 @@ from halab.core.errors import HalabError, LabError
 from halab.core.paths import CHECKS
 from halab.core.timeouts import CHECK_WAITS, WAITS, seconds
 from halab.grading.report import Chapter, Check, Report
+from tests import listing
 from tests.unit.classes.facts import FACTS
 
 outcome = _course.code(CHECKS / "outcome.py")
@@ -245,6 +246,20 @@ def test_a_failed_check_prevents_solved_and_is_named_only_in_the_details(lab, af
     solved, text = lab.judge(after)
     assert not solved and words(text)[-1] == "failed" and "why" not in text
     assert lab.details == "the cause\n  why the cause"
+
+
+@pytest.mark.parametrize(("failed", "solved"), [("backup", True), ("alerts", False)])
+def test_a_repair_may_make_the_backup_older_than_the_configuration(lab, failed, solved):
+    lab.resources |= dict.fromkeys(_course.records()["10-operations"].resources, "ocf")
+    lab.verdicts = {"healthy": "passed", failed: "failed"}
+    assert lab.judge("10-operations")[0] is solved
+
+
+def test_ignored_checks_come_last_so_that_they_end_no_run_early():
+    for name, record in _course.records().items():
+        ignored = [f"test_{word}" for word in record.incident.ignored]
+        checks = [word for word in vars(listing.modules()[name]) if word.startswith("test_")]
+        assert set(checks[len(checks) - len(ignored) :]) == set(ignored)
 
 
 @pytest.mark.parametrize("after", [BASIC, FURTHER])
