@@ -26,11 +26,12 @@ from halab.core.records import read_record
 from halab.core.settings import CONSOLE_PASSWORD, Settings
 from halab.lab.images.builder import build_once, run_mmdebstrap, unpack, write_policy
 
-#: What the image has.
+#: What the image has. No chapter installs pcs, and it must also work when an incident has broken
+#: the network. libpam-systemd is left out: without logind, it reports an error at each login.
 BASE = (
-    "systemd-sysv dbus libpam-systemd openssh-server ifupdown iproute2 iputils-ping iputils-arping "
+    "systemd-sysv dbus openssh-server ifupdown iproute2 iputils-ping iputils-arping "
     "procps psmisc less vim-tiny nano python3 python3-lxml apt-utils debconf curl tree "
-    "ca-certificates sudo man-db manpages"
+    "ca-certificates sudo man-db manpages pcs"
 ).split()
 #: What the chapters install on the nodes. Optional chapters have repositories of their own.
 HEADS = [
@@ -39,10 +40,9 @@ HEADS = [
     if not record.optional
     for name in record.packages
 ]
-#: Packages that no chapter installs, but that the package repository has, by release: pcs for
-#: anyone who prefers it to crmsh, and what the cluster tests of crmsh and pacemaker need. Debian 12
-#: has no pacemaker-cts.
-OFFERED = {"trixie": ("pcs", "iptables", "pacemaker-cts"), "bookworm": ("pcs", "iptables")}
+#: Packages that no chapter installs, but that the package repository has, by release: what the
+#: cluster tests of crmsh and pacemaker need. Debian 12 has no pacemaker-cts.
+OFFERED = {"trixie": ("iptables", "pacemaker-cts"), "bookworm": ("iptables",)}
 #: Units that a node does not need, or that cannot work in a container.
 MASKED = (
     "systemd-resolved.service systemd-networkd.service systemd-timesyncd.service "
@@ -64,6 +64,11 @@ PACKED = Path("/usr/share/halab")
 #: force-unsafe-io: dpkg does not wait for the disk, which makes an installation quick (dpkg(1)).
 #: DefaultTimeoutStopSec: on cgroup v1, systemd 252 sometimes misses that a service in a container
 #: has ended, and would wait 90 s for it at every reboot.
+#: /etc/default/locale: without this file, pam_env reports an error at each login.
+#: pam_unix.so quiet: sshd logs each login itself, and PAM would add two lines (pam_unix(8)).
+#: COROSYNC_OPTIONS: Debian's unit uses this variable, and systemd warns if it is not set.
+#: CREDENTIALS_DIRECTORY: agetty warns if this variable names a folder that does not exist.
+#: pcsd: only a few commands of pcs need this daemon, so it does not run until someone starts it.
 CUSTOMIZE = """\
 set -e
 echo 'man-db man-db/auto-update boolean false' | debconf-set-selections
@@ -100,9 +105,19 @@ cat > /etc/systemd/system.conf.d/halab.conf <<END
 [Manager]
 ShowStatus=no
 DefaultTimeoutStopSec=5s
+DefaultEnvironment=COROSYNC_OPTIONS=
 END
+touch /etc/default/locale
+sed -i '/^session/s/pam_unix.so/& quiet/' /etc/pam.d/common-session
+for unit in console-getty getty@ serial-getty@; do
+    mkdir -p /etc/systemd/system/$unit.service.d
+    cat > /etc/systemd/system/$unit.service.d/halab.conf <<END
+[Service]
+UnsetEnvironment=CREDENTIALS_DIRECTORY
+END
+done
 systemctl mask {masked} 2>/dev/null
-systemctl disable logd.service 2>/dev/null
+systemctl disable logd.service pcsd.service pcsd-ruby.service 2>/dev/null
 systemctl enable ssh.service networking.service 2>/dev/null
 """
 
