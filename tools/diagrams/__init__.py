@@ -1,0 +1,26 @@
+"""The diagrams of the chapters: pictures of ideas, which need no lab.
+
+Each diagram is a function that draws on a `Canvas`. Its docstring names the source of its facts.
+Nodes have letters, because each edition of the course has other names and addresses.
+"""
+
+from collections.abc import Callable
+
+from . import database, membership, pacemaker, web
+from .canvas import Canvas
+
+#: Name -> the function that draws the diagram.
+DIAGRAMS: dict[str, Callable[[], Canvas]] = {
+    "token": membership.token,
+    "quorum": membership.quorum,
+    "stack": pacemaker.stack,
+    "order": web.order,
+    "fencing": pacemaker.fencing,
+    "balancer": web.balancer,
+    "roles": database.roles,
+    "replication": database.replication,
+    "acknowledgement": database.acknowledgement,
+    "links": membership.links,
+    "qdevice": membership.qdevice,
+    "tie": membership.tie,
+}
