@@ -3,7 +3,7 @@
 #   unshare --mount --net --pid --fork sh pcs.sh IMAGE FOLDER
 #
 # IMAGE is the folder of the nodes' image: `rootfs` and the packages in `repo`. The script is
-# FOLDER/steps and runs in FOLDER, after crmsh and pcs have been installed. There is no network, and
+# FOLDER/steps and runs in FOLDER, after crmsh has been installed beside pcs. There is no network, and
 # the image lets no package start a daemon.
 set -e
 image=$1 folder=$2
@@ -22,7 +22,7 @@ echo 'deb [trusted=yes] file:/repo ./' > "$root/etc/apt/sources.list"
 exec chroot "$root" env -i PATH=/usr/sbin:/usr/bin HOME=/root LC_ALL=C.UTF-8 TERM=dumb sh -ec '
     export DEBIAN_FRONTEND=noninteractive
     apt-get -q update
-    apt-get -q install -y pacemaker pacemaker-cli-utils crmsh resource-agents fence-virt pcs
+    apt-get -q install -y pacemaker pacemaker-cli-utils crmsh resource-agents fence-virt
     cd /steps
     . ./steps
 '

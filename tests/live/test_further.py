@@ -37,8 +37,6 @@ def hand_in(name, tool):
         shell = [cell for cell in notebook.cells if cell.source.startswith("%%node")]
         for cell in shell:
             cell.source = with_pcs(cell.source)
-        install = "%%node pacemaker01\napt-get -qq install pcs > /dev/null 2>&1"
-        notebook.cells.insert(notebook.cells.index(shell[0]), nbformat.v4.new_code_cell(install))
     return notebook
 
 

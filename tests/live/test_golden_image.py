@@ -136,6 +136,13 @@ def test_debian_12_nodes_come_up_and_install_the_cluster(new_lab):
     assert set(found.values()) == {1}
 
 
+@pytest.mark.inside
+def test_a_fresh_node_has_pcs_and_no_warning_in_its_journal(live):
+    for node in live.lab:
+        assert node.check_output("pcs --version").startswith("0.12")
+        assert node.check_output("journalctl --quiet --priority warning") == ""
+
+
 def test_the_packages_of_the_chapters_install_without_internet_access(live):
     def install():
         node = live.lab.node(1)

@@ -37,11 +37,20 @@ def has_own_cluster():
     return on_first_node(LAB, "cat /root/mine").stdout == "mine\n"
 
 
+def test_a_healthy_cluster_after_chapter_07_logs_no_warning(own):
+    mark = "journalctl --quiet --cursor-file /run/seen"
+    expect(0, on_first_node(LAB, f"crm_resource --wait; {mark} --lines 1"))
+    expect(0, halab(LAB, "check", "05"))
+    assert "Fencing" in expect(0, on_first_node(LAB, "pcs status"))
+    assert on_first_node(LAB, f"{mark} --priority warning").stdout == ""
+
+
 def test_no_shortcut_passes_and_the_own_cluster_returns_after_a_reboot(own):
     expect(0, halab(LAB, "incident", "start", "aarhus", "--seed=1"))
     assert not has_own_cluster()
     assert "still open" in expect(2, halab(LAB, "incident", "start"))
     assert "no debriefing" in expect(2, halab(LAB, "incident", "debrief"))
+    assert "WebSite" in expect(0, on_first_node(LAB, "pcs status"))
     holder = "$(crm_resource --resource ClusterIP --locate --quiet)"
     option = "crm configure property"
     shortcuts = [

@@ -152,6 +152,37 @@ def test_the_run_has_one_executed_notebook_per_chapter_without_an_error(
 
 
 @pytest.mark.quick
+def test_pcs_works_on_every_node_without_its_daemon(live):
+    command = "pcs resource status && ! systemctl is-active pcsd pcsd-ruby"
+    shown = live.within(lambda: live.lab.each(lambda node: node.check_output(command)))
+    assert [name for name, text in shown.items() if "WebSite" in text] == list(shown)
+
+
+@pytest.mark.quick
+def test_only_the_cluster_has_logged_errors(live):
+    """The chapters break the cluster on purpose. Boots and logins must add no error to that."""
+    command = "journalctl --quiet --priority err --output json"
+    found = live.within(lambda: live.lab.each(lambda node: node.check_output(command)))
+    for line in "".join(found.values()).splitlines():
+        entry = json.loads(line)
+        # An agent logs as `apache(WebSite)`.
+        assert re.match(r"corosync|pacemaker|\w+\(\w+\)", entry["SYSLOG_IDENTIFIER"]), line
+
+
+@pytest.mark.quick
+def test_sshd_logs_accepted_and_refused_logins_and_pam_adds_nothing(live):
+    def logged():
+        node = live.lab.node(1)
+        node.run("ssh -o BatchMode=yes -o StrictHostKeyChecking=no stranger@%s true", node.name)
+        read = "journalctl --quiet --output cat --unit ssh"
+        eventually(lambda: "Invalid user stranger" in node.check_output(read), within="fact")
+        return node.check_output(read)
+
+    text = live.within(logged)
+    assert "Accepted publickey" in text and "pam_" not in text
+
+
+@pytest.mark.quick
 def test_a_second_holder_of_the_address_fails_exactly_the_checks_about_it(
     live: Live, tmp_path: Path
 ) -> None:

@@ -142,12 +142,12 @@ PASSWORD = "only-in-this-lab"
 
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
-    """A lab after chapter 05, with pcs and its daemon on every node."""
+    """A lab after chapter 05, with the daemon of pcs on every node."""
     with labs() as make:
         one = make().after("05")
         offer(one, _course.records()["13-membership"])
-        install = f"apt-get -q install -y pcs; echo hacluster:{PASSWORD} | chpasswd"
-        Servers(one).run("every node", install)
+        daemon = f"systemctl enable --now pcsd; echo hacluster:{PASSWORD} | chpasswd"
+        Servers(one).run("every node", daemon)
         yield one
 
 
