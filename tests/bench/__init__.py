@@ -10,6 +10,9 @@ chain.py        the times in the notebooks of a run
 grading.py      the times of verdicts
 table.py, plot.py, page.py    the result, as docs/speed.md shows it
 
+It also measures how long the check of each exercise takes: verdicts.py is the command, waiting.py
+runs one chapter, and verdict_table.py has the result.
+
 `make bench-class` measures whole classes: classes.py and class_table.py.
 `make bench-profile` shows which programs use the processors: profiles.py.
 """

@@ -43,14 +43,14 @@ def timed(work: Callable[[], object]) -> float:
     return time.monotonic() - start
 
 
-def halab(*argv: str, lab: str = LAB, **settings: object) -> str:
+def halab(*argv: str, lab: str = LAB, deadline: float = DEADLINE, **settings: object) -> str:
     """Run a halab command and return what it prints. Raises LabError when it fails.
 
     `settings` are those of `halab.core.settings`: `nodes=5`.
     """
     given = [f"HALAB_{key.upper()}={value}" for key, value in settings.items()]
     command = ["env", f"HALAB_NAME={lab}", *given, *python("halab", *argv)]
-    done = run_here(*command, timeout=DEADLINE)
+    done = run_here(*command, timeout=deadline)
     if not done.ok:
         said = (done.stderr.strip() or done.stdout.strip())[-300:]
         raise LabError(f"halab {argv[0]} ended with exit status {done.status}: {said}")

@@ -9,7 +9,7 @@ from typing import Any
 
 from halab.core.paths import ROOT
 from halab.desk.picture import svg
-from tests.bench import class_table, plot, table
+from tests.bench import class_table, plot, table, verdict_table
 
 RESULT = Path(__file__).with_name("RESULT.json")
 PROFILE = RESULT.with_name("PROFILE.json")
@@ -49,6 +49,16 @@ Rounds: {rounds}, in {minutes} minutes.
 - *Processor time* is the sum over all cores.
 - *Memory*: a page that several processes share counts only once (PSS).
 
+## From a check to its verdict
+
+Each chapter runs once, and each exercise is checked twice. *Wrong* is the check right before the
+exercise's cell, as if the student had left it blank. *Right* is the check after our solution.
+
+{verdicts}
+
+In chapter 08, these checks only read the result of an incident's own check. In chapter 09, they
+cover the items that need no drill.
+
 ## Where the time goes
 
 `make bench-profile` samples all cores with `perf` while one command runs. The table shows seconds.
@@ -69,6 +79,10 @@ Some waits cannot be shorter:
   resets from saved disks.
 - **Chapters 06 and 07** mostly wait for the cluster. Each lost node costs token and consensus, a
   boot, and a join. With fencing, the node also waits before it starts corosync.
+- **The checks of an incident and of the exam** crash each node, one after the other, because the
+  other two must keep quorum. Each crash costs token and consensus, the fencing, a boot, and a join.
+  Once the cluster knows of the fencing, the check lets corosync start before a plain `sleep` in the
+  node's boot has ended. After the exam's power failure, the election waits for `dc-deadtime`.
 
 ## The further chapters
 
@@ -110,6 +124,7 @@ and every verdict was right. We have not tested more labs, so we do not know whe
     make bench                                  # all but the image; writes this page
     .venv/bin/python -m tests.bench up chain    # only these sections; writes nothing
     .venv/bin/python -m tests.bench --help      # the other sections and options
+    .venv/bin/python -m tests.bench.verdicts 03 13 --record    # the exercises of these chapters
     make bench-pairs OTHER=../older             # ratios against another checkout; writes nothing
     make bench-profile                          # where the time goes
     make bench-class                            # twelve hand-ins: in one lab, then in four
@@ -129,6 +144,7 @@ def text(result: dict[str, Any]) -> str:
         **result["about"],
         result="\n\n".join(parts),
         profiles=profiles(json.loads(PROFILE.read_text())),
+        verdicts=verdict_table.markdown(verdict_table.load()),
         classes=class_table.markdown(class_table.load()),
     )
 

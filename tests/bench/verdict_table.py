@@ -1,0 +1,85 @@
+"""The recorded runs of `tests.bench.verdicts`, and their tables."""
+
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from pydantic import BaseModel, TypeAdapter
+
+from halab.core.files import write_text
+from tests.bench.table import grid, number
+
+RESULT = Path(__file__).with_name("VERDICTS.json")
+#: Seconds within which a check that breaks nothing should answer.
+AIM = 10
+
+
+class Wait(BaseModel):
+    """Seconds until the verdict of an exercise. `wrong` is None if no check failed without it."""
+
+    exercise: str
+    breaks: bool
+    right: float
+    wrong: float | None
+
+
+class Run(BaseModel):
+    """The exercises of one chapter."""
+
+    about: dict[str, Any]
+    waits: list[Wait]
+
+
+RUNS = TypeAdapter(dict[str, Run])
+
+
+def load() -> dict[str, Run]:
+    """Chapter -> its last recorded run."""
+    return RUNS.validate_json(RESULT.read_bytes()) if RESULT.exists() else {}
+
+
+def record(chapter: str, run: Run) -> None:
+    """Replace the run of one chapter."""
+    runs = dict(sorted((load() | {chapter: run}).items()))
+    write_text(RESULT, RUNS.dump_json(runs, indent=1).decode() + "\n")
+
+
+def markdown(runs: dict[str, Run]) -> str:
+    """The share of quick verdicts, a table of the chapters, and one of the slow exercises."""
+    if not runs:
+        return "No chapter was measured."
+    chapters = [["chapter", "exercises", "right", "wrong", "commit", "cores", "load"]]
+    slow = [["chapter", "exercise", "breaks the cluster", "right", "wrong"]]
+    quiet = []
+    for name, run in runs.items():
+        right, wrong = [one.right for one in run.waits], [one.wrong for one in run.waits]
+        about = [run.about[key] for key in ("commit", "cores", "load")]
+        chapters.append([name, str(len(run.waits)), _usual(right), _usual(wrong), *about])
+        for one in run.waits:
+            times = _measured([one.right, one.wrong])
+            quiet += [] if one.breaks else times
+            if max(times) > AIM:
+                breaks = "yes" if one.breaks else "no"
+                slow.append([name, one.exercise, breaks, _seconds(one.right), _seconds(one.wrong)])
+    quick = sum(spent <= AIM for spent in quiet)
+    parts = [
+        f"Checks that break nothing gave {quick} of {len(quiet)} verdicts within {AIM} s. "
+        "The table has the median\nof each chapter, and the longest time in brackets.",
+        grid(chapters),
+    ]
+    if slow[1:]:
+        parts += [f"These exercises took more than {AIM} s:", grid(slow)]
+    return "\n\n".join(parts)
+
+
+def _measured(times: list[float | None]) -> list[float]:
+    return [spent for spent in times if spent is not None]
+
+
+def _usual(times: list[float | None]) -> str:
+    known = _measured(times)
+    return f"{_seconds(median(known))} ({_seconds(max(known))})" if known else _seconds(None)
+
+
+def _seconds(spent: float | None) -> str:
+    return "none" if spent is None else f"{number(spent)} s"

@@ -1,0 +1,66 @@
+"""`make bench`: measure the time from running an exercise's check to its verdict, right and wrong.
+
+    python -m tests.bench.verdicts [CHAPTER…] [--record]
+
+Needs root and a quiet machine. `--record` replaces the figures of these chapters in
+`VERDICTS.json`, and writes the page of the book. A chapter that fails keeps its old figures, and
+the others go on. The exit status is then 3.
+"""
+
+import argparse
+import os
+import sys
+
+from halab.core.errors import HalabError, UsageError
+from halab.course import chapters
+from tests.bench import page, verdict_table
+from tests.bench.__main__ import end_lab
+from tests.bench.measuring import conditions, halab
+from tests.bench.verdict_table import Run, Wait
+
+#: Seconds that a chapter may take, and so may the way to its start.
+DEADLINE = 3600
+
+
+def measure(chapter: str) -> Run:
+    """Run a chapter in a new lab. Raises HalabError."""
+    halab("down")
+    halab("reset", chapter, deadline=DEADLINE)
+    program = (sys.executable, "-m", "tests.bench.waiting", chapter)
+    printed = halab("exec", "--root", "--", *program, deadline=DEADLINE)
+    waits = [Wait.model_validate_json(line) for line in printed.splitlines()]
+    return Run(about=conditions() | {"load": round(os.getloadavg()[0], 1)}, waits=waits)
+
+
+def main() -> int:
+    """Measure, and print the tables. Return the exit status."""
+    parser = argparse.ArgumentParser(prog="python -m tests.bench.verdicts")
+    parser.add_argument("chapters", nargs="*", metavar="CHAPTER", help="by default all")
+    parser.add_argument("--record", action="store_true", help="write the result and its page")
+    chosen = parser.parse_args()
+    try:
+        names = [chapters.named(one) for one in chosen.chapters] or chapters.names()
+    except UsageError as error:
+        parser.error(error.one_line)
+    if os.geteuid():
+        sys.exit("bench: you are not root; run this command with sudo")
+    runs = {}
+    try:
+        for name in names:
+            print(name, flush=True)
+            try:
+                runs[name] = measure(name)
+            except HalabError as error:
+                print(f"  failed: {error.one_line}", flush=True)
+                continue
+            if chosen.record:  # now, so that an interruption loses one chapter at most
+                verdict_table.record(name, runs[name])
+                page.rewrite()
+    finally:
+        end_lab()
+    print(verdict_table.markdown(runs))
+    return 0 if runs.keys() == set(names) else 3
+
+
+if __name__ == "__main__":
+    sys.exit(main())

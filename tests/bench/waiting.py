@@ -1,0 +1,73 @@
+"""How long a student waits for the check of each exercise of one chapter. Runs in the lab host.
+
+    halab exec --root -- python -m tests.bench.waiting CHAPTER
+
+The lab is at the start of the chapter, which runs once with our solutions. Each exercise is checked
+twice: right before its cell, as if it were blank, and where the student edition checks it. Prints
+a line of JSON for each exercise.
+"""
+
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from jupyter_client.manager import AsyncKernelManager
+from nbformat import NotebookNode
+from nbformat.v4 import new_notebook
+
+from halab.core.errors import LabError, StudentError
+from halab.course import _clusters, chain, exercises
+from halab.course.exercises import Exercise
+from halab.grading import client, runner
+from halab.grading.report import Chapter
+from tests.bench.verdict_table import Wait
+from tests.exercises.__main__ import edition, execute
+from tests.mutants.affected import injects
+
+
+def stops(notebook: NotebookNode, chapter: str) -> Iterator[tuple[NotebookNode, Exercise, bool]]:
+    """Yield the cells to run, the exercise to check after them, and whether it is answered then."""
+    found = exercises.in_notebook(notebook, chapter)
+    blank = {one.cell: one for one in found}
+    checked = {f"check-{one.name}": one for one in found}
+    cells: list[NotebookNode] = []
+    for cell in notebook.cells:
+        if one := blank.get(cell.id) or checked.get(cell.id):
+            yield new_notebook(cells=cells, metadata=notebook.metadata), one, cell.id in checked
+            cells = []
+        if cell.id not in checked and cell.cell_type == "code":
+            cells.append(cell)
+
+
+def graded(one: Exercise) -> tuple[float, Chapter]:
+    """Check an exercise as its cell does. Return the seconds until the verdicts, and these."""
+    with TemporaryDirectory() as folder:
+        start = time.monotonic()
+        report = client.grade([one.chapter], Path(folder, "report.json"), only=one.checks)
+        return round(time.monotonic() - start, 2), report.chapter(one.chapter)
+
+
+def waits(chapter: str, kernel: AsyncKernelManager) -> Iterator[Wait]:
+    """Run a chapter. Raises LabError if a cell fails, or if a solution does not pass."""
+    wrong = {}
+    for cells, one, answered in stops(edition(chapter), chapter):
+        if cells.cells and (raised := execute(cells, kernel)):
+            raise LabError(f"a cell of {chapter} failed: {raised[0]}")
+        spent, verdicts = graded(one)
+        if not answered:
+            if verdicts.exit_code == StudentError.exit_code:
+                wrong[one.name] = spent
+        elif verdicts.exit_code:
+            raise LabError(f"the solution of {one.name} does not pass:\n{verdicts}")
+        else:
+            breaks = runner._breaks(chapter) and any(injects(c.id) for c in verdicts.checks)
+            yield Wait(exercise=one.name, breaks=breaks, right=spent, wrong=wrong.get(one.name))
+
+
+if __name__ == "__main__":
+    with _clusters.one_command(), ExitStack() as kernels:
+        for wait in waits(sys.argv[1], chain.start_kernel(kernels)):
+            print(wait.model_dump_json(), flush=True)

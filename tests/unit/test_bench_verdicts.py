@@ -1,0 +1,62 @@
+"""The benchmark of the exercises' checks, without a lab."""
+
+import pytest
+
+from halab.core.errors import LabError
+from halab.course import chapters, exercises
+from tests.bench import page, verdict_table, verdicts, waiting
+from tests.bench.verdict_table import Run, Wait
+from tests.exercises.__main__ import edition
+
+ABOUT = {"commit": "abc", "cores": 2, "load": 0.5}
+RUN = Run(
+    about=ABOUT,
+    waits=[
+        Wait(exercise="quick", breaks=False, right=2, wrong=None),
+        Wait(exercise="late", breaks=False, right=3, wrong=12),
+        Wait(exercise="drill", breaks=True, right=40, wrong=4),
+    ],
+)
+
+
+@pytest.mark.parametrize("chapter", chapters.names())
+def test_each_exercise_is_checked_before_its_cell_and_after_it(chapter):
+    notebook = edition(chapter)
+    ran, seen = [], []
+    for cells, one, answered in waiting.stops(notebook, chapter):
+        ran += [cell.id for cell in cells.cells]
+        assert (one.cell in ran) == answered
+        seen.append((one.name, answered))
+    names = [one.name for one in exercises.in_notebook(notebook, chapter)]
+    assert sorted(seen) == sorted((name, answered) for name in names for answered in (False, True))
+    code = [cell.id for cell in notebook.cells if cell.cell_type == "code"]
+    assert ran == [name for name in code if not name.startswith("check-")][: len(ran)]
+
+
+def test_the_share_counts_only_checks_that_break_nothing():
+    text = verdict_table.markdown({"06-drills": RUN})
+    assert "gave 2 of 3 verdicts within 10 s" in text
+    assert "| 06-drills | 3 | 3.0 s (40 s) | 8.0 s (12 s) | abc | 2 | 0.5 |" in text
+    assert "| late | no | 3.0 s | 12 s |" in text and "| drill | yes |" in text
+    assert "| quick |" not in text
+
+
+def test_a_chapter_that_fails_or_is_left_out_keeps_its_figures(monkeypatch, tmp_path):
+    def measure(chapter):
+        if chapter == "03-pacemaker":
+            raise LabError("no node answers")
+        return RUN
+
+    monkeypatch.setattr(verdict_table, "RESULT", tmp_path / "VERDICTS.json")
+    for name in ("PAGE", "PICTURE"):
+        monkeypatch.setattr(page, name, tmp_path / name)
+    old = Run(about=ABOUT, waits=RUN.waits[:1])
+    for chapter in ("05-apache", "04-virtual-ip", "03-pacemaker"):
+        verdict_table.record(chapter, old)
+    monkeypatch.setattr(verdicts, "measure", measure)
+    monkeypatch.setattr(verdicts, "end_lab", lambda: None)
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    monkeypatch.setattr("sys.argv", ["verdicts", "03", "04", "--record"])
+    assert verdicts.main() == 3
+    assert verdict_table.load() == {"03-pacemaker": old, "04-virtual-ip": RUN, "05-apache": old}
+    assert "| 04-virtual-ip | late |" in page.PAGE.read_text()
