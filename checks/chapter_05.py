@@ -4,7 +4,10 @@ from halab.access.http import ask
 from halab.cluster import pacemaker
 from halab.drills import until
 from halab.lab.lab import Lab
+from second_run import serving, spare
 from trouble import Trouble
+
+__all__ = ["has_page", "missing", "serving", "spare", "start_over", "trouble"]
 
 PORTS = "/etc/apache2/ports.conf"
 PUBLIC, LOCAL = "Listen 80", "Listen 127.0.0.1:80"
@@ -44,6 +47,9 @@ def _listen_locally(lab: Lab) -> None:
 
 
 def _listen_everywhere(lab: Lab) -> bool:
+    # An interrupted restart leaves the resource stopped.
+    lab.nodes[0].run("crm_resource --resource WebSite --meta --delete-parameter target-role")
+    until.runs(lab, "WebSite")
     until.idle(lab.nodes[0])
     edited = _replace(lab, LOCAL, PUBLIC)
     unreachable = not has_page(lab)

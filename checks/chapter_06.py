@@ -10,10 +10,11 @@ from halab.drills.probe import Probe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from ledger import Ledger
+from second_run import serving
 from token_timeout import trade
 from trouble import Trouble
 
-__all__ = ["Ledger", "bad_network", "heir", "missing", "start_over", "trade", "trouble"]
+__all__ = ["Ledger", "bad_network", "heir", "missing", "serving", "start_over", "trade", "trouble"]
 
 #: A directive of a module that Debian's Apache does not load by default.
 FILE, LINE = "/etc/apache2/conf-enabled/frames.conf", "Header set X-Frame-Options DENY\n"

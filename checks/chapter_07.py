@@ -11,6 +11,7 @@ from halab.drills import until
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from second_run import serving, spare
 from trouble import Trouble
 
 __all__ = [
@@ -19,6 +20,8 @@ __all__ = [
     "fenced_since",
     "holder_stays",
     "missing",
+    "serving",
+    "spare",
     "start_over",
     "trouble",
     "two_node",

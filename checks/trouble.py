@@ -25,7 +25,9 @@ class Trouble:
     repair: Callable[[Lab], bool]
 
     def start(self, lab: Lab) -> None:
-        """Cause the fault. Raises StudentError if the cluster is broken already."""
+        """Cause the fault, or cause it anew. Raises StudentError if the cluster has another."""
+        if lab.nodes[0].run("test -e %s", self._mark).ok:
+            self.repair(lab)
         if lacking := self.missing(lab):
             raise StudentError(
                 "a cluster that works, so that our fault is its only one",

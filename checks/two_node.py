@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 #: A node of the node list, with its id.
 NODE = re.compile(r"^[ \t]*node\s*\{[^}]*?nodeid:\s*(\d+)[^}]*\}\n", re.M)
 PROVIDER = re.compile(r"^([ \t]*)(provider:\s*corosync_votequorum)", re.M)
+#: Where a node of the pair keeps the file for all nodes.
+_ALL = f"{CONF}.all"
 #: A cluster that starts waits dc-deadtime for late nodes. Here no node is late, so `part` shortens
 #: it, and keeps the student's value on the first node until `join` restores it.
 _DEADTIME = "crm_attribute --type crm_config --name dc-deadtime"
@@ -48,28 +50,35 @@ def two_node(conf: str) -> str:
 def part(lab: Lab) -> tuple[Node, Node]:
     """Stop the cluster on all nodes and configure the first two as a pair; nothing runs afterwards.
 
-    Raises UsageError if they are a pair already."""
+    Safe to repeat."""
     one, two, *_ = lab.nodes
-    conf = two_node(one.check_output("cat %s", CONF))
+    for node in (one, two):
+        if not _is_parted(node):
+            node.check_output("cp -p %s %s", CONF, _ALL)
+    conf = two_node(one.check_output("cat %s", _ALL))
     one.run(_SHORTEN, f"{max(seconds(2), 2):.0f}s")
     _stop(lab)
     for node in (one, two):
-        node.check_output("cp -p %s %s.all", CONF, CONF)
         node.put(conf, CONF)
     return one, two
 
 
 def join(lab: Lab) -> None:
-    """Restore the cluster of all nodes, and wait until all of them are ready."""
-    _stop(lab)
-    for node in lab.nodes[:2]:
-        node.check_output("mv %s.all %s", CONF, CONF)
+    """Restore the cluster of all nodes, and wait until all of them are ready. Safe to repeat."""
+    if parted := [node for node in lab.nodes[:2] if _is_parted(node)]:
+        _stop(lab)
+        for node in parted:
+            node.check_output("mv %s %s", _ALL, CONF)
     lab.each(lambda node: node.check_output("systemctl start corosync"))
     for node in lab:  # a DC that has not seen a node would fence it (startup-fencing)
         until.members(node, *(other.number for other in lab))
     lab.each(lambda node: node.check_output("systemctl start pacemaker"))
     until.all_ready(lab)
     lab.nodes[0].check_output(_RESTORE)
+
+
+def _is_parted(node: Node) -> bool:
+    return node.run("test -e %s", _ALL).ok
 
 
 def _stop(lab: Lab) -> None:
