@@ -6,7 +6,6 @@ import chapter_13
 import either_member
 import pytest
 import quorum_device
-import test_05_apache
 from chapter_13 import Split, members
 from further import (
     HEALTHY,
@@ -18,6 +17,7 @@ from further import (
     require_invariants,
 )
 from quorum_device import CERTIFICATE, CLIENT, SERVER
+from test_05_apache import test_every_node_could_serve as could_serve
 
 import invariants
 from facts import boot_problem, service_state, starts_at_boot
@@ -259,7 +259,7 @@ def split(lab: Lab) -> Split:
     command = "fence_xvm -o status -H NAME; crm configure show"
     with hinted(lambda: "on that member, look at the fence device, its key, and the constraints"):
         _require_on_members(lab, problem, expected, command, "membership")
-    require_invariant(test_05_apache.test_every_node_could_serve, only(*members(lab)))
+    require_invariant(could_serve, only(*members(lab)))
     return drilled(chapter_13.lose_each_other, lab, Split)
 
 
