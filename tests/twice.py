@@ -64,7 +64,7 @@ class Kernel:
         self.manager = chain.start_kernel(stack)
         self.client = BlockingKernelClient()
         self.client.load_connection_info(self.manager.get_connection_info())
-        self.client.start_channels()
+        self.client.start_channels(hb=False)  # on a busy machine, a late heartbeat counts as death
         stack.callback(self.client.stop_channels)
         self.client.wait_for_ready(seconds("boot"))
 
