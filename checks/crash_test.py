@@ -4,7 +4,10 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+import boot_delay
+
 from halab.cluster import pacemaker
+from halab.core import _steps
 from halab.core.errors import DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import WAITS, eventually
 from halab.grading import settled
@@ -17,10 +20,16 @@ STANDBY = "crm_attribute --node %s --name standby --lifetime reboot"
 STEP = 45
 #: Seconds before we ask whether the cluster has settled. That takes the nodes' processors.
 PATIENCE = 12
+#: Seconds between two polls in a drill: its next step waits for each.
+OFTEN = 0.15
 
 
 def happens(
-    state: Callable[[], object], within: str | float = STEP, *, patience: float = PATIENCE
+    state: Callable[[], object],
+    within: str | float = STEP,
+    *,
+    patience: float = PATIENCE,
+    every: float = 0.5,
 ) -> bool:
     """Wait for a state, until the cluster has settled without it at the latest."""
     judge, patient_until = settled.judge(), time.monotonic() + patience
@@ -29,7 +38,7 @@ def happens(
         return bool(judge and time.monotonic() > patient_until and judge(answer))
 
     with suppress(DeadlinePassed):
-        eventually(state, within=within, every=0.5, retry=(HalabError,), give_up=hopeless)
+        eventually(state, within=within, every=every, retry=(HalabError,), give_up=hopeless)
         return True
     return False
 
@@ -39,6 +48,19 @@ def all_ready(lab: Lab) -> bool:
     names = tuple(node.name for node in lab)
     statuses = map(pacemaker.status, lab)  # lazily: most polls end at the first node
     return all(one.ready == names and one.quorum for one in statuses) and pacemaker.idle(lab[1])
+
+
+def is_back(node: Node, peer: Node) -> bool:
+    """Whether a fenced node has returned, and all nodes are ready."""
+    if not (node.placed and node.answers):
+        return False
+    boot_delay.cut_short(node, peer)
+    return all_ready(node.lab)
+
+
+def say_after(since: float, text: str) -> None:
+    """Tell the student what has happened, and how long after a moment of the monotonic clock."""
+    _steps.say(f"{text} after {time.monotonic() - since:.0f} s")
 
 
 @contextmanager
@@ -67,15 +89,20 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
 
     try:
         with steered(lab, victim, heir):
-            happens(lambda: pacemaker.idle(heir), "resource")
+            happens(lambda: pacemaker.idle(heir), "resource", every=OFTEN)
+            _steps.say(f"crashing {victim.name}")
             victim.check_output("killall -KILL corosync")
+            crashed = time.monotonic()
             victim.close()
             if not happens(fenced, "membership"):
                 return f"when {victim.name} crashed, it was not fenced"
-            if not happens(lambda: serves(heir), "failover"):
+            say_after(crashed, f"{victim.name} is fenced")
+            if not happens(lambda: serves(heir), "failover", every=OFTEN):
                 return f"when {victim.name} crashed, {heir.name} did not take over"
-        if not happens(lambda: victim.answers and all_ready(lab), "election"):
+            say_after(crashed, f"{heir.name} serves")
+        if not happens(lambda: is_back(victim, heir), "election", every=OFTEN):
             return f"after it was fenced, {victim.name} did not return as a node that can serve"
+        say_after(crashed, f"{victim.name} is back")
         return ""
     finally:
         _power_cycle(victim, heir, unless=fenced())
@@ -84,6 +111,7 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
 def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
     """Do what the fence device has not done, so that no half-dead node stays behind."""
     if not unless:
+        _steps.say(f"restarting {victim.name}, which was not fenced")
         victim.power_off()
         with suppress(HalabError):
             peer.run("stonith_admin --confirm %s", victim.name, timeout=WAITS["fact"])
@@ -91,7 +119,7 @@ def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
         victim.start()
     with suppress(HalabError):
         victim.wait_for_ssh()
-        victim.run("systemctl is-system-running --wait", timeout=WAITS["boot"])
+        victim.run(boot_delay.BOOTED, timeout=WAITS["boot"])
 
 
 def crash_each(lab: Lab, serves: Callable[[Node], bool]) -> str:

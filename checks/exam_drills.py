@@ -1,17 +1,20 @@
 """What the exam's checks do to a cluster. Each drill leaves it as healthy as it can."""
 
+import time
 from bisect import insort
 from contextlib import suppress
 from dataclasses import replace
 from statistics import fmean
 
+import boot_delay
 import exam_pages
 import exam_timing
 from chapter_09 import Specification
-from crash_test import all_ready, crash_each, happens, steered
+from crash_test import OFTEN, all_ready, crash_each, happens, say_after, steered
 from exam_timing import Outage
 
 from halab.cluster import fencing, pacemaker
+from halab.core import _steps
 from halab.core.errors import HalabError
 from halab.core.timeouts import WAITS
 from halab.drills.history import Sample
@@ -46,6 +49,13 @@ class SiteProbe(Probe):
             if not node:
                 self._loads.append(load)
 
+    def page_returns(self, fault: float) -> bool:
+        """Wait for a page after a fault at this time of the probe's clock."""
+        if not happens(lambda: self.since(fault), "resource"):
+            return False
+        _steps.say(f"the page is back after {self.longest:.0f} s")
+        return True
+
     def outage(self, victim: Node, server: str | None, *, ended: bool) -> Outage:
         """The longest outage, with the load while there was no page."""
         return Outage(victim.name, self.longest, server, ended, fmean(self._loads or [1.0]))
@@ -79,7 +89,7 @@ class Site:
             found = self.server() if all_ready(self.lab) else None
             return found
 
-        happens(settled, within)
+        happens(settled, within, every=OFTEN)
         return found
 
     def _clean_up(self) -> None:
@@ -92,6 +102,8 @@ class Site:
         happens(self._healthy, "membership")
 
     def _serve_on(self, node: Node) -> None:
+        if self.server() != node.name:
+            _steps.say(f"moving the site to {node.name}")
         with steered(self.lab, node):
             happens(lambda: self.server() == node.name and pacemaker.idle(node), "resource")
         happens(self._healthy, "resource")
@@ -102,11 +114,12 @@ class Site:
         victim = self.lab.node(self._last_server("fact") or 1)
         probe = SiteProbe(self.lab, self.spec)
         with probe:
-            happens(lambda: probe.now)
+            happens(lambda: probe.now, every=OFTEN)
+            _steps.say(f"killing Apache on {victim.name}")
             begun = fencing.clock(victim)
             victim.run(KILL)
             killed = probe.clock
-            ended = happens(lambda: probe.since(killed), "resource")
+            ended = probe.page_returns(killed)
         # With `on-fail=standby`, the victim is not ready before the cleanup.
         server = (self._last_server("fact") or self.server()) if ended else None
         found = probe.outage(victim, server, ended=ended)
@@ -131,16 +144,28 @@ class Site:
         probe = SiteProbe(self.lab, self.spec)
         try:
             with probe:
-                happens(lambda: probe.now)
+                happens(lambda: probe.now, every=OFTEN)
+                _steps.say(f"cutting the power of {victim.name}")
                 victim.power_off()
-                cut = probe.clock
-                ended = happens(lambda: probe.since(cut), "resource")
+                ended = probe.page_returns(probe.clock)
         finally:
             victim.start()
-        back = happens(lambda: victim.answers, "boot")
-        if back and self.spec.failback:  # an idle cluster may still wait for a node attribute
-            happens(lambda: self.server() == victim.name, "resource")
-        return probe.outage(victim, self._last_server("election") if back else None, ended=ended)
+        return probe.outage(victim, self._server_with(victim), ended=ended)
+
+    def _server_with(self, booting: Node) -> str | None:
+        """The node that serves when a node has returned; None if it does not return."""
+        started = time.monotonic()
+        _steps.say(f"{booting.name} has power again")
+        if not happens(lambda: booting.placed and booting.answers, "boot", every=OFTEN):
+            return None
+        if self._only_sleep(booting):
+            with suppress(HalabError):
+                boot_delay.cut_short(booting, next(one for one in self.lab if one is not booting))
+        if self.spec.failback:  # an idle cluster may still wait for a node attribute
+            happens(lambda: self.server() == booting.name, "resource", every=OFTEN)
+        if server := self._last_server("election"):
+            say_after(started, f"{booting.name} is back, and {server} serves")
+        return server
 
     def crash_each(self) -> str:
         """What went wrong when each node crashed; empty if nothing."""
@@ -163,13 +188,18 @@ class Site:
 
     def black_out(self) -> str:
         """What went wrong after all nodes lost their power; empty if nothing."""
+        _steps.say("cutting the power of all nodes")
         try:
             self.lab.each(lambda node: node.power_off())
         finally:
             self.lab.each(lambda node: node.start())
+        started = time.monotonic()
+        _steps.say("all nodes have power again")
         self.lab.each(lambda node: node.wait_for_ssh())
-        booted = "systemctl is-system-running --wait"
-        self.lab.each(lambda node: node.run(booted, timeout=WAITS["election"]))
+        if self._only_sleep(*self.lab):
+            self.lab.each(lambda node: node.run(boot_delay.RELEASE))
+        self.lab.each(lambda node: node.run(boot_delay.BOOTED, timeout=WAITS["election"]))
+        say_after(started, "all nodes have booted")
 
         def down() -> list[str]:
             return [node.name for node in self.lab if not node.runs("pacemakerd")]
@@ -177,7 +207,23 @@ class Site:
         # A timer may start the cluster when the boot has ended, and nothing shows that before.
         if not happens(lambda: not down(), "membership", patience=WAITS["membership"]):
             return f"pacemaker does not run on {', '.join(down())}"
+        _steps.say("waiting for the election of a DC, and for the page")
         # The specification sets no limit for this.
         if not happens(self._healthy, WAITS["boot"] + WAITS["election"]):
             return "not all nodes are ready" if self.server() else "the page did not come back"
+        say_after(started, "the page is back")
         return "; ".join(pacemaker.status(self.lab[1]).failures)
+
+    def _only_sleep(self, *booting: Node) -> bool:
+        """Wait until only a sleep holds these nodes back; False if corosync's turn comes first.
+
+        The sleeps must be equally long, so that their end changes no node's head start.
+        """
+        lengths: set[int | None] = {None}
+
+        def known() -> bool:
+            nonlocal lengths
+            lengths = set(self.lab.each(boot_delay.length, booting).values())
+            return None not in lengths or not all(map(boot_delay.is_queued, booting))
+
+        return happens(known, "daemon", every=OFTEN) and len(lengths) == 1 and all(lengths)

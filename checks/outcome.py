@@ -9,6 +9,7 @@ import os
 import re
 import textwrap
 from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -16,7 +17,7 @@ from crash_test import PATIENCE, all_ready, crash_each, happens
 
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
-from halab.core import _course
+from halab.core import _course, _steps
 from halab.core._course import AfterIncident, Record
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import full_waits
@@ -127,6 +128,7 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
     settled.watched = lab
     if not _is_crashed(after):
         return _judge_by_checks(lab, after)
+    _steps.say("looking at the service, and at what protects it")
     sacrificed, down = _sacrificed(lab, after), _down(lab, untouched=untouched)
     remains, details = (None, None) if sacrificed or down else _remains(lab, after, untouched)
     verdicts = {
@@ -175,10 +177,12 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
     """Such a chapter has another service, or none. Its own checks know how to test it."""
     sacrificed, remains, details = _sacrificed(lab, chapter), None, ""
     if not sacrificed:
+        _steps.say(f"running the checks of {chapter}")
         checks = _own_checks(chapter)
         doubtful = _with(checks, "failed", "skipped", "error")
         # No longer waits here: they would also relax the limits of the chapter's drills.
         if doubtful and (_overloaded() or not _with(checks, "failed")):
+            _steps.say("running them again, to be sure")
             checks = _own_checks(chapter)
         details = _failures(checks)
         remains = "one of them fails" if details else ""
@@ -303,6 +307,7 @@ def _findings(after: str) -> str:
     checks = {check.id: check for check in _quiet_checks(after)}
     for verdicts in (["failed"], ["skipped", "error"]):  # most skipped ones need a failed one
         if again := [check.id for check in _with(checks.values(), *verdicts)]:
+            _steps.say("looking a second time, with more patience")
             with full_waits():
                 checks |= {check.id: check for check in _run_only(again)}
         if _with(checks.values(), "failed"):
@@ -312,13 +317,16 @@ def _findings(after: str) -> str:
 
 def _quiet_checks(after: str) -> list[Check]:
     """Run the checks that change nothing, of all chapters that lead to this one."""
+    _steps.say("running the checks of the chapters that break nothing")
     whole, some = [], []
     for record in chapters._way_to(after):
         if record.incident.checks == "all":
             whole.append(record.name)
         else:
             some += [f"{record.name}/{name}" for name in record.incident.checks]
-    return _run(whole) + _run_only(some)
+    with ThreadPoolExecutor(1) as beside:  # they only read, and often wait for a node
+        others = beside.submit(_run_only, some)
+        return _run(whole) + others.result()
 
 
 def _run_only(ids: list[str]) -> list[Check]:

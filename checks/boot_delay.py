@@ -1,0 +1,65 @@
+"""Let a booting node start corosync now, if only a plain sleep holds it back.
+
+The delay of chapter 07 keeps a fenced node away until the cluster knows that it was fenced. From
+then on, the rest of the sleep proves nothing. The node must still return by itself: we only
+release a job that its own boot has queued, and we change no file.
+"""
+
+import re
+
+from halab.cluster import pacemaker
+from halab.core.timeouts import WAITS
+from halab.lab.node import Node
+
+#: Seconds of the longest sleep that we cut short. A longer one may miss a deadline of the checks.
+LONGEST = 30
+#: Prints the units that corosync starts after, and then a line for each job (systemctl(1)).
+JOBS = """systemctl show --value --property=After corosync.service
+systemctl list-jobs --no-legend --full"""
+COMMANDS = "systemctl show --property=ExecCondition,ExecStartPre,ExecStart,ExecStartPost %s"
+#: This mode makes the queued job ignore its order (systemctl(1), --job-mode).
+RELEASE = "systemctl start --no-block --job-mode=ignore-dependencies corosync.service"
+BOOTED = "systemctl is-system-running --wait"
+
+
+def only_obstacle(jobs: str) -> str | None:
+    """From the output of JOBS: the one unit that still starts, if corosync waits for no other."""
+    after, _, table = jobs.partition("\n")
+    states = {}
+    for line in table.splitlines():
+        words = line.split()
+        if len(words) == 4 and words[2] == "start":
+            states[words[1]] = words[3]
+    running = [unit for unit in states if states[unit] == "running"]
+    awaited = [unit for unit in states if unit in after.split()]
+    if states.get("corosync.service") == "waiting" and len(running) == 1 and awaited == running:
+        return running[0]
+    return None
+
+
+def is_queued(node: Node) -> bool:
+    """Whether the node's boot has yet to start corosync."""
+    return bool(re.search(r" corosync\.service +start +waiting", node.run(JOBS).stdout))
+
+
+def plain_sleep(commands: str) -> int | None:
+    """From the output of COMMANDS: the seconds of a unit that only sleeps, and not too long."""
+    lines = re.findall(r"argv\[\]=(.*?) ; ignore_errors=", commands)
+    found = re.fullmatch(r"(?:/usr)?(?:/bin/)?sleep ([0-9]{1,2})s?", "\n".join(lines))
+    return int(found[1]) if found and int(found[1]) <= LONGEST else None
+
+
+def length(node: Node) -> int | None:
+    """The seconds of the sleep that alone holds corosync back now; None without one."""
+    unit = only_obstacle(node.run(JOBS).stdout)
+    return plain_sleep(node.run(COMMANDS, unit).stdout) if unit else None
+
+
+def cut_short(node: Node, peer: Node) -> None:
+    """Release a fenced node, once this peer knows that the fencing is over."""
+    if not length(node):
+        return
+    seen = pacemaker.status(peer)
+    if seen.dc and seen.quorum and not seen.unclean and node.name not in seen.online:
+        node.run(RELEASE)
+        node.run(BOOTED, timeout=WAITS["boot"])  # the end of the boot may still harm the node

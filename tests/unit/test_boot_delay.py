@@ -1,0 +1,90 @@
+"""When a check may let a booting node start corosync early (checks/boot_delay.py)."""
+
+import random
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from halab.cluster.pacemaker import Status
+from halab.core import _course
+from halab.core.paths import CHECKS
+
+boot_delay = _course.code(CHECKS / "boot_delay.py")
+CAPTURED = Path(__file__).parent / "captured" / "trixie"
+JOBS, COMMANDS = ((CAPTURED / f"boot-{name}.txt").read_text() for name in ("jobs", "delay"))
+FENCED = Status("two", True, ("three", "two"), (), (), {}, (), (), ())
+
+
+def released(monkeypatch, jobs=JOBS, commands=COMMANDS, status=FENCED):
+    """The commands that `cut_short` runs besides its questions."""
+    answers, ran = {boot_delay.JOBS: jobs, boot_delay.COMMANDS: commands}, []
+
+    def run(command, *arguments, timeout=None):
+        if command not in answers:
+            ran.append(command)
+        return SimpleNamespace(stdout=answers.get(command, ""))
+
+    monkeypatch.setattr(boot_delay.pacemaker, "status", lambda peer: status)
+    boot_delay.cut_short(SimpleNamespace(name="one", run=run), None)
+    return ran
+
+
+def test_a_fenced_node_is_released_and_its_boot_is_awaited(monkeypatch):
+    assert boot_delay.only_obstacle(JOBS) == "corosync-delay.service"
+    assert boot_delay.plain_sleep(COMMANDS) == 6
+    assert released(monkeypatch) == [boot_delay.RELEASE, boot_delay.BOOTED]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"unclean": ("one",)}, {"online": ("one", "two")}, {"dc": None}, {"quorum": False}],
+)
+def test_the_delay_holds_until_the_cluster_knows_of_the_fencing(monkeypatch, change):
+    assert not released(monkeypatch, status=replace(FENCED, **change))
+
+
+@pytest.mark.parametrize(
+    "jobs",
+    [
+        "",
+        JOBS.replace("73 corosync.service ", "73 other.service "),
+        JOBS + "80 networking.service start running\n",
+        JOBS + "81 network-online.target start waiting\n",
+        JOBS.replace("corosync-delay.service ", "", 1),
+    ],
+    ids=["booted", "not enabled", "more starts", "more to wait for", "no order"],
+)
+def test_only_a_queued_corosync_that_waits_for_nothing_else_is_released(monkeypatch, jobs):
+    assert not released(monkeypatch, jobs=jobs)
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["/bin/sleep 31", "/bin/sleep 6m", "/bin/sleep 6 90", "/bin/sleep infinity", "/root/sleep 6"],
+)
+def test_only_a_short_and_plain_sleep_is_cut_short(monkeypatch, command):
+    assert not released(monkeypatch, commands=COMMANDS.replace("/bin/sleep 6", command))
+
+
+@pytest.mark.parametrize(
+    ("jobs", "queued"), [(JOBS, True), (JOBS.replace("waiting", "running"), False), ("", False)]
+)
+def test_corosync_is_queued_until_it_starts(jobs, queued):
+    node = SimpleNamespace(run=lambda command: SimpleNamespace(stdout=jobs))
+    assert boot_delay.is_queued(node) is queued
+
+
+def test_a_unit_with_a_second_command_takes_its_time(monkeypatch):
+    second = COMMANDS.replace("ExecStart", "ExecStartPost").replace("/bin/sleep 6", "/bin/false")
+    assert not released(monkeypatch, commands=COMMANDS + second)
+
+
+def test_damaged_output_raises_nothing_and_names_no_other_unit():
+    draw = random.Random(1)
+    for _ in range(500):
+        cut = draw.randrange(len(JOBS))
+        jobs, commands = (t[:cut] + t[cut + draw.randrange(20) :] for t in (JOBS, COMMANDS))
+        assert boot_delay.only_obstacle(jobs) in (None, "corosync-delay.service")
+        assert boot_delay.plain_sleep(commands) in (None, 6)
