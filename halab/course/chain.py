@@ -39,6 +39,8 @@ if TYPE_CHECKING:
 
 #: Seconds that one cell may take.
 CELL_DEADLINE = 300
+#: The same for a cell on nodes. It ends itself much earlier, unless an installation goes on.
+_ON_NODES = 1800
 #: What a run says about a chapter, by its exit code.
 VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
 #: Errors of a cell that are the lab's although no class of `halab.core.errors` has that name: a
@@ -131,6 +133,7 @@ class Run:
                 progress_bar=False,
                 log_output=False,
                 execution_timeout=int(seconds(CELL_DEADLINE)),
+                timeout_func=_deadline,
                 interrupt_on_timeout=True,
                 halfway=halfway,
                 on_cell=partial(self.on_cell, name),
@@ -184,6 +187,10 @@ class Run:
         if error.exists():
             text += f" ({error.read_text().splitlines()[0]})"
         return text
+
+
+def _deadline(cell: NotebookNode) -> int:
+    return int(seconds(_ON_NODES if cell.source.startswith("%%node") else CELL_DEADLINE))
 
 
 def _point_latest(folder: Path) -> None:

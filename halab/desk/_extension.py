@@ -1,5 +1,6 @@
 """What `%load_ext halab` adds to a notebook's shell."""
 
+from functools import wraps
 from typing import Any
 
 from halab.desk import cell_errors, cell_timer, magics, reset_notice
@@ -11,3 +12,7 @@ def load(shell: Any) -> None:
     cell_timer.watch(shell)
     cell_errors.explain(shell)
     reset_notice.watch(shell)
+    # A chapter's first cell may run again. IPython would then advise to reload the extension.
+    plain = shell.find_line_magic("load_ext")
+    again = wraps(plain)(lambda name: None if name.strip() == "halab" else plain(name))
+    shell.register_magic_function(again, "line", "load_ext")

@@ -18,25 +18,25 @@ $BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
 import re
 import shlex
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
-from functools import partial
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from IPython.core.magic import Magics, cell_magic, magics_class
 from IPython.core.magic_arguments import argument, magic_arguments, parse_argstring
 
 from halab.core.command import Result, run_here
-from halab.core.errors import CommandFailed, DeadlinePassed, UsageError
+from halab.core.errors import CommandFailed, DeadlinePassed, LabError, UsageError
 from halab.core.long_texts import LONGEST, shortened
 from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
+from halab.desk import _node_cells
+from halab.desk._node_cells import TIMED_OUT
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
-#: Seconds that the commands of a cell may take: a little less than a cell of a batch run. Beside
-#: two other labs, installing a database on three nodes takes 100 s.
+#: Seconds that the commands of a cell may take, unless an installation makes progress.
 DEADLINE = 280
 #: Escape sequences of a terminal (ECMA-48): colours and movements of the cursor.
 ANSI = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
@@ -44,9 +44,7 @@ ANSI = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 PASTED = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Pacemaker prints this with every command until fencing is on. Chapter 03 explains it.
 REPEATED = "Blind faith: not fencing unseen nodes"
-#: The exit status of a cell that `script` ends: 128 and SIGALRM. By itself timeout(1) gives 124,
-#: which is also pacemaker's status for a request that took too long (crm_error(8)).
-TIMED_OUT = 142
+INSTALLS = re.compile(r"\b(apt|dpkg)\b")
 #: Quotes that word processors and web pages write, and no shell understands.
 TYPOGRAPHIC = re.compile("[\u2018\u2019\u201c\u201d]")
 #: Commands that ask a person something, or open an editor. With a `<` they read something else.
@@ -106,7 +104,7 @@ class LabMagics(Magics):
         if undo := self._undo(args.exercise):
             node.run(undo)
         with self._watched(lab, args.watch) if args.watch else nullcontext():
-            _show(_run_on(node, script(lab, cell)), args.fails, cell)
+            _show(_run_on(lab, (node,), cell)[node.name], args.fails, cell)
 
     @magic_arguments()
     @argument("node", nargs="*", help="the names of nodes; without one, all nodes")
@@ -120,12 +118,14 @@ class LabMagics(Magics):
         chosen = tuple(lab.node(name) for name in args.node) or lab.nodes
         if undo := self._undo(args.exercise):
             lab.each(lambda node: node.run(undo), chosen)
-        results = lab.each(lambda node: _run_on(node, script(lab, cell)), chosen)
+        results = _run_on(lab, chosen, cell)
         answers = {(result.status, result.stdout) for result in results.values()}
         if len(answers) == 1:
-            results = {"every node": next(iter(results.values()))}
+            names = "every node" if len(results) == len(lab.nodes) else ", ".join(results)
+            results = {names: next(iter(results.values()))}
         for name, result in results.items():
-            print(f"--- {name}")
+            if len(results) > 1 or args.fails or _cleaned(result.stdout, cell):
+                print(f"--- {name}")
             _show(result, args.fails, cell)
 
     @magic_arguments()
@@ -232,11 +232,14 @@ def script(lab: Lab, cell: str) -> str:
     It stops at the first failing line, and its streams are joined. A command that asks something
     gets no answer, instead of waiting for one.
     """
-    start = "set -e; export LC_ALL=C.UTF-8 TERM=dumb PAGER=cat"
-    text = f"{start}; {variables(lab)}\n{cell.translate(PASTED)}"
     # timeout(1) ends a cell that takes too long, so we still get what the cell has printed.
     limit = f"--preserve-status --signal ALRM {0.95 * seconds(DEADLINE):g}"
-    return f"exec timeout {limit} bash -c {shlex.quote(text)} < /dev/null 2>&1"
+    return f"exec timeout {limit} bash -c {shlex.quote(_text(lab, cell))} < /dev/null 2>&1"
+
+
+def _text(lab: Lab, cell: str) -> str:
+    start = "set -e; export LC_ALL=C.UTF-8 TERM=dumb PAGER=cat"
+    return f"{start}; {variables(lab)}\n{cell.translate(PASTED)}"
 
 
 def console_commands(cell: str) -> list[str]:
@@ -264,19 +267,18 @@ def _missing_end(command: str) -> str:
     return found[0] if found else ""
 
 
-def _run_on(node: Node, command: str) -> Result:
-    """Run a script in a login shell, as `halab ssh` does: it finds programs in /usr/local/bin."""
-    return _run(node.name, partial(node.run, login=True), command)
+def _run_on(lab: Lab, nodes: tuple[Node, ...], cell: str) -> dict[str, Result]:
+    """Run a cell on these nodes. If it installs, an earlier installation ends first."""
+    if INSTALLS.search(cell):
+        with suppress(LabError):  # the cell may not need the node that is silent
+            _node_cells.run(lab, _node_cells.running(lab), _node_cells.FINISH, seconds(DEADLINE))
+    return _node_cells.run(lab, nodes, _text(lab, cell), seconds(DEADLINE))
 
 
 def _run(where: str, run: Callable[..., Result], command: str, *args: str) -> Result:
     """Run a script. Raises DeadlinePassed with a message that does not repeat the whole script."""
     try:
         return run(command, *args, timeout=DEADLINE)
-    except KeyboardInterrupt:
-        limit = f"{seconds(DEADLINE):g} s"
-        print(f"interrupted; on {where} the command may keep running for up to {limit}")
-        raise
     except DeadlinePassed:
         raise _late(where) from None
 
@@ -297,13 +299,14 @@ def _shortened(text: str) -> str:
     return shortened(text, f"the file {WHOLE} has all of them")
 
 
+def _cleaned(text: str, cell: str) -> str:
+    lines = ANSI.sub("", text).splitlines(keepends=True)
+    return "".join(line for line in lines if "crm_verify" in cell or REPEATED not in line).rstrip()
+
+
 def _show(result: Result, fails: bool, cell: str = "") -> None:
     """Print the output. Raises CommandFailed unless the exit status is as `fails` says."""
-    text = ANSI.sub("", result.stdout)
-    if "crm_verify" not in cell:
-        lines = text.splitlines(keepends=True)
-        text = "".join(line for line in lines if REPEATED not in line)
-    text = _shortened(text.rstrip())
+    text = _shortened(_cleaned(result.stdout, cell))
     if text:
         print(text)
     if ASKS.search(cell):

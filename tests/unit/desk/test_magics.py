@@ -206,16 +206,14 @@ def test_the_middle_of_a_very_long_output_is_left_out_and_a_file_has_all(
     assert "[49900002 characters are left out" in printed
 
 
-def test_a_timeout_does_not_repeat_the_script(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    def late(command: str, *args: str, timeout: float, login: bool) -> Result:
-        raise DeadlinePassed(f"pacemaker01: `{command}` within {timeout:g} s", "still running")
+def test_a_timeout_does_not_repeat_the_script(lab: Lab) -> None:
+    def late(command: str, *args: str, timeout: float) -> Result:
+        raise DeadlinePassed(f"host: `{command}` within {timeout:g} s", "still running")
 
-    node = lab.node("pacemaker01")
-    monkeypatch.setattr(node, "run", late)
     with pytest.raises(
-        DeadlinePassed, match=r"^pacemaker01: the commands of the cell did not end within 280 s$"
+        DeadlinePassed, match=r"^host: the commands of the cell did not end within 280 s$"
     ):
-        magics._run_on(node, magics.script(lab, "sleep 1000"))
+        magics._run("host", late, magics.script(lab, "sleep 1000"))
 
 
 def test_output_is_shown_without_colours(capsys: pytest.CaptureFixture[str]) -> None:
@@ -333,6 +331,7 @@ def test_an_exercise_first_removes_its_earlier_try(shell, lab, monkeypatch):
     ran = []
     done = Result("pacemaker01", "", 0, "", "")
     monkeypatch.setattr(Node, "run", lambda node, command, **_: ran.append(command) or done)
+    monkeypatch.setattr(magics._node_cells, "_run", lambda node, text, *_: node.run(text))
     shell.user_ns["lab"] = lab
     assert shell.run_cell("%%node pacemaker01 --exercise order\nmine").success
     assert "apache-after-ip" in ran[0] and "mine" in ran[1] and len(ran) == 2

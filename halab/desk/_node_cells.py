@@ -1,0 +1,95 @@
+"""Run a shell cell on nodes: show its output meanwhile, and end it without harm to dpkg."""
+
+import select
+import shlex
+import time
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
+from threading import Event
+
+from IPython.display import DisplayHandle
+
+from halab.access import ssh
+from halab.core.command import Result
+from halab.core.errors import HalabError
+from halab.course import questions
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+#: The exit status of a cell that took too long: 128 and SIGALRM. By itself timeout(1) gives 124,
+#: which is also pacemaker's status for a request that took too long (crm_error(8)).
+TIMED_OUT = 142
+INSTALLERS = "-x 'apt|apt-get|dpkg'"
+#: Ends the cell's process group when its channel closes, also after a restart of the kernel. The
+#: shells go first, so no further line runs. An installation may finish: a killed dpkg blocks apt.
+WATCHER = f"""( {{ trap '' TERM; read; kill -0 $$ || exit; pkill -g 0 -x bash
+while pgrep -g 0 {INSTALLERS}; do sleep 0.5; done; kill 0; }} <&0 &> /dev/null & )"""
+#: Makes apt usable again. It takes files in `updates` as the sign that dpkg was interrupted.
+FINISH = f"""pgrep {INSTALLERS} > /dev/null && echo waiting for an earlier installation to end
+while pgrep {INSTALLERS} > /dev/null; do sleep 0.5; done
+[ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --configure --pending"""
+#: Prints a file that a download or an installation has changed in the last minutes.
+PROGRESS = "find /var/log/dpkg.log /var/cache/apt /var/lib/apt -mmin -%s -print -quit"
+
+
+def run(lab: Lab, nodes: tuple[Node, ...], text: str, limit: float) -> dict[str, Result]:
+    """Run a script for `limit` seconds, and again as long if an installation has made progress."""
+    printed = {node.name: bytearray() for node in nodes}
+    ended, handle, shown = Event(), DisplayHandle(), ""
+    deadline = time.monotonic() + limit
+    pool = ThreadPoolExecutor(1)
+    try:
+        work = pool.submit(lab.each, lambda one: _run(one, text, printed[one.name], ended), nodes)
+        while not wait([work], 1).done:
+            # Only for a person: the outputs of a batch run must not depend on its speed.
+            if questions._interactive() and (last := _last_lines(printed)) != shown:
+                (handle.update if shown else handle.display)({"text/plain": last}, raw=True)
+                shown = last
+            if time.monotonic() > deadline:
+                deadline += limit
+                if not any(_installs(node, limit) for node in running(lab)):
+                    ended.set()
+    finally:
+        ended.set()
+        pool.shutdown(wait=False)
+    results = work.result()  # after an error or an interrupt, the last lines stay
+    if shown:
+        handle.update({"text/plain": "", "text/html": ""}, raw=True)
+    return results
+
+
+def running(lab: Lab) -> tuple[Node, ...]:
+    """The nodes that have power. A cell may install on each of them, over SSH."""
+    return tuple(node for node in lab if node.state == "running")
+
+
+def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
+    """Run a script in a login shell, as `halab ssh` does: it finds programs in /usr/local/bin."""
+    script = f"{WATCHER}\nexec bash -c {shlex.quote(text)} < /dev/null 2>&1"
+    with node.ssh._unreachable("this cell"), node.ssh._channel(float("inf")) as channel:
+        # With 0, timeout(1) sets no limit. It only makes the process group.
+        channel.exec_command(ssh._login_line(node.ssh.root, script, 0))
+        while not (finished := ssh._finished(channel)) and not ended.is_set():
+            select.select([channel], [], [], 0.2)
+            if channel.recv_ready():
+                printed += channel.recv(ssh.CHUNK)
+            if channel.recv_stderr_ready():  # the login shell's, not the cell's
+                channel.recv_stderr(ssh.CHUNK)
+        status = channel.recv_exit_status() if finished else TIMED_OUT
+        if status == -1:
+            raise EOFError("connection lost")
+    return Result(node.name, text, status, printed.decode(errors="replace"), "")
+
+
+def _installs(node: Node, limit: float) -> bool:
+    with suppress(HalabError):
+        return bool(node.run(PROGRESS, f"{limit / 60:.3f}").stdout)
+    return False
+
+
+def _last_lines(printed: dict[str, bytearray]) -> str:
+    lines = []
+    for name, output in printed.items():
+        last = output[-4000:].decode(errors="replace").splitlines()[-6:]
+        lines += [f"--- {name}", *last] if last and len(printed) > 1 else last
+    return "\n".join(lines)
