@@ -1,7 +1,9 @@
 cat > /root/prepare.sh <<'EOF'
 set -e
+dpkg --configure -a || true
 apt-get -qq update
-apt-get -qq install corosync pacemaker pacemaker-cli-utils resource-agents fence-virt apache2 $TOOL
+apt-get -qq -o DPkg::Lock::Timeout=120 install --fix-broken \
+    corosync pacemaker pacemaker-cli-utils resource-agents fence-virt apache2 $TOOL
 systemctl -q disable apache2
 sed -i 's/^Listen 80$/Listen $PORT/' /etc/apache2/ports.conf
 sed -i 's/:80>/:$PORT>/' /etc/apache2/sites-available/000-default.conf
@@ -19,8 +21,12 @@ WantedBy=multi-user.target
 END
 systemctl -q enable corosync-delay corosync pacemaker
 EOF
-for node in $NODES; do ssh $node bash -c "$(printf %q "$(cat /root/prepare.sh)")" > /root/$node.log 2>&1 & done
-wait
+declare -A job
+for node in $NODES; do
+    ssh $node bash -c "$(printf %q "$(cat /root/prepare.sh)")" > /root/$node.log 2>&1 &
+    job[$node]=$!
+done
+for node in $NODES; do wait ${job[$node]} || { tail /root/$node.log; exit 1; }; done
 
 names=($NODES) addresses=($ADDRESSES)
 entry='  node {\n    ring0_addr: %s\n    name: %s\n    nodeid: %s\n  }\n'
@@ -43,12 +49,15 @@ system {
   allow_knet_handle_fallback: yes
 }
 EOF
-corosync-keygen > /dev/null
+test -e /etc/corosync/authkey || corosync-keygen > /dev/null
 cp -p /root/fence_xvm.key /etc/cluster/
 for node in $OTHERS; do
     scp -p /etc/corosync/{corosync.conf,authkey} $node:/etc/corosync/
     scp -p /etc/cluster/fence_xvm.key $node:/etc/cluster/
 done
 for node in $NODES; do ssh $node systemctl start pacemaker; done
-until crm_mon -1 2> /dev/null | grep -q 'partition with quorum'; do sleep 1; done
+until crm_mon -1 2>&1 | grep -q 'partition with quorum'; do
+    systemctl is-active --quiet pacemaker || systemctl status pacemaker
+    sleep 1
+done
 
