@@ -252,19 +252,13 @@ def test_the_map_names_each_chapter_and_each_exercise() -> None:
     } == dict.fromkeys((e.name for e in EXERCISES), True)
 
 
-def test_the_glossary_has_every_word_of_the_vocabularies() -> None:
-    """Those in italics in the cells that begin with Vocabulary."""
-    glossary = (NOTEBOOKS / "glossary.md").read_text().lower()
-    cells_ = [
-        c.source for path in CHAPTERS for c in cells(path) if c.source.startswith("**Vocabulary.**")
-    ]
-    words = {
-        word.lower()
-        for source in cells_
-        for word in re.findall(r"(?<!\*)\*([^*]+)\*(?!\*)", source)
-    }
-    assert len(words) > 20
-    assert not [word for word in words if word not in glossary]
+def test_each_term_of_the_glossary_occurs_in_the_chapter_that_introduces_it():
+    rows = re.findall(r"(?m)^\| (.+?) \| (\d+) \|", (NOTEBOOKS / "glossary.md").read_text())
+    texts = ["\n".join(c.source for c in cells(path)).lower() for path in CHAPTERS]
+    assert len(rows) > 20
+    for terms, chapter in rows:
+        for term in terms.lower().split(", "):
+            assert term in texts[int(chapter) - 1], (term, chapter)
 
 
 def test_the_glossary_is_sorted_and_each_word_has_its_source() -> None:

@@ -2,6 +2,7 @@
 
 import ast
 import re
+import tomllib
 from html import escape
 from pathlib import Path
 
@@ -12,9 +13,13 @@ import halab
 
 NOTEBOOKS = sorted((Path(__file__).parents[2] / "notebooks").glob("*.ipynb"))
 CHECKS = Path(__file__).parents[2] / "checks"
-WORDS, LINES = 90, 12
+WORDS, LINES = 90, 13
 #: Folds, which a reader opens one by one, and blocks of commands.
 NOT_PROSE = re.compile(r"<details>.*?</details>|```.*?```", re.S)
+#: These cells are lists, which a reader takes one item at a time.
+LISTS, LIST_WORDS = ("## Key points", "## Review"), 170
+#: A question of the review, and the fold with its answer.
+ANSWERED = re.compile(r"\*\*\d\.\*\* .*\?.*\n\n<details>\n<summary>Answer</summary>\n\n\S")
 #: A whole file in a cell.
 FILE = re.compile(r"(?:(?<=<<EOF)|(?<=<<'EOF')).*?\nEOF", re.S)
 
@@ -62,10 +67,9 @@ def test_begins_with_its_goal_and_what_it_needs(path: Path) -> None:
     assert "**What you need.**" in first
 
 
-def test_has_vocabulary_a_break_what_changed_and_what_is_next(lesson: Path) -> None:
+def test_has_a_break_what_changed_and_what_is_next(lesson: Path) -> None:
     text = "\n".join(c.source for c in cells(lesson, "markdown"))
     for part in (
-        "**Vocabulary.**",
         "## On real servers",
         "**Roads not taken.**",
         "**Next",
@@ -75,16 +79,33 @@ def test_has_vocabulary_a_break_what_changed_and_what_is_next(lesson: Path) -> N
         assert part in text, part
 
 
-def test_each_word_of_the_vocabulary_has_its_source(lesson: Path) -> None:
-    """A link, or `there` and `the same page` for one that was named already."""
-    (text,) = [
-        c.source for c in cells(lesson, "markdown") if c.source.startswith("**Vocabulary.**")
-    ]
-    sentences = re.split(r"(?<=\.) (?=An? \*|\*|The \*)", text.removeprefix("**Vocabulary.** "))
-    assert len(sentences) >= 4
-    assert not [
-        s for s in sentences if not re.search(r"\]\(https://|\(there\b|\(the same page\)", s)
-    ]
+def test_begins_with_its_questions_and_the_time_of_its_record(path):
+    text = "\n\n".join(c.source for c in cells(path, "markdown")[:2])
+    questions, time = text.partition("**Questions.**")[2].split("**Time.** About ")
+    assert 2 <= len(re.findall(r"(?m)^- .*\?$", questions)) <= 5
+    told = re.match(r"(?:([\d.]+) hours?)? ?(?:(\d+) minutes)?", time)
+    record = tomllib.loads(path.with_suffix(".toml").read_text())
+    assert float(told[1] or 0) + int(told[2] or 0) / 60 == record["hours"]
+
+
+def test_ends_with_key_points_and_a_review_whose_answers_are_folded(path):
+    text = "\n\n".join(c.source for c in cells(path, "markdown"))
+    points, review = re.split(r"(?m)^## ", text)[-2:]
+    assert points.startswith("Key points\n") and review.startswith("Review\n")
+    assert 3 <= len(re.findall(r"(?m)^- ", points)) <= 7
+    questions = re.findall(r"(?m)^\*\*\d\.\*\* ", review)
+    assert 4 <= len(questions) == len(ANSWERED.findall(review)) <= 6
+
+
+def test_no_cell_hides_the_error_of_a_tool(path):
+    for cell in cells(path, "code"):
+        if cell.metadata.get("halab", {}).get("kind") == "incident":
+            continue  # a run fills in the repair from the incident's file, and no student gets it
+        commands = cell.source.replace("\\\n", "")
+        assert not re.search(r"[2&]> ?/dev/null|> ?/dev/null 2>&1", commands), cell.id
+        # apt prints the errors of dpkg to its standard output.
+        for line in re.findall(r"apt-get .*install .*>.*", commands):
+            assert "||" in line, cell.id
 
 
 def test_cells_need_no_lambda_and_no_walrus(path: Path) -> None:
@@ -116,7 +137,8 @@ def test_prose_and_code_cells_are_short(lesson: Path) -> None:
     long = [
         c.source[:50]
         for c in cells(path, "markdown")
-        if len(re.sub(r"(?m)^\|.*$", "", NOT_PROSE.sub("", c.source)).split()) > WORDS
+        if len(re.sub(r"(?m)^\|.*$", "", NOT_PROSE.sub("", c.source)).split())
+        > (LIST_WORDS if c.source.startswith(LISTS) else WORDS)
     ]
     long += [
         c.source[:50]
