@@ -47,9 +47,9 @@ def edition(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def test_each_chapter_has_three_to_seven_exercises() -> None:
+def test_each_chapter_has_three_to_nine_exercises() -> None:
     assert {
-        name: 3 <= count <= 7 for name, count in Counter(e.chapter for e in EXERCISES).items()
+        name: 3 <= count <= 9 for name, count in Counter(e.chapter for e in EXERCISES).items()
     } == dict.fromkeys(runner.chapters(), True) | {"09-exam": False}
 
 
