@@ -1,8 +1,7 @@
 cat > /root/prepare.sh <<'EOF'
 set -e
-dpkg --configure -a || true
 apt-get -qq update
-apt-get -qq -o DPkg::Lock::Timeout=120 install --fix-broken \
+apt-get -qq install --fix-broken \
     corosync pacemaker pacemaker-cli-utils resource-agents fence-virt apache2 $TOOL
 systemctl -q disable apache2
 sed -i 's/^Listen 80$/Listen $PORT/' /etc/apache2/ports.conf
