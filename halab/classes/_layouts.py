@@ -69,6 +69,7 @@ class Layouts:
         self._metadata = cache(self._gradescope_metadata)
         self._fitting = cache(self._count)
         self._titles = cache(self._blackboard_titles)
+        self._ids = cache(self._ends_of_ids)
 
     def senders(self, place: PurePosixPath) -> list[Sender]:
         """Who sent this file: nobody that a platform names, one student, or a team.
@@ -83,7 +84,7 @@ class Layouts:
             self._gradescope,
             self._nbgrader,
             _ilias,
-            _canvas,
+            self._canvas,
         ]
         parts = place.parts
         for at in range(len(parts)):
@@ -128,6 +129,30 @@ class Layouts:
             if place.parts[:-1][:at] == above and BLACKBOARD.match(place.parts[at]):
                 stems.add(place.parts[at].partition("_attempt_")[0])
         return Counter(stem.rpartition("_")[0] for stem in stems)
+
+    def _canvas(self, parts: tuple[str, ...], at: int) -> list[Sender]:
+        """As `_canvas`, but the ids `cs_101_1007` and `cs_101_1008` stay two students."""
+        found = _canvas(parts, at)
+        if found and found[0].upload in self._ids(parts[:at]):
+            return [replace(found[0], label=found[0].upload[:-1])]
+        return found
+
+    def _ends_of_ids(self, above: tuple[str, ...]) -> set[str]:
+        """The beginnings of names in this folder whose second number is not one of Canvas's.
+
+        In Canvas, each file has a number of its own, and a user has no two files of one name.
+        """
+        at = len(above)
+        names = {one.parts[at] for one in self._files if one.parts[:-1][:at] == above}
+        marks = [one for one in map(CANVAS.match, names) if one and one[4][0].isdigit()]
+        # Only the start of the file's own name counts, because a teacher may have made a copy.
+        files = {(one[0], one.string[one.end() :][:2]) for one in marks}
+        numbers = Counter(mark for mark, _ in files)
+        shared = {one[1] for one in marks if numbers[one[0]] > 1}
+        alone = len({one[1] for one in marks}) == 1  # else two downloads may share the folder
+        if alone and len({(one[3], one.string[one.end() :]) for one in marks}) < len(marks):
+            shared = {marks[0][1]}
+        return {one[0] for one in marks if one[1] in shared}
 
     def _nbgrader(self, parts: tuple[str, ...], at: int) -> list[Sender]:
         """`submitted/LOGIN/ASSIGNMENT/…`, with a file timestamp.txt."""

@@ -100,7 +100,7 @@ def columns(table: Sheet) -> dict[str, int]:
 
 
 def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
-    """The students of a roster. `say` gets a sentence for each footer that is skipped.
+    """The students of a roster. `say` gets a sentence for each line that is in doubt.
 
     Raises UsageError for a line without an id, and for an id twice.
     """
@@ -123,6 +123,8 @@ def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
             message = f"{table.path} has {student.id} twice, in lines {other.line} and {number}"
             raise UsageError(message, fix="give every student an id of their own")
         found[key] = student
+        if number in table.long and places.get("id"):  # nothing can shift the first column
+            say(f"{table.path}, line {number}, has more cells than titles; is {student.id} the id?")
     if not found:
         raise UsageError(f"{table.path} has no student", fix="write one line for each student")
     return list(found.values())

@@ -24,6 +24,7 @@ class Sheet:
     """`rows`: number of a line -> its cells, as many as the header has. None is empty.
 
     `raw` and `raw_header` have the same cells as the file has them, to write them back unchanged.
+    `long` are the numbers of the lines that had cells beyond the header.
     """
 
     path: Path
@@ -32,6 +33,7 @@ class Sheet:
     separator: str = ","
     raw: dict[int, list[str]] = field(default_factory=dict)
     raw_header: list[str] = field(default_factory=list)
+    long: list[int] = field(default_factory=list)
 
 
 def read(
@@ -40,8 +42,8 @@ def read(
     """Read a table. Its header is the line with the most cells that are `known`.
 
     `what` names the file in messages. A last column with the title `prose` may have separators
-    without quotes. `spare`: cells beyond the header are ignored if the first column is `id`, which
-    no stray separator can shift. Raises UsageError.
+    without quotes. `spare`: cells beyond the header are ignored if there is a column `id`, unless
+    a stray separator has visibly shifted it. Raises UsageError.
     """
     try:
         with path.open("rb") as file:
@@ -62,17 +64,26 @@ def read(
                 break  # our own header; a student below it may be called Sid
     _, top, separator, rows = best
     header, body, raw = _trimmed(map(_cell, rows[top])), {}, {}
+    long = []
     for number, written in enumerate(rows[top + 1 :], top + 2):
         if prose and header and _text.plain(header[-1]) == prose:
             written = [*written[: len(header) - 1], separator.join(written[len(header) - 1 :])]
         row = _trimmed(map(_cell, written))
-        if any(row[len(header) :]) and not (spare and header[:1] == ["id"]):
-            message = f"{path}, line {number}, has more cells than the header has names"
-            raise UsageError(message, fix=f'put a value with "{separator}" in double quotes')
+        if any(row[len(header) :]):
+            if not (spare and "id" in header) or _is_shifted(written, header.index("id")):
+                message = f"{path}, line {number}, has more cells than the header has names"
+                raise UsageError(message, fix=f'put a value with "{separator}" in double quotes')
+            long.append(number)
         if any(map(_text.plain, row)) and row != header:
             body[number] = (row + [""] * len(header))[: len(header)]
             raw[number] = (written + [""] * len(header))[: len(header)]
-    return Sheet(path, header, body, separator, raw, rows[top][: len(header)])
+    return Sheet(path, header, body, separator, raw, rows[top][: len(header)], long)
+
+
+def _is_shifted(cells: list[str], column: int) -> bool:
+    """True for `Berg, Anna,aberg`: a comma in a text has a blank after it, and the others none."""
+    blanks = [cell.startswith(" ") for cell in cells[1 : column + 2]]
+    return any(blanks[:-1]) and not all(blanks)
 
 
 def _readings(data: bytes) -> list[tuple[str, Rows]]:

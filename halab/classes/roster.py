@@ -273,7 +273,8 @@ class _Index:
             return student in named
         anonymous = student in self.cells.get(_letters(sender.label), ())  # `Participant_3101`
         # Canvas writes the name of a group with the number of one member.
-        group = sender.platform == "Canvas" and re.search("team|group|grup", sender.name)
+        listed = plain(sender.name) == plain(self.students[student].team) != ""
+        group = sender.platform == "Canvas" and (listed or re.search("team|gro?up", sender.name))
         return bool(anonymous or group) or _alike(sender.name, own)
 
     def disown(self, part: HandIn) -> str:

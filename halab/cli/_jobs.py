@@ -66,6 +66,9 @@ def _new_work(planned: list[Planned], before: dict[str, Outcome], kept: Results)
             if not old:
                 click.echo(f"note: {student} handed in nothing", err=True)
             continue
+        for problem in one.entry.problems if old else ():  # older points would hide them
+            if not problem.startswith("not handed in"):
+                click.echo(_printable(f"note: {student}: {problem}"), err=True)
         job = prepare(one.hand_in, one.entry.due, checks, one.edition)
         job.upload = " ".join(one.entry.sources)
         for name, attempt in job.attempts.items():

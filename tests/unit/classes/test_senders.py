@@ -13,7 +13,7 @@ import pytest
 from halab.classes import _entries, hand_ins, roster
 from tests.downloads import CANVAS, MOODLE, ONE, PEOPLE, ROSTER, TWO, answered, download, zipped
 
-FILE = f"{ONE}.ipynb"
+FILE, BOTH = f"{ONE}.ipynb", (ONE, TWO)
 TITLES = "Identifier,Full name,Email address,Status,Group,Grade\n"
 RIGHT = {login: login for login, *_ in PEOPLE}
 
@@ -137,6 +137,42 @@ def test_similar_ids_are_two_people(plan, layout, ids, listed):
     files = {layout.format(id) + FILE: answered(id) for id in ids}
     planned = plan(files, "\n".join(["id", *ids]) if listed else None)
     assert marks(planned) == {id: id for id in ids}
+
+
+@pytest.mark.parametrize("listed", [True, False])
+@pytest.mark.parametrize("names", [[ONE], [ONE, TWO]])
+def test_ids_with_long_numbers_are_no_files_of_canvas(plan, listed, names):
+    ids = ["cs_101_1007", "cs_101_1008"]
+    files = {f"{id}_{name}.ipynb": answered(id, name) for id in ids for name in names}
+    assert marks(plan(files, "\n".join(["id", *ids]) if listed else None)) == {id: id for id in ids}
+
+
+def test_a_user_of_canvas_may_have_two_files_and_a_copy(plan):
+    files = {f"cs_101_{1007 + k}_{name}.ipynb": answered("x", name) for k, name in enumerate(BOTH)}
+    files[f"cs_101_1007_{ONE} (1).ipynb"] = answered("x")
+    assert marks(plan(files, None)) == {"cs_101": "x"}
+
+
+@pytest.mark.parametrize(("group", "row"), [("Red Pandas", "aberg"), ("", "redpandas_501")])
+def test_a_group_of_canvas_counts_for_the_member_whom_the_roster_puts_in_it(plan, group, row):
+    listed = f'Student,ID,SIS Login ID,Section,Group\n"Berg, Anna",501,aberg,S1,{group}\n'
+    assert marks(plan({f"redpandas_501_9001_{FILE}": answered("x")}, listed)) == {row: "x"}
+
+
+@pytest.mark.parametrize(
+    ("text", "named"),
+    [
+        ("id,name\naberg,Berg, Anna\n", False),
+        ("name,id\nAnna Berg,aberg,repeats\n", True),
+        ("name,id\nAnna Berg, aberg, repeats\n", True),
+        ("name,id,note\nAnna Berg,aberg,ill, and late\n", True),
+    ],
+)
+def test_cells_beyond_the_titles_lose_no_student(tmp_path, text, named):
+    (tmp_path / "roster.csv").write_text(text)
+    said = []
+    assert [one.id for one in roster.read(tmp_path / "roster.csv", said.append)] == ["aberg"]
+    assert ["is aberg the id?" in sentence for sentence in said] == [True] * named
 
 
 def test_the_end_of_a_login_in_blackboard_is_not_another_student(plan):

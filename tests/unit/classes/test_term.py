@@ -462,6 +462,12 @@ def test_a_wrong_list_is_refused(command, listed):
     assert done.exit_code == 2 and "chapter" in done.output
 
 
+def test_a_file_that_is_refused_in_a_later_week_is_named(term):
+    term.week("01", ada={ONE: 16})
+    said = term.week("01-02", ada={TWO: "no notebook " * 10})
+    assert re.search(f"note: ada: .*{TWO}.ipynb", said) and "not handed in" not in said
+
+
 def test_a_list_excludes_a_range():
     assert "excludes" in halab("run", "--chapters", "01", "--to", "02").output
 
