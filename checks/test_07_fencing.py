@@ -59,7 +59,7 @@ KEY_SIZE, INTERVAL, LONGEST_DELAY = 4096, 60_000, 60
 SIZES = "wc -c < %s; gzip -c < %s | wc -c"
 #: Prints when the system and its network were up, and when corosync started, in µs.
 BOOT_TIMES = (
-    "systemctl show -P ActiveEnterTimestampMonotonic basic.target network.target; "
+    "systemctl show -P ActiveEnterTimestampMonotonic basic.target networking.service; "
     "systemctl show -P ExecMainStartTimestampMonotonic corosync"
 )
 #: The meaning of fence_xvm's exit status; with any other one, such as 1, nobody answered.

@@ -6,7 +6,7 @@ A reader gets one part of a file's path, and returns who sent the file, if that 
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -140,19 +140,22 @@ class Layouts:
     def _ends_of_ids(self, above: tuple[str, ...]) -> set[str]:
         """The beginnings of names in this folder whose second number is not one of Canvas's.
 
-        In Canvas, each file has a number of its own, and a user has no two files of one name.
+        In Canvas, a user has one name, and a file's number is that of one chapter. A download has a
+        user's chapter once, but two downloads may share a folder. So that is the weakest sign.
         """
         at = len(above)
-        names = {one.parts[at] for one in self._files if one.parts[:-1][:at] == above}
-        marks = [one for one in map(CANVAS.match, names) if one and one[4][0].isdigit()]
-        # Only the start of the file's own name counts, because a teacher may have made a copy.
-        files = {(one[0], one.string[one.end() :][:2]) for one in marks}
-        numbers = Counter(mark for mark, _ in files)
-        shared = {one[1] for one in marks if numbers[one[0]] > 1}
-        alone = len({one[1] for one in marks}) == 1  # else two downloads may share the folder
-        if alone and len({(one[3], one.string[one.end() :]) for one in marks}) < len(marks):
-            shared = {marks[0][1]}
-        return {one[0] for one in marks if one[1] in shared}
+        chapters, names, files = defaultdict(set), defaultdict(set), Counter[tuple[str, str]]()
+        inside = {one.parts[at] for one in self._files if one.parts[:-1][:at] == above}
+        marks = [one for one in map(CANVAS.match, inside) if one and one[4][0].isdigit()]
+        for one in marks:
+            own = one.string[one.end() :]
+            chapters[one[0]].update(re.findall(r"\b(\d\d)-[a-z]", own)[:1])
+            names[one[3]].add(one[1])
+            files[one[3], own] += 1
+        ids = {one[1] for one in marks if len(chapters[one[0]]) > 1 or len(names[one[3]]) > 1}
+        if len({one[1] for one in marks}) == 1 and max(files.values()) > 1:
+            ids = {marks[0][1]}
+        return {one[0] for one in marks if one[1] in ids}
 
     def _nbgrader(self, parts: tuple[str, ...], at: int) -> list[Sender]:
         """`submitted/LOGIN/ASSIGNMENT/…`, with a file timestamp.txt."""

@@ -81,9 +81,9 @@ def read(
 
 
 def _is_shifted(cells: list[str], column: int) -> bool:
-    """True for `Berg, Anna,aberg`: a comma in a text has a blank after it, and the others none."""
-    blanks = [cell.startswith(" ") for cell in cells[1 : column + 2]]
-    return any(blanks[:-1]) and not all(blanks)
+    """True for `Berg, Anna,aberg`: a first name after a comma and a blank, before the id."""
+    words = [one for one in cells[1 : column + 1] if re.fullmatch(r"( [^\W\d]+)+", one)]
+    return any(map(str.istitle, words)) and not cells[column + 1].startswith(" ")
 
 
 def _readings(data: bytes) -> list[tuple[str, Rows]]:

@@ -141,15 +141,16 @@ def test_similar_ids_are_two_people(plan, layout, ids, listed):
 
 @pytest.mark.parametrize("listed", [True, False])
 @pytest.mark.parametrize("names", [[ONE], [ONE, TWO]])
-def test_ids_with_long_numbers_are_no_files_of_canvas(plan, listed, names):
-    ids = ["cs_101_1007", "cs_101_1008"]
+@pytest.mark.parametrize("more", [[], ["ee_101_1009"]])
+def test_ids_with_long_numbers_are_no_files_of_canvas(plan, listed, names, more):
+    ids = ["cs_101_1007", "cs_101_1008", *more]
     files = {f"{id}_{name}.ipynb": answered(id, name) for id in ids for name in names}
     assert marks(plan(files, "\n".join(["id", *ids]) if listed else None)) == {id: id for id in ids}
 
 
 def test_a_user_of_canvas_may_have_two_files_and_a_copy(plan):
     files = {f"cs_101_{1007 + k}_{name}.ipynb": answered("x", name) for k, name in enumerate(BOTH)}
-    files[f"cs_101_1007_{ONE} (1).ipynb"] = answered("x")
+    files[f"cs_101_1007_Copy of {FILE}"] = answered("x")
     assert marks(plan(files, None)) == {"cs_101": "x"}
 
 
@@ -165,6 +166,7 @@ def test_a_group_of_canvas_counts_for_the_member_whom_the_roster_puts_in_it(plan
         ("id,name\naberg,Berg, Anna\n", False),
         ("name,id\nAnna Berg,aberg,repeats\n", True),
         ("name,id\nAnna Berg, aberg, repeats\n", True),
+        ("name,id\nAnna Berg, aberg,repeats\n", True),
         ("name,id,note\nAnna Berg,aberg,ill, and late\n", True),
     ],
 )
