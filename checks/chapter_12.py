@@ -17,11 +17,13 @@ from further import address, dropped, forget_failures
 from writer import PATIENCE, Write, Writer, query
 
 from halab.cluster import pacemaker
+from halab.core import _steps
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import WAITS, eventually
 from halab.desk.colours import BAD, OFF, PALE
 from halab.desk.picture import Picture
 from halab.drills import until
+from halab.grading.expect import describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from trouble import Trouble
@@ -32,7 +34,8 @@ BIN, DATA = "/usr/lib/postgresql/17/bin", "/var/lib/postgresql/17/main"
 CONFIG = "/etc/postgresql/17/main"
 PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG} -l /tmp/postgresql.log"
 #: The agent refuses a server that has crashed. A start recovers its data, and a stop is clean.
-RECOVER = f"cd /; systemctl -q is-active pacemaker || {{ {PG_CTL} start && {PG_CTL} stop; }}"
+RECOVER = f"""cd /; systemctl -q is-active pacemaker ||
+{{ {PG_CTL} status || {PG_CTL} start && {PG_CTL} stop; }}"""
 #: Takes a connection string, and whether the node keeps what `alter system` has set there.
 #: The old data goes only when the copy is whole.
 COPY = f"""set -e; cd /; systemctl stop pacemaker; rm -rf {DATA}.new
@@ -52,7 +55,7 @@ COLOURS = {
     "acknowledged": lanes.WELL,
     "acknowledged, and lost": BAD,
     "unknown": OFF,
-    "failed": PALE,
+    "not written": PALE,
 }
 
 
@@ -116,10 +119,16 @@ def until_whole(lab: Lab) -> None:
     until.idle(server)
 
 
+def outsiders(lab: Lab) -> list[Node]:
+    """The nodes on which pacemaker does not run."""
+    return [node for node in lab if not _in_cluster(node)]
+
+
 def left_out(lab: Lab) -> Node:
-    """The first standby that does not stream. Raises StudentError if all do."""
+    """The old primary, or else the first standby that does not stream. Raises StudentError."""
     lacks = missing(lab)
-    for node in lab:
+    # Right after a failover, the healthy standby does not stream yet either.
+    for node in [*outsiders(lab), *lab]:
         if node.name in lacks:
             return node
     raise StudentError("an old primary that stays out", lacks or "none", "run the drill above")
@@ -139,18 +148,77 @@ def _copy(node: Node, *, keep_settings: bool) -> None:
     names = logins.hosts(node, options)
     name = names.get(there) or names.get(str(primary(node.lab).address), there)
     login = logins.conninfo(logins.redirected(options, name, there))
+    _steps.say(f"giving {node.name} a new copy of the data, and letting it join")
     node.check_output(COPY, login, "true" if keep_settings else "false", timeout=SLOW)
 
 
 def cold_start(lab: Lab) -> None:
     """Start the cluster after all nodes have lost their power."""
+    _steps.say("letting each server recover")
     lab.each(lambda node: node.run(RECOVER, timeout=SLOW))
+    _steps.say("starting the cluster")
     lab.each(lambda node: node.check_output("systemctl start pacemaker", timeout=SLOW))
     until_whole(lab)
 
 
 #: Kept disks are like those after a power failure.
 booted = cold_start
+
+
+def _in_cluster(node: Node) -> bool:
+    return node.answers and node.run("systemctl --quiet is-active pacemaker").ok
+
+
+def blackout(lab: Lab) -> None:
+    """Cut the power of all nodes, and let them boot. Raises StudentError if that would do harm."""
+    running = [node for node in lab if node.answers]
+    eager = [node.name for node in running if node.run("systemctl is-enabled pacemaker").ok]
+    if eager:
+        seen = f"{', '.join(eager)} would"
+        raise StudentError("no node joins at boot", seen, 'do the exercise "stay-out"')
+    if any(map(_in_cluster, running)) and (lacks := missing(lab)):
+        fix = "`tools.end_blackout(lab)` after a power failure; else let the old primary rejoin"
+        raise StudentError("a primary with all its standbys", describe(lacks), fix)
+    _power_cycle(lab)
+    print("All nodes have lost their power, and have booted again.")
+
+
+def _power_cycle(lab: Lab) -> None:
+    _steps.say("cutting the power of all nodes")
+    for node in reversed(lab.nodes):
+        node.power_off()
+    lab.close()
+    for node in lab:
+        with suppress(HalabError):  # the fence device may start it at this moment
+            node.start()
+    lab.each(lambda node: node.wait_for_ssh())
+
+
+def _comes_up(lab: Lab) -> bool:
+    """Wait for the database, if pacemaker runs on all nodes or is about to."""
+    if not happens(lambda: all(map(_in_cluster, lab)), "daemon", patience=inf):
+        return False
+    _steps.say("waiting for the election of a DC, and for the promotion")
+    return happens(lambda: not missing(lab), "election", patience=inf)
+
+
+def give_it_time(lab: Lab) -> None:
+    """Wait for a cluster that the student has started. The exercise's checks report a failure."""
+    if _comes_up(lab):
+        with suppress(HalabError):
+            until_whole(lab)
+
+
+def end_blackout(lab: Lab) -> None:
+    """Start the cluster if the student has not, so that the exercise costs no points."""
+    if _comes_up(lab):
+        until_whole(lab)
+        print("Your database runs.")
+        return
+    if not all(node.answers for node in lab) or any(map(_in_cluster, lab)):
+        _power_cycle(lab)  # an orderly stop would fail at a crashed server
+    cold_start(lab)
+    print("We have started your database.")
 
 
 # -- the drill -------------------------------------------------------------------------------------
@@ -160,7 +228,7 @@ booted = cold_start
 class Rows:
     """What became of a client's rows. Times are in seconds since the power cut.
 
-    `events` has the fate of each row, a key of COLOURS. `gap` is the longest time without an
+    `events` has the fate of each row (see `_fates`). `gap` is the longest time without an
     acknowledgement, `latency` that of a usual write before the fault. `heir` is the server that
     acknowledged afterwards; without one, nothing is known about lost rows.
     """
@@ -188,22 +256,38 @@ def crash(victim: Node, patience: str | float = PATIENCE) -> Rows:
 
     The client waits for each answer as long as `patience`. Raises StudentError if it cannot write.
     """
+    for node in outsiders(victim.lab):
+        # With a node still out after an earlier drill, this crash would cost the quorum.
+        if node.name != victim.name:
+            print(f"{node.name} is still out of the cluster, so it first gets a new copy.")
+            with suppress(HalabError):  # it usually runs
+                node.start()
+            node.wait_for_ssh()
+            rejoin(node)
+    return _crash(victim, patience)
+
+
+def _crash(victim: Node, patience: str | float) -> Rows:
     lab = victim.lab
     replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
+    _steps.say(f"a client writes rows to {victim.name}")
     with Writer(address(lab, PRIMARY), patience) as client:
         before = _acknowledged(client, 75, since=0, within="resource")
         if not before:
             raise StudentError("the primary acknowledges rows before the fault", "it does not")
         try:
+            _steps.say(f"cutting the replication for {BEHIND} s, then the power of {victim.name}")
             with dropped(victim, replication):
                 cut = time.monotonic()
                 Event().wait(BEHIND)
                 victim.power_off()
             off = time.monotonic()
-            _acknowledged(client, 50, since=off, within="failover")
+            if later := _acknowledged(client, 50, since=off, within="failover"):
+                _steps.say(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
         finally:
             with suppress(HalabError):  # the fence device may start it at this moment
                 victim.start()
+    _steps.say(f"waiting for the boot of {victim.name}")
     victim.wait_for_ssh()
     return _fates(client, cut, off, median(one.took for one in before))
 
@@ -239,7 +323,7 @@ def crash_and_rejoin(lab: Lab) -> Rows:
         until_whole(lab)
     old = primary(lab)
     slots = query(old.address, SLOTS)
-    rows = crash(old, patience="fact")  # on a busy machine, every write may take a second
+    rows = _crash(old, patience="fact")  # on a busy machine, every write may take a second
     with suppress(HalabError):
         if old.name in missing(lab):
             _copy(old, keep_settings=True)  # the next grading must find what this one found
@@ -255,7 +339,9 @@ def draw(drills: dict[str, Rows]) -> Picture:
     """Draw one lane of rows for each drill."""
     drawn, facts = [], []
     for name, rows in drills.items():
-        drawn.append(lanes.Lane(f"{name}: {rows!r}", rows.events))
+        # Other pictures draw "failed" in red. Here such a row is harmless: the client knows of it.
+        events = [(at, "not written" if fate == "failed" else fate) for at, fate in rows.events]
+        drawn.append(lanes.Lane(f"{name}: {rows!r}", events))
         facts.append(f"{name}: {rows!r}, no write for {rows.gap:.1f} s")
         print(f"{name}: before the fault, a write took {1000 * rows.latency:.1f} ms (median)")
     return lanes.picture(f"The primary dies. {'; '.join(facts)}.", drawn, COLOURS, "the power cut")

@@ -14,8 +14,9 @@ from facts import service_state
 from halab.access.http import ask
 from halab.cluster import corosync, pacemaker
 from halab.cluster.corosync import needed
+from halab.core import _steps
 from halab.core.errors import DeadlinePassed, HalabError
-from halab.core.timeouts import eventually, stays
+from halab.core.timeouts import WAITS, eventually, stays
 from halab.drills.probe import Probe
 from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
@@ -25,6 +26,10 @@ from trouble import Trouble
 __all__ = ["link_cut", "missing", "needed", "split", "status_complains", "trouble", "until_whole"]
 
 OPTIONS = "/etc/default/corosync-qnetd"
+LINKS = "corosync-cfgtool -s"
+FILE = "/etc/corosync/corosync.conf"
+#: The student's program for a monitoring system.
+CHECK_CLUSTER = "/usr/local/bin/check_cluster"
 
 
 def members(lab: Lab) -> tuple[Node, ...]:
@@ -86,6 +91,25 @@ def booted(lab: Lab) -> None:
     """The members start by themselves, and the second node must stay out."""
 
 
+def take_out(node: Node) -> None:
+    """Remove a node other than the first from the cluster, and say each step.
+
+    The cell shows no commands, because they are the answer to a later exercise.
+    """
+    first = node.lab[1]
+    node.check_output("systemctl disable --now pacemaker corosync", timeout=WAITS["failover"])
+    print(f"{node.name} has stopped the cluster, and will not start it at boot.")
+    section = rf"s/\s*node\s*\{{[^{{}}]*{node.name}[^{{}}]*\}}//"
+    first.check_output("perl -0pi -e %s %s && corosync -t", section, FILE)
+    for other in node.lab:
+        if other.name not in (first.name, node.name):
+            first.check_output("scp %s %s", FILE, f"{other.name}:{FILE}")
+    first.check_output("corosync-cfgtool -R")
+    print("Corosync has forgotten it.")
+    first.check_output("crm_node --force --remove %s", node.name)
+    print("Pacemaker has forgotten it.")
+
+
 def status_complains(node: Node) -> bool:
     """Whether crm_mon shows a failure, or a node that is not ready."""
     status = pacemaker.status(node)
@@ -109,8 +133,10 @@ def link_cut(node: Node) -> Iterator[bool]:
         return _machines(node.lab) == machines  # a silent node is fenced, or only busy
 
     samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
+    _steps.say(f"cutting link 0 of {node.name} for longer than token and consensus")
     with dropped(node, f"ip saddr {node.address} meta l4proto udp"):
         yield stays(all_stay, samples=samples, every=0.5)
+    _steps.say("waiting for link 0 to connect again")
     happens(lambda: links(node) > 1, "membership")
 
 
@@ -145,6 +171,33 @@ def lose_a_link(lab: Lab) -> bool:
     return stayed
 
 
+def ask_without_a_link(lab: Lab) -> list[tuple[int, str]]:
+    """The exit status and text of the student's program: as things are, and with link 1 cut.
+
+    Empty without that program, and if the cluster is not well enough for the question.
+    """
+    first, last = lab[1], members(lab)[-1]
+
+    def well() -> bool:
+        runs = pacemaker.status(first).resources.values()
+        return all(runs) and links(first) > 1 and "disconnected" not in first.run(LINKS).stdout
+
+    def answer() -> tuple[int, str]:
+        done = first.run("timeout 20 %s", CHECK_CLUSTER)
+        return done.status, done.stdout
+
+    if not first.run("test -x %s", CHECK_CLUSTER).ok or not happens(well, "fact"):
+        return []
+    _steps.say(f"asking your program, then cutting link 1 of {last.name} and asking again")
+    answers = [answer()]
+    # Link 0 carries the traffic, so no member is at risk.
+    with dropped(last, f"ip saddr {either_member.second_address(last)} meta l4proto udp"):
+        if happens(lambda: "disconnected" in first.run(LINKS).stdout, "daemon"):
+            answers.append(answer())
+    happens(well, "membership")
+    return answers if len(answers) == 2 else []
+
+
 @dataclass(frozen=True)
 class Split:
     """What went wrong during a split and after it, and what would at the survivor's next boot.
@@ -164,9 +217,11 @@ def lose_each_other(lab: Lab) -> Split:
     def fenced() -> list[str]:
         return [one.name for one, pid in machines.items() if lab.hypervisor.pid(one.name) != pid]
 
+    _steps.say("cutting both links between the members")
     with Probe(lab, every=0.2, holders=True) as probe, split(lab):
         with suppress(HalabError):
             until_one_is_fenced(lab)
+        _steps.say(f"fenced: {', '.join(fenced()) or 'no member'}; waiting for the page")
         served = happens(lambda: ask(probe.url, 1) not in (None, *fenced()), "resource")
     during = ""
     if len(fenced()) != 1:
@@ -174,6 +229,7 @@ def lose_each_other(lab: Lab) -> Split:
     elif probe.doubles or not served:
         during = "two nodes held the address" if probe.doubles else "the other one did not serve"
     # The fenced member proves its own boot. That leaves us time to look at the other one.
+    _steps.say("the links are whole again; waiting for both members")
     survivors = [node for node in members(lab) if node.name not in fenced()]
     next_boot = "" if during else _lasting(either_member.next_boot_problem, "fact", *survivors)
     if happens(lambda: not missing(lab) and min(map(links, members(lab))) > 1, "election"):
@@ -218,6 +274,7 @@ def restart_the_device(lab: Lab) -> str:
 
     They read their options and certificates only at their start. The members keep their quorum.
     """
+    _steps.say("restarting the server of the quorum device, then its clients")
     quorum_device.restart(lab[2], SERVER)
     if service_state(lab[2], SERVER) != "active":
         return f"{lab[2].name}: {quorum_device.state(lab[2], SERVER)}"
@@ -229,7 +286,7 @@ def restart_the_device(lab: Lab) -> str:
 
 
 def _other_port(lab: Lab) -> None:
-    change = f"""sed -i 's/^COROSYNC_QNETD_OPTIONS="/&-p 5404/' {OPTIONS}"""
+    change = f"""sed -i 's/-p 5404//; s/^COROSYNC_QNETD_OPTIONS="/&-p 5404/' {OPTIONS}"""
     lab[2].check_output(f"{change} && systemctl restart corosync-qnetd")
     happens(lambda: votes(lab[1]) != all_votes(lab), "membership")
 

@@ -1,6 +1,7 @@
 """Chapter 12: PostgreSQL as a promotable clone that loses no acknowledged row."""
 
 import chapter_12
+import daily_work
 import promotions
 import pytest
 import standbys
@@ -425,3 +426,7 @@ def test_no_lost_row(crashed: Rows) -> None:
         observed="some are missing on the new primary",
         command="tools.crash(tools.primary(lab))",
     )
+
+
+test_switched = daily_work.test_switched
+test_standby_alarm = daily_work.test_standby_alarm

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 import chapter_13
+import daily_work
 import either_member
 import pytest
 import quorum_device
@@ -27,7 +28,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: The fixtures that break the cluster.
-FAULTS = ("link_lost", "split")
+FAULTS = ("link_lost", "split", "alarmed")
 NODES = "Pacemaker Administration, Adding and Removing Cluster Nodes"
 DEVICE = "corosync-qdevice(8)"
 #: A unit that is corosync or pacemaker, or a line of a script that starts one of them.
@@ -315,3 +316,7 @@ def test_returns(lab: Lab, split: Split) -> None:
             observed=lacking,
             command=f"systemctl status {SERVER} {CLIENT}",
         )
+
+
+alarmed = daily_work.alarmed
+test_link_alarm = daily_work.test_link_alarm

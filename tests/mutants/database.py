@@ -332,3 +332,17 @@ def the_first_standby_confirms(lab):
     """A commit waits for the first standby of a list of names."""
     with edited(lab.nodes, SETTING, "s/ANY 1/FIRST 1/", RELOAD):
         yield
+
+
+@mutant("", warns="12/switched")
+def a_switchover_left_out(lab):
+    """The third node never took over in an orderly way."""
+    with edited([lab[3]], "/var/log/pacemaker/pacemaker.log", "/Switchover in progress/d"):
+        yield
+
+
+@mutant("", warns="12/standby_alarm")
+def an_alarm_that_only_sees_the_primary(lab):
+    """The program for the monitoring does not look at the standbys."""
+    with edited([lab[1]], "/usr/local/bin/check_db", "/WARNING/d"):
+        yield

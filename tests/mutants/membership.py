@@ -273,3 +273,10 @@ def the_highest_id_wins(lab):
     """The tie breaker prefers the other member."""
     with corosync_with(lab, "s/algorithm: ffsplit/&\\ntie_breaker: highest/"):
         yield
+
+
+@mutant("", warns="13/link_alarm")
+def an_alarm_that_misses_a_lost_link(lab):
+    """The program for the monitoring searches for a word that corosync does not print."""
+    with edited([lab[1]], chapter().CHECK_CLUSTER, "s/-q disconnected/-q Disconnected/"):
+        yield
