@@ -18,6 +18,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from difflib import get_close_matches
 
+from halab.core import _messages
+
 
 class HalabError(Exception):
     """Base of all errors. `str()` is a message on which a person can act without a traceback.
@@ -53,7 +55,7 @@ class HalabError(Exception):
 
     def _render_traceback_(self) -> list[str]:
         """What IPython prints for this error in a notebook: the message, no traceback."""
-        return [f"{type(self).__name__}: {self}"]
+        return [_messages.sentence(str(self))]
 
 
 class UsageError(HalabError):

@@ -1,14 +1,16 @@
-"""Messages for mistakes in a cell whose Python error does not say what to do.
+"""Sentences in place of Python's tracebacks, for the slips of a student.
 
-They are an interrupted cell, a name that an earlier cell of the chapter makes, a shell command in a
-Python cell, a wait in vain, and characters that a web page or a word processor writes instead of
-the ones on a keyboard.
+They are an interrupted cell, a wrong or missing name, a wrong argument, a line that Python cannot
+read, and a wait in vain. Only the display changes: a front end still gets the type of the error.
 """
 
 from __future__ import annotations
 
 import ast
+import builtins
 import re
+import sys
+import traceback
 from contextlib import suppress
 from functools import cache, partial
 from types import TracebackType
@@ -17,17 +19,18 @@ from typing import Any
 from IPython.core.inputtransformer2 import TransformerManager
 from IPython.core.interactiveshell import ExecutionResult
 
-from halab.core.errors import DeadlinePassed, HalabError
+from halab.core._messages import sentence
+from halab.core.errors import DeadlinePassed, HalabError, with_closest
 from halab.course import chapters, questions
 
-INTERRUPTED = (
-    "KeyboardInterrupt: the cell was interrupted, by you or by its deadline; "
-    "correct what was wrong and run it again"
-)
+INTERRUPTED = "The cell was interrupted, by you or by its deadline. You can run it again."
 FORGOTTEN = (
-    "NameError: {name} does not exist yet, because an earlier cell of the chapter makes it; run "
-    "the cells from the top, also after you restarted the kernel"
+    "The name {name} does not exist yet, because an earlier cell of the chapter makes it. Run "
+    "the cells from the top, also after you restarted the kernel."
 )
+SLIPS = (KeyboardInterrupt, NameError, AttributeError, TypeError, SyntaxError)
+#: Words of other languages -> how Python writes them.
+SPELLED = {"true": True, "yes": True, "false": False, "no": False, "null": None, "none": None}
 #: Characters of web pages and word processors that Python does not read -> what to type instead.
 PASTED = {
     "\u2018": "'",
@@ -45,7 +48,8 @@ SHELL = re.compile(r"\s*(crm\w*|pcs|corosync[\w-]*|systemctl|ip|ssh|scp|virsh|ap
 
 def explain(shell: Any) -> None:
     """Let an IPython shell show one line for these errors, not a traceback."""
-    shell.set_custom_exc((KeyboardInterrupt, NameError), _show)
+    shell.set_custom_exc(SLIPS, _show)
+    shell.show_usage_error = lambda error: print(sentence(str(error)), file=sys.stderr)
     shell.events.register("post_run_cell", _name_pasted)
     shell.events.register("post_run_cell", _name_shell_command)
     shell.events.register("post_run_cell", partial(_name_cause, shell))
@@ -88,15 +92,41 @@ def _show(
     tb_offset: int | None = None,
 ) -> list[str]:
     """Show an error (InteractiveShell.set_custom_exc)."""
-    if isinstance(error, KeyboardInterrupt):
-        lines = [INTERRUPTED]
-    elif isinstance(error, NameError) and error.name in _names():
-        lines = [FORGOTTEN.format(name=error.name)]
+    if said := _slip(shell.user_ns, error):
+        lines = [said]
     else:
         lines = shell.InteractiveTB.structured_traceback(kind, error, trace, tb_offset=tb_offset)
     # Every front end shows errors in its own way, and this method of the shell knows how.
     shell._showtraceback(kind, error, lines)
     return lines
+
+
+def _slip(names: dict[str, Any], error: BaseException) -> str:
+    """What to say about an error in the cell's own code; empty if a traceback tells more."""
+    if isinstance(error, KeyboardInterrupt):
+        return INTERRUPTED
+    if isinstance(error, SyntaxError):
+        line = (error.text or "").strip()
+        return f"Python cannot read line {error.lineno}: {error.msg}\n    {line}"
+    frames = traceback.extract_tb(error.__traceback__)
+    own = [frame.f_globals is names for frame, _ in traceback.walk_tb(error.__traceback__)]
+    line = next((frames[k].line or "" for k in reversed(range(len(own))) if own[k]), "")
+    if isinstance(error, NameError) and error.name and own[-1]:
+        name = error.name
+        if name.lower() in SPELLED:
+            return f"Python writes {SPELLED[name.lower()]}, not {name}.\n    {line}"
+        if name in _names():
+            return FORGOTTEN.format(name=name)
+        name = with_closest(name, [*names, *dir(builtins)])
+        return f"Python does not know the name {name}. A text needs quotes.\n    {line}"
+    if isinstance(error, AttributeError) and error.name and f".{error.name}" in line:
+        name = with_closest(error.name, dir(error.obj))
+        return f"There is no {name} after the dot. The Tab key lists the names there.\n    {line}"
+    # A context manager reports a wrong call from inside the standard library.
+    called = re.match(r"(?:\w+\.)*(\w+)\(\) (got|missing|takes) ", str(error))
+    if called and f"{called[1]}(" in line:
+        return f"{sentence(str(error))} Shift+Tab on its name shows the arguments.\n    {line}"
+    return f"{sentence(str(error))}\n    {line}" if own[-1] else ""
 
 
 @cache

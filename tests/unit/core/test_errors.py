@@ -24,9 +24,7 @@ def test_a_message_leaves_out_the_parts_that_are_not_given() -> None:
 
 
 def test_a_notebook_shows_the_message_and_no_traceback() -> None:
-    assert UsageError("a name", "none")._render_traceback_() == [
-        "UsageError: expected: a name\n  seen: none"
-    ]
+    assert UsageError("a name", "none")._render_traceback_() == ["Expected: a name\nSeen: none"]
 
 
 def test_an_error_has_a_one_line_form_for_use_in_other_messages() -> None:

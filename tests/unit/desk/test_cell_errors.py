@@ -3,6 +3,7 @@
 import pytest
 from IPython.core.interactiveshell import InteractiveShell
 
+from halab.core.errors import UsageError
 from halab.desk import cell_errors
 
 
@@ -29,10 +30,39 @@ def test_a_name_of_an_earlier_cell_is_explained(
     assert capsys.readouterr().out.strip() == cell_errors.FORGOTTEN.format(name=name)
 
 
-def test_any_other_name_has_its_traceback(
-    shell: InteractiveShell, capsys: pytest.CaptureFixture[str]
-) -> None:
-    shell.run_cell("lba.up()")
+@pytest.mark.parametrize(
+    ("cell", "kind", "said"),
+    [
+        ("halab.predict(helps=false)", NameError, "Python writes False, not false."),
+        ("halab.predict(helps=Yes)", NameError, "Python writes True, not Yes."),
+        ("hlab.lab()", NameError, "the name hlab (did you mean halab?)."),
+        ("halab.predict(holder=pacemaker02)", NameError, "A text needs quotes."),
+        ("halab.chek('05')", AttributeError, "There is no chek (did you mean check?)"),
+        ("halab.incident.hnt()", AttributeError, "(did you mean hint?)"),
+        ("halab.incident.start(levl=1)", TypeError, "unexpected keyword argument 'levl'"),
+        ("halab.faults.power_cut()", TypeError, "missing 1 required positional argument"),
+        ("halab.predict(seconds=10 s)", SyntaxError, "Python cannot read line 1"),
+        ("'a' + 1", TypeError, "Can only concatenate"),
+        ("halab.incident.start(level=4)", UsageError, "There is no level 4.\nWhat to do: "),
+        ("halab.incident.start(seed=-1)", UsageError, "-1 is no seed."),
+        ("halab.reset(99)", UsageError, 'Unknown chapter "99"'),
+    ],
+)
+def test_a_slip_is_a_sentence_and_keeps_its_type(shell, capsys, cell, kind, said):
+    shell.run_cell("import halab")
+    result = shell.run_cell(cell)
+    assert type(result.error_in_exec or result.error_before_exec) is kind
+    shown = capsys.readouterr().out
+    assert said in shown and "Error" not in shown and "Traceback" not in shown
+
+
+def test_wrong_use_of_a_magic_is_a_sentence(shell, capsys):
+    shell.run_cell("%%nod pacemaker01\ntrue")
+    assert capsys.readouterr().err == "Cell magic `%%nod` not found.\n"
+
+
+def test_an_error_inside_a_library_has_its_traceback(shell, capsys):
+    shell.run_cell("import json\njson.dumps(object())")
     assert "Traceback" in capsys.readouterr().out
 
 
@@ -52,7 +82,7 @@ def test_a_pasted_character_is_named(
 
 
 @pytest.mark.parametrize("cell", ["print('\u201ctwo words\u201d'", "x = = 1"])
-def test_another_syntax_error_is_shown_as_usual(
+def test_another_syntax_error_gets_no_such_advice(
     shell: InteractiveShell, capsys: pytest.CaptureFixture[str], cell: str
 ) -> None:
     assert isinstance(shell.run_cell(cell).error_before_exec, SyntaxError)

@@ -1,0 +1,44 @@
+"""Messages are written for a terminal, with its commands. This rewords them for a notebook."""
+
+import re
+
+#: Pattern -> replacement, in this order. The first ones are the commands that have a function.
+WORDINGS = {
+    r"halab incident check --explain": "halab.incident.check(explain=True)",
+    r"halab incident give-up": "halab.incident.give_up()",
+    r"halab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
+    r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',
+    r"^(halab: )?expected: ": "Expected: ",
+    r"^halab: ": "",
+    r"^  seen: ": "Seen: ",
+    r"^  fix: ": "What to do: ",
+}
+#: The last command of a line that says nowhere yet where to type it.
+COMMAND = re.compile(
+    r"^(?!.*(?:terminal|outside the lab|your machine))"
+    r"(.*`(?:\w+=\S+ )*halab [^`\n]+`|What to do: (?:.*[ ,] )?(?:\w+=\S+ )*halab [^`\n]+$)",
+    re.MULTILINE,
+)
+#: A first word that a capital letter does not change into another name.
+WORD = re.compile(r"(?!(halab|crm|pcs|corosync|pacemaker|libvirt|apt|sudo)\b)[a-z]+ ")
+
+
+def in_notebook(text: str) -> str:
+    """Name a function for each command that has one, and say that the others need a terminal.
+
+    >>> in_notebook("`halab reset 04` replaces it, and `halab restore` brings it back")
+    '`halab.reset("04")` replaces it, and `halab restore` in a terminal brings it back'
+    """
+    for pattern, replacement in WORDINGS.items():
+        text = re.sub(pattern, replacement, text, flags=re.MULTILINE)
+    return COMMAND.sub(r"\1 in a terminal", text)
+
+
+def sentence(text: str) -> str:
+    """A message for a notebook, whose first line begins and ends as a sentence does."""
+    first, end, rest = in_notebook(text).partition("\n")
+    if WORD.match(first):
+        first = first[0].upper() + first[1:]
+    if not first.startswith("Expected: ") and not first.endswith((".", "?", ":")):
+        first += "."
+    return first + end + rest
