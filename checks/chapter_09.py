@@ -1,13 +1,17 @@
 """The exam's specification. The notebook shows it, and the checks read it."""
 
 import random
+import re
 import secrets
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 
+from IPython.display import display
+
 from halab.core.errors import StudentError
 from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings
+from halab.course import _texts
 from halab.course._incident_files import filled
 from halab.course.variant import Variant
 from halab.lab.fence_device import FenceDevice
@@ -19,12 +23,12 @@ CUSTOMERS = "archive billing catalog clinic library museum payroll portal shop t
 TEXT = """\
 Specification: the site of the {s.cluster} team
 
- 1. All nodes form one cluster called {s.cluster}. Each node has one vote. Nodes without quorum run
-    no resource.
+ 1. All nodes form one cluster called `{s.cluster}`. Each node has one vote. Nodes without quorum
+    run no resource.
  2. The nodes encrypt and authenticate the cluster's traffic.
- 3. The cluster manages and monitors two resources: the address {s.address_resource}, and the
-    Apache server {s.web_resource}.
- 4. Clients get the page at {s.url} from exactly one node. The page names that
+ 3. The cluster manages and monitors two resources: the address `{s.address_resource}`, and the
+    Apache server `{s.web_resource}`.
+ 4. Clients get the page at `{s.url}` from exactly one node. The page names that
     node, and no other.
  5. Apache runs only where the address is. It starts after the address, and stops before it.
  6. When all nodes start together, the site runs on {s.preferred}.
@@ -36,8 +40,8 @@ Specification: the site of the {s.cluster} team
     address. A fenced node returns by itself. Every node can serve.
 11. After a power failure of the whole site, everything starts by itself, with no failed action.
 
-The fence device answers fence_xvm, and knows each machine by its node's name. Its key is in
-{key} on the first node. The nodes' package source has crmsh and pcs."""
+The fence device answers `fence_xvm`, and knows each machine by its node's name. Its key is in
+`{key}` on the first node. The nodes have pcs, and their package source has crmsh."""
 
 
 @dataclass(frozen=True)
@@ -87,8 +91,24 @@ def specification(settings: Settings) -> Specification:
     )
 
 
+def formatted(spec: Specification) -> _texts.Text:
+    """The specification with its numbered list."""
+    title, items, end = str(spec).split("\n\n")
+    blocks = [("title", title)]
+    for item in re.split(r"\n(?= ?\d+\. )", items):
+        number, _, text = item.partition(". ")
+        blocks.append(("item", f"{number}. {' '.join(text.split())}"))
+    return _texts.Text(blocks + _texts.prose(end).blocks)
+
+
+def begun(lab: Lab) -> bool:
+    """True if the lab has the nodes of the exam."""
+    first = lab.nodes[0]
+    return first.state == "running" and first.run("test -e %s", KEY).ok
+
+
 def hand_out(lab: Lab) -> None:
-    """Start the fence device, and print the specification. Safe to repeat."""
+    """Start the fence device, and show the specification. Safe to repeat."""
     first = lab.nodes[0]
     if not first.run("test -e %s", KEY).ok:
         if first.run("command -v corosync").ok:
@@ -97,7 +117,7 @@ def hand_out(lab: Lab) -> None:
         first.put(secrets.token_bytes(4096), KEY, 0o600)
     if not FenceDevice(lab).running:
         FenceDevice(lab).start(first.get(KEY))
-    print(specification(lab.settings))
+    display(formatted(specification(lab.settings)))
 
 
 def reference(spec: Specification, tool: str) -> str:

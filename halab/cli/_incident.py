@@ -1,6 +1,7 @@
 """`halab incident`: repair a cluster that was broken in a way that nobody tells you."""
 
 import json
+import os
 import random
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
@@ -12,7 +13,9 @@ import click
 from halab.cli import _reference_lab
 from halab.cli.lab_host_entry import _run_and_publish, only_run, printer, rerun_inside, started_host
 from halab.core.errors import UsageError
-from halab.course import _clusters
+from halab.core.locks import held
+from halab.core.timeouts import eventually
+from halab.course import _clusters, _texts
 from halab.host import _saved
 from halab.host.broker import Client, read_answer
 from halab.lab import _incident_record as record
@@ -65,7 +68,17 @@ def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
 def _alone(lab: Lab) -> Iterator[None]:
     """Hold the lab, unless the run that executes this notebook holds it."""
     with nullcontext() if _clusters.in_command() else only_run(lab), _clusters.one_command():
+        work = record.at_work(lab.settings.paths)
+        if held(work):
+            click.echo("waiting until the interrupted command has cleaned up")
+            eventually(lambda: not held(work), within="failover", what="it has cleaned up")
         yield
+
+
+def _show(text: _texts.Text) -> None:
+    """Print a text, or pass it to the cell that runs this command (`halab.course.begin`)."""
+    for_cell = _texts.FOR_CELL in os.environ
+    click.echo(_texts.MARK + json.dumps(text.blocks) if for_cell else f"\n{text.plain()}\n")
 
 
 @incident.command(name="list")
@@ -126,11 +139,13 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
         try:
             reset._to_end_of(lab, way, (lambda text: None) if quick else line)
-            click.echo(f"\n{_ask(lab, 'start', name, seed)}")
+            text = _ask(lab, "start", name, seed)
         except BaseException:
             line("the incident has not begun; `halab incident leave` brings your own cluster back")
             raise
-    line("\nFind the cause, and repair it. Then ask for `check`, or before that for a `hint`.")
+    _show(_texts.titled(text))
+    line("Find the cause, and repair it. Then run `halab incident check`.")
+    line("If you are stuck, run `halab incident hint`.")
     return 0
 
 
@@ -151,14 +166,14 @@ def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
 @inside
 def ticket(lab: Lab) -> None:
     """Show the ticket again."""
-    click.echo(_ask(lab, "ticket"))
+    _show(_texts.titled(_ask(lab, "ticket")))
 
 
 @incident.command()
 @inside
 def hint(lab: Lab) -> None:
     """Show one more of three hints."""
-    click.echo(_ask(lab, "hint"))
+    _show(_texts.prose(_ask(lab, "hint")))
 
 
 @incident.command()
@@ -174,7 +189,11 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
             click.echo("getting the details; nodes crash only if halab sees a change since then")
         elif attempt:
             click.echo("checking; if the service is back, nodes crash for about two minutes")
-        click.echo(_ask(lab, "explain" if explain else "check"))
+        found = record.attempts(lab.settings.paths)
+        if found and found[-1].state == "solved" and _clusters.in_practice(lab):
+            click.echo(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")
+        else:
+            click.echo(_ask(lab, "explain" if explain else "check"))
         if not stay:
             _clusters.end_practice(lab, printer())
 
@@ -185,7 +204,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
 def give_up(lab: Lab, stay: bool) -> None:
     """End the incident, and show its debriefing."""
     with _alone(lab):
-        click.echo(_ask(lab, "give-up"))
+        _show(_texts.debriefing(_ask(lab, "give-up")))
         if not stay:
             _clusters.end_practice(lab, printer())
 
@@ -197,7 +216,7 @@ def debrief() -> int:
     if not found or not found[-1].debriefing:
         fix = "solve an incident, or run `halab incident give-up`"
         raise UsageError("there is no debriefing yet", fix=fix)
-    click.echo(found[-1].debriefing)
+    _show(_texts.debriefing(found[-1].debriefing))
     return 0
 
 

@@ -40,7 +40,14 @@ LIST = "halab doctor --settings"
 #: Exists when the kernel has a datapath for Open vSwitch.
 OVS_MODULE = Path("/sys/module/openvswitch")
 #: Set by halab itself for the processes that it starts inside the lab host.
-INTERNAL = {"HALAB_COMMAND", "HALAB_DESK", "HALAB_DOWNLOADS", "HALAB_INSIDE", "HALAB_REPORT"}
+INTERNAL = {
+    "HALAB_CELL",
+    "HALAB_COMMAND",
+    "HALAB_DESK",
+    "HALAB_DOWNLOADS",
+    "HALAB_INSIDE",
+    "HALAB_REPORT",
+}
 #: Names another settings file.
 CONFIG = "HALAB_CONFIG"
 

@@ -13,11 +13,12 @@ import time
 from functools import partial
 from types import ModuleType
 
-from halab.core import _course
+from halab.core import _course, _steps
 from halab.core.errors import LabError, StudentError, UsageError, as_lab_errors
+from halab.core.locks import lock
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
-from halab.course import _clusters
+from halab.course import _clusters, _texts
 from halab.course._incident_files import COMMON, Incident, filled, find
 from halab.grading import service, settled
 from halab.host import _saved
@@ -44,7 +45,9 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
     values = incident.drawn(seed, lab.settings)
     third = lab.node(values["THIRD"])
+    _steps.say("the cluster is healthy")
     outcome().prepare(lab, incident.after, lab.node(values["ACTIVE"]))
+    _steps.say("something goes wrong")
     started = time.time()
     done = third.run("bash", input=script(f"{incident.fault}\n{incident.trigger}", values))
     if not done.ok:
@@ -54,7 +57,9 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
         gone = not incident.outage or not outcome().has_page(lab)
         return gone and third.run("bash", input=script(incident.symptom, values)).ok
 
+    _steps.say("waiting until somebody notices")
     eventually(shows, within="resource", every=0.3, what=f"the symptom of {incident.name} shows")
+    _steps.say("your ticket is on its way")
     settled._let_transition_end(third)
     broken = outcome().setup(lab)
     with record.changing(lab.settings.paths) as found:
@@ -98,7 +103,8 @@ def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = Fal
         result = Result(verdicts=verdicts, details=details, state=state)
         _keep(lab, result)
         parts.append(verdicts)
-    fix = "repair it, and check again; `halab incident hint` and `check --explain` say more"
+    fix = "repair it, and check again; `halab incident hint` gives a hint"
+    fix += ", and `halab incident check --explain` the details"
     if explain:
         fix = "repair it, and run `halab incident check`; `halab incident hint` says more"
         parts.append(_details(lab, incident, result))
@@ -193,8 +199,7 @@ def _clock(length: float) -> str:
 
 
 def _wrap(text: str) -> str:
-    paragraphs = text.split("\n\n")
-    return "\n\n".join(textwrap.fill(one, 88, break_on_hyphens=False) for one in paragraphs)
+    return repr(_texts.prose(text))
 
 
 def _open(lab: Lab) -> Attempt:
@@ -210,11 +215,13 @@ def answer(action: str, name: str, seed: str) -> str:
     lab = current()
     if action == "after":
         return find(name).after
-    if action == "start":
-        return start(lab, find(name), int(seed))
+    if action in ("start", "check", "explain"):
+        with lock(record.at_work(lab.settings.paths), lambda: None):
+            if action == "start":
+                return start(lab, find(name), int(seed))
+            attempt = _open(lab)
+            return check(lab, find(attempt.name), attempt, explain=action == "explain")
     attempt = _open(lab)
-    if action in ("check", "explain"):
-        return check(lab, find(attempt.name), attempt, explain=action == "explain")
     others = {"ticket": ticket, "hint": hint, "give-up": give_up}
     return others[action](lab, find(attempt.name), attempt)
 

@@ -1,16 +1,18 @@
 """The start of a chapter in a notebook: `halab.begin`, `halab.remove_nodes` and `halab.reset`."""
 
+import json
+import os
 import subprocess
 from contextlib import suppress
 from types import ModuleType
 
 from halab.access import _guard
-from halab.core import _course
+from halab.core import _course, _messages
 from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
 from halab.core.timeouts import eventually, seconds
-from halab.course import _clusters, _packages, chapters, prerequisites
+from halab.course import _clusters, _packages, _texts, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
 from halab.lab import _mutual_ssh
@@ -41,7 +43,7 @@ def begin(
     Raises UsageError for an unknown chapter, NotThere with the way out when the lab is in another
     state.
     """
-    *before, own = chapters._way_to(chapter)
+    *before, own = chapters._way_to(str(chapter))
     lab = current(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
         print(SLOW)
@@ -49,15 +51,19 @@ def begin(
         chapters.possible([own.name], lab.settings)
     _clusters.take_over(lab)
     if _clusters.in_practice(lab):
-        print(PRACTICE)
+        print(_messages.in_notebook(PRACTICE))
     if own.rebuilds and _packages.begun(lab, own):
-        print(f'This chapter has begun here. Go on, or start over with halab.reset("{chapter}").')
+        down = prerequisites._how_to_start(lab, own)
+        step = f"Its cluster is down. First {down}. Then go on" if down else "Go on"
+        print(f'This chapter has begun here. {step}, or start over with halab.reset("{chapter}").')
         return lab
     for record in before:
         _require(lab, prerequisites._result_of(record), chapters.number(record.name), chapter)
     if before:
         _mutual_ssh.allow(lab)
     _packages.offer(lab, own)
+    if before and (down := prerequisites._how_to_start(lab, own)):
+        print(f"Your cluster is down. To go on with it, {down}.")
     result = prerequisites._result_of(own)
     with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
         if prerequisites._is_observed(own) and not result.missing(lab):
@@ -73,7 +79,7 @@ def tools(chapter: str) -> ModuleType:
 
     Raises UsageError for an unknown chapter, and for one without code.
     """
-    record = chapters._way_to(chapter)[-1]
+    record = chapters._way_to(str(chapter))[-1]
     if not record.code.exists():
         raise UsageError(f"{record.name} has no code of its own", fix=f"write {record.code}")
     return _course.code(record.code)
@@ -84,16 +90,23 @@ def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
     try:
         eventually(lambda: needed.missing(lab), lambda missing: not missing, within=3)
     except DeadlinePassed as passed:
-        lab.close()
-        ways = [
-            f'halab.reset("{chapter}") in a cell here (it keeps your cluster for `halab restore`)',
-            f"go back to chapter {number:02d}",
-        ]
+        ways = [f'halab.reset("{chapter}") in a cell (it keeps your cluster for `halab restore`)']
+        seen = describe(passed.seen)
         if number == 1:
             ways.insert(0, "`halab up` in a terminal (it powers on the nodes that are off)")
+        if _clusters.in_practice(lab):
+            ways.insert(0, "halab.incident.leave()")
+        elif other := prerequisites._owner(lab):
+            seen += f"; this lab has the cluster of chapter {other.name}"
+        elif number > 1 and (down := prerequisites._how_to_start(lab)):
+            seen += "; your cluster is down"
+            ways.insert(0, f"{down}, and run this cell again")
+        else:
+            ways.append(f"go back to chapter {number:02d}")
+        lab.close()
         raise NotThere(
             f"chapter {chapter} begins with {needed.what}",
-            describe(passed.seen),
+            seen,
             ", or ".join(ways),
         ) from None
 
@@ -128,7 +141,7 @@ def reset(chapter: str) -> None:
     An interrupt ends the reset, and leaves the lab in a state between two chapters. Raises
     UsageError for an unknown chapter, LabError when the reset fails.
     """
-    chapter = chapters.named(chapter)
+    chapter = chapters.named(str(chapter))
     if _halab("reset", chapter):
         raise LabError(
             f"the lab did not reach the start of {chapter}; the lines above say why",
@@ -139,6 +152,8 @@ def reset(chapter: str) -> None:
 
 def _halab(*words: str) -> int:
     """Run a command of halab from a cell, show its lines, and return its exit status."""
+    from IPython.display import display  # slow to import
+
     current()  # refuses a notebook outside the lab host
     with subprocess.Popen(
         python("halab", *words),
@@ -146,13 +161,19 @@ def _halab(*words: str) -> int:
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
+        env=os.environ | {_texts.FOR_CELL: "1"},
     ) as work:
         assert work.stdout
         try:
             for line in work.stdout:
-                print(line, end="", flush=True)
+                if line.startswith(_texts.MARK):
+                    display(_texts.Text(json.loads(line[1:])))
+                else:
+                    word = _messages.sentence if line[:7] == "halab: " else _messages.in_notebook
+                    print(word(line), end="", flush=True)
         except KeyboardInterrupt:
-            with suppress(ProcessLookupError):
-                work.terminate()
+            work.terminate()
+            with suppress(subprocess.TimeoutExpired):  # until it ends, it blocks the next command
+                work.communicate(timeout=seconds("daemon"))
             raise
     return work.returncode

@@ -11,14 +11,23 @@ from halab.course import questions
 from halab.course.begin import _halab
 from halab.host import _saved
 
-__all__ = ["check", "debrief", "give_up", "hint", "leave", "start"]
+__all__ = ["check", "debrief", "give_up", "hint", "leave", "start", "ticket"]
 
 
 def start(name: str | None = None, *, level: int | None = None, seed: int | None = None) -> None:
     """Break a healthy cluster, and show the ticket. Without a name, halab draws an incident."""
     given = {"level": level, "seed": seed}
+    if level not in (None, 1, 2, 3):
+        raise UsageError(f"there is no level {level!r}", fix="the levels are 1, 2 and 3")
+    if seed is not None and not (str(seed).isdecimal() and int(seed) <= 10**9):
+        raise UsageError(f"{seed!r} is no seed", fix="give a whole number from 0 to 1000000000")
     options = [f"--{key}={value}" for key, value in given.items() if value is not None]
-    _run("start", *options, *(["--", name] if name else []))
+    _run("start", *options, *(["--", str(name)] if name else []))
+
+
+def ticket() -> None:
+    """Show the ticket again."""
+    _run("ticket")
 
 
 def hint() -> None:
@@ -63,4 +72,5 @@ def leave() -> None:
 def _run(*words: str) -> None:
     if status := _halab("incident", *words):
         kinds = {kind.exit_code: kind for kind in (StudentError, UsageError)}
-        raise kinds.get(status, LabError)(f"`{words[0]}` did not succeed; the lines above say why")
+        message = f"`halab incident {words[0]}` did not succeed; the lines above say why"
+        raise kinds.get(status, LabError)(message)

@@ -7,16 +7,23 @@ all of them takes a fraction of a second when nothing is missing.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from halab.core import _course
 from halab.core._course import Record
+from halab.core.errors import HalabError
 from halab.core.paths import NOTEBOOKS
+from halab.course import _packages
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
+
+#: Exits with 0 if pacemaker runs on a node, and with 1 if it has resources but does not run.
+_DOWN = """systemctl --quiet is-active pacemaker && exit
+grep -qs '<primitive' /var/lib/pacemaker/cib/cib.xml && exit 1; exit 2"""
 
 
 @dataclass(frozen=True)
@@ -40,13 +47,40 @@ def reached(lab: Lab) -> int:
     return len(PREREQUISITES)
 
 
+def _how_to_start(lab: Lab, own: Record | None = None) -> str:
+    """What to do if the cluster is down, as it may be after `halab stop`; else empty."""
+    with suppress(HalabError):  # a cell that needs a silent node will say so
+        if any(node.state != "running" for node in lab):
+            return "run `halab up` in a terminal, which powers on the nodes, and this cell again"
+        found = lab.each(lambda node: node.run(_DOWN).status).values()
+        if 1 in found and 0 not in found:
+            if own and _function(own, "cold_start"):
+                return "run tools.cold_start(lab) in a new cell"
+            return "run `systemctl start pacemaker` on each member, in a cell `%%node NAME`"
+    return ""
+
+
+def _owner(lab: Lab) -> Record | None:
+    """The optional chapter that has put its own cluster in place of that of the others."""
+    with suppress(HalabError):
+        for record in _course.records().values():
+            begun = _function(record, "begun") if record.optional else None
+            if begun(lab) if begun else record.rebuilds and _packages.begun(lab, record):
+                return record
+    return None
+
+
+def _function(record: Record, name: str) -> Callable | None:
+    return getattr(_course.code(record.code), name, None) if record.code.exists() else None
+
+
 def _result_of(record: Record) -> Prerequisite:
     return Prerequisite(record.result, partial(_missing, record))
 
 
 def _is_observed(record: Record) -> bool:
     """False if the chapter has no way to look for its result."""
-    return record.code.exists() and hasattr(_course.code(record.code), "missing")
+    return bool(_function(record, "missing"))
 
 
 def _missing(record: Record, lab: Lab) -> dict:

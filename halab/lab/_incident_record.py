@@ -4,6 +4,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Literal
 
 from pydantic import BaseModel
@@ -64,6 +65,11 @@ def attempts(paths: LabPaths) -> list[Attempt]:
 def current(paths: LabPaths) -> Attempt | None:
     """The attempt that is open."""
     return next((one for one in attempts(paths) if one.state == "open"), None)
+
+
+def at_work(paths: LabPaths) -> Path:
+    """The lock of a start or a check. An interrupted check holds it until it has cleaned up."""
+    return paths.records / "incident-work.lock"
 
 
 @contextmanager

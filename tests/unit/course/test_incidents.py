@@ -14,6 +14,7 @@ import pytest
 from halab.cli import _incident as command
 from halab.core import _course
 from halab.core.errors import LabError, StudentError, UsageError
+from halab.core.locks import held
 from halab.core.paths import CHECKS, NOTEBOOKS, LabPaths
 from halab.core.settings import Settings
 from halab.course import _incident_files as files
@@ -273,6 +274,21 @@ def test_the_command_shows_the_last_verdicts_before_it_asks_for_details(
         command.check.callback.__wrapped__(service.current(), explain=True, stay=False)
     assert re.search("the verdicts.*asked", capsys.readouterr().out, re.S)
     assert "the verdicts" not in str(refused.value)
+
+
+def test_a_second_check_of_a_solved_incident_succeeds(course, settings, monkeypatch, capsys):
+    course.verdict = True, "all is well", ""
+    service.answer("check", "", "0")
+    monkeypatch.setattr(command, "_alone", lambda lab: nullcontext())
+    monkeypatch.setattr(command._clusters, "in_practice", lambda lab: True)
+    command.check.callback.__wrapped__(service.current(), explain=False, stay=True)
+    assert "odesa is solved already" in capsys.readouterr().out and course.asked == ["judge"]
+
+
+def test_the_next_command_can_see_that_a_check_is_at_work(course, settings):
+    work = record.at_work(settings.paths)
+    course.judge = lambda *_, **__: (False, f"held: {held(work)}", "")
+    assert "held: True" in refusal("check") and not held(work)
 
 
 def test_a_quick_verdict_gets_its_details_once(course):

@@ -1,0 +1,90 @@
+"""Lay out a ticket, hints, a debriefing or a specification, for a terminal and for a notebook.
+
+The records and the incident service have plain text, which this module reads. The only markup is
+a command in backticks. All else in a teacher's text or a log line stays text.
+"""
+
+import re
+import shutil
+import textwrap
+from dataclasses import dataclass
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+from halab.core.template import render
+
+#: A command that runs for a cell has this variable. It prints a text as MARK and one line of JSON.
+FOR_CELL = "HALAB_CELL"
+MARK = "\x1e"
+#: Characters in a line of prose, at most.
+WIDTH = 88
+#: The first word of a heading in a debriefing -> the kind of its part.
+PARTS = {"Lines": "log", "One": "commands", "Timeline,": "timeline"}
+#: Characters that would steer a terminal.
+CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+
+
+@dataclass(frozen=True)
+class Text:
+    """`blocks` are (kind, text): title, heading, prose, item, or a value of PARTS."""
+
+    blocks: list[tuple[str, str]]
+
+    def plain(self, width: int = 0) -> str:
+        """For a terminal of this width. Commands keep their lines, so that they can be copied."""
+        width = width or min(shutil.get_terminal_size((WIDTH, 24)).columns, WIDTH)
+        text, indent, before = "", "", "heading"
+        for kind, part in self.blocks:
+            text += "" if before == "heading" or before == kind == "item" else "\n"
+            if kind == "heading":
+                part, indent = fill(f"{part}:", width), "  "
+            elif kind == "commands":
+                part = textwrap.indent(part, indent)
+            else:
+                hanging = indent + ("" if kind in ("title", "prose") else "    ")
+                part = "\n".join(fill(one, width, indent, hanging) for one in part.split("\n"))
+            text, before = f"{text}{part}\n", kind
+        return text.rstrip()
+
+    def __repr__(self) -> str:
+        return self.plain(WIDTH)
+
+    def _repr_html_(self) -> str:
+        def picture(timeline: str) -> str:
+            return _course.code(CHECKS / "incident_timeline.py").html(timeline)
+
+        return render("text.html.j2", blocks=self.blocks, picture=picture)
+
+
+def fill(text: str, width: int = WIDTH, first: str = "", others: str = "") -> str:
+    """Break lines only between words. `first` and `others` are their indents."""
+    wrapper = textwrap.TextWrapper(max(width, 20), first, others, break_long_words=False)
+    wrapper.break_on_hyphens = False
+    return wrapper.fill(text)
+
+
+def prose(text: str) -> Text:
+    """Paragraphs, such as hints."""
+    return Text(_paragraphs(text))
+
+
+def titled(text: str) -> Text:
+    """A title, and paragraphs below it."""
+    title, _, rest = text.partition("\n\n")
+    return Text([*_paragraphs(title, "title"), *_paragraphs(rest)])
+
+
+def debriefing(text: str) -> Text:
+    """Headings that end with a colon, each above an indented part."""
+    start, *rest = re.split(r"^(\S.*):\n", CONTROLS.sub("?", text), flags=re.MULTILINE)
+    blocks = _paragraphs(start)
+    for heading, indented in zip(rest[::2], rest[1::2], strict=True):
+        part = re.sub(r"(?m)^  ", "", indented).strip("\n")
+        kind = PARTS.get(heading.split()[0])
+        blocks += [("heading", heading), *([(kind, part)] if kind else _paragraphs(part))]
+    return Text(blocks)
+
+
+def _paragraphs(text: str, kind: str = "prose") -> list[tuple[str, str]]:
+    parts = [" ".join(CONTROLS.sub("?", part).split()) for part in text.split("\n\n")]
+    return [(kind, part) for part in parts if part]
