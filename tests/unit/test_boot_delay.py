@@ -88,3 +88,21 @@ def test_damaged_output_raises_nothing_and_names_no_other_unit():
         jobs, commands = (t[:cut] + t[cut + draw.randrange(20) :] for t in (JOBS, COMMANDS))
         assert boot_delay.only_obstacle(jobs) in (None, "corosync-delay.service")
         assert boot_delay.plain_sleep(commands) in (None, 6)
+
+
+@pytest.mark.parametrize(
+    ("polls", "queued", "release"),
+    [
+        ([(6, None), (6, 6)], True, True),
+        ([(6, 8)], True, False),
+        ([(6, None)], False, False),
+        ([(None, None)], False, False),
+    ],
+    ids=["equal", "a head start", "one is ahead", "no delay"],
+)
+def test_the_exam_releases_all_nodes_only_from_equal_sleeps(monkeypatch, polls, queued, release):
+    drills = _course.code(CHECKS / "exam_drills.py")
+    monkeypatch.setattr(drills.boot_delay, "is_queued", lambda node: queued)
+    answers = iter(polls)
+    lab = SimpleNamespace(each=lambda do, nodes: dict(zip(nodes, next(answers), strict=True)))
+    assert drills.Site._only_sleep(SimpleNamespace(lab=lab), "one", "two") is release
