@@ -11,6 +11,7 @@ import textwrap
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 from crash_test import PATIENCE, all_ready, crash_each, happens
@@ -85,10 +86,16 @@ def logged(lab: Lab, pattern: str) -> list[str]:
 
 def _shortened(line: str, pattern: str) -> str:
     """A change of the CIB is one long line. Keep its start, and the part that matches."""
-    found = re.search(pattern, line) if len(line) > LONGEST else None
-    if not found:
-        return line[:LONGEST]
-    return f"{line[:90]} … {line[max(90, found.start() - 60) :][: LONGEST - 90]}"
+    if len(line) <= LONGEST:
+        return line
+    cut = partial(
+        textwrap.shorten, placeholder=" …", break_on_hyphens=False, break_long_words=False
+    )
+    found = re.search(pattern, line)
+    start = line.rfind(" ", 0, max(0, found.start() - 60)) if found else 0
+    if start <= 90:
+        return cut(line, LONGEST)
+    return f"{cut(line, 90)} {cut(line[start:], LONGEST - 90)}"
 
 
 def has_page(lab: Lab) -> bool:

@@ -468,3 +468,4 @@ def test_a_long_line_keeps_its_start_and_the_match(lab):
     lab[1].journal = [f"start {'before ' * 80}needle{' after' * 80}"]
     (line,) = outcome.logged(lab, "ne+dle")
     assert line.startswith("start") and "needle" in line and len(line) < 300
+    assert set(line.split()) == {"start", "before", "needle", "after", "…"}
