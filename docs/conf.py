@@ -59,7 +59,8 @@ html_theme_options = {
 def setup(app: Sphinx) -> dict[str, bool]:
     """Add what halab generates: see `tools.book.extend`."""
     parts = {
-        "chapters": partial(book.contents, app),
+        "part-one": partial(book.contents, app, optional=False),
+        "part-two": partial(book.contents, app, optional=True),
         "failover": partial(book.failover, app),
         "commands": partial(reference.commands, commands),
         "settings": reference.settings,

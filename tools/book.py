@@ -4,7 +4,8 @@
 
 Sphinx's configuration is docs/conf.py. Nothing is executed: the outputs are the committed ones,
 which nbval compares with a real lab, or those in the folder RUN (`runs/latest`). A warning is an
-error. The pages need no server and load nothing from other sites.
+error. The pages need no server and load nothing from other sites. Solutions are folded; those of
+the exam and of the incidents are left out.
 
 A page may hold a part between `<!-- generated: NAME -->` and `<!-- end -->`. A reader of the
 repository sees what stands there; the book has the generated part of that name in its place.
@@ -31,6 +32,7 @@ from halab.course import chapters, pcs
 from halab.course.callouts import add_boxes
 from halab.course.exercises import BEGIN, END
 
+from . import solutions
 from .record_outputs import SHELL_MAGIC, clean
 
 SITE = ROOT / "build" / "book"
@@ -95,10 +97,12 @@ def extend(app: Sphinx, parts: Mapping[str, Callable[[], str]]) -> dict[str, boo
     return {"parallel_read_safe": True, "parallel_write_safe": True}
 
 
-def contents(app: Sphinx) -> str:
-    """List the chapters with their goals, as Markdown."""
+def contents(app: Sphinx, optional: bool | None = None) -> str:
+    """List the chapters with their goals, as Markdown: all, the optional ones, or the others."""
     lines = []
-    for name in chapters.names():
+    for name, record in chapters._records().items():
+        if optional not in (None, record.optional):
+            continue
         facts = chapters.facts(name, _chapter(app, name))
         number, _, title = facts.title.partition(". ")
         lines.append(f"{number}. **[{title}](../notebooks/{name}.ipynb)**: {facts.goal}")
@@ -137,14 +141,17 @@ def _read(
 
 
 def _chapter(app: Sphinx, name: str) -> NotebookNode:
-    """An executed chapter without the markers around its solutions, with boxes and tabs for pcs."""
+    """An executed chapter with boxes, with tabs for pcs, and with its solutions out of sight."""
     path = Path(app.config.halab_executed) / f"{name}.ipynb"
     notebook = clean(nbformat.read(path, as_version=4))
     notebook.metadata["language_info"]["pygments_lexer"] = "halab"
+    solutions.withhold(notebook)
+    add_boxes(notebook)
+    notebook = pcs.add_tabs(notebook)
+    solutions.fold(notebook)
     for cell in notebook.cells:
         cell.source = MARKER.sub("", cell.source)
-    add_boxes(notebook)
-    return pcs.add_tabs(notebook)
+    return notebook
 
 
 if __name__ == "__main__":

@@ -10,10 +10,12 @@ from urllib.parse import unquote, urlsplit
 import nbformat
 import pytest
 
+from checks.chapter_08 import POOLS
 from halab.core.errors import HalabError
-from halab.course import chapters
+from halab.course import chapters, exercises
+from halab.course._incident_files import find
 from tests.chromium import chromium, violations
-from tools import book
+from tools import book, solutions
 
 # The theme's and the parser's own use of Sphinx, which pyproject.toml keeps below the version that
 # ends it.
@@ -67,14 +69,17 @@ def test_every_chapter_has_its_page_with_its_verdicts_and_pictures(
     pages: dict[str, Page], name: str
 ) -> None:
     page = pages[f"notebooks/{name}.html"]
-    cells = nbformat.read(chapters.path(name), as_version=4).cells
+    notebook = nbformat.read(chapters.path(name), as_version=4)
+    solutions.withhold(notebook)
+    cells = notebook.cells
     outputs = [o for c in cells for o in c.get("outputs", [])]
     score = re.match(r".* points", outputs[-1].data["text/plain"])
     assert score
     assert score[0] in page.words
     tables = "".join(o.get("data", {}).get("text/html", "") for o in outputs)
     assert page.path.read_text().count("✔ passed</td>") == tables.count("✔ passed</td>")
-    assert len(page.pictures) == tables.count("<img ")
+    diagrams = sum("<img " in cell.source for cell in cells if cell.cell_type == "markdown")
+    assert len(page.pictures) == tables.count("<img ") + diagrams
 
 
 def test_the_first_page_leads_to_every_chapter_in_order(pages: dict[str, Page]) -> None:
@@ -82,6 +87,21 @@ def test_the_first_page_leads_to_every_chapter_in_order(pages: dict[str, Page]) 
     links = pages["docs/index.html"].links
     found = list(dict.fromkeys(link for link in links if re.match(r"\.\./notebooks/\d\d-", link)))
     assert found == [f"../notebooks/{name}.html" for name in chapters.names()]
+
+
+def test_the_first_page_and_the_menu_keep_parts_and_readers_apart(site):
+    text = (site / "docs" / "index.html").read_text()
+    menu = {}
+    for caption, entries in re.findall(r'(?s)"caption-text">(.*?)<(.*?)</ul>', text):
+        menu[caption] = re.findall(r'([\w-]+)\.html"', entries)
+    records = chapters._records().values()
+    for title, optional in (("Part one", False), ("Part two", True)):
+        names = [record.name for record in records if record.optional == optional]
+        assert menu[title] == names
+        section = re.search(rf"(?s)<h2>{title}.*?</section>", text)[0]
+        assert re.findall(r"notebooks/([\w-]+)\.html", section) == names
+    assert {"start", "sheet", "troubleshooting"} <= set(menu["For students"])
+    assert {"teachers", "term", "hand-ins"} <= set(menu["For teachers"])
 
 
 def test_the_first_page_has_the_failover_for_wide_and_narrow_screens(
@@ -132,6 +152,64 @@ def test_the_book_has_the_pages_about_starting_and_about_mutants(
 def test_no_chapter_shows_the_markers_of_a_solution(pages: dict[str, Page]) -> None:
     shown = [name for name, page in pages.items() if "BEGIN SOLUTION" in page.words]
     assert shown == ["docs/chapters.html"]  # it tells teachers how to write an exercise
+
+
+def test_each_answer_is_folded_with_its_output_and_its_tabs(site):
+    with chromium() as browser:
+        page = browser.new_page()
+        for name in chapters.names():
+            page.goto(f"file://{site}/notebooks/{name}.html")
+            code = [
+                cell
+                for cell in nbformat.read(chapters.path(name), as_version=4).cells
+                if cell.cell_type == "code"
+                and cell.metadata.get("halab", {}).get("kind") not in ("exam", "incident")
+            ]
+            hidden = page.locator("article div.cell").evaluate_all(
+                "cells => cells.map(cell => !cell.checkVisibility())"
+            )
+            assert hidden == [exercises.BEGIN in cell.source for cell in code], name
+            assert page.locator(".crm-or-pcs + details").count() == 0
+        page.goto(f"file://{site}/notebooks/04-virtual-ip.html")
+        fold = page.locator("details.solution", has_text="crm configure primitive ClusterIP")
+        fold.locator("summary").click()
+        assert "crm configure primitive ClusterIP" in fold.inner_text()
+        fold.locator("label", has_text="pcs").click()
+        assert "pcs resource create ClusterIP" in fold.inner_text()
+
+
+def test_the_solutions_of_the_exam_and_of_the_drawn_incidents_are_left_out(site, pages):
+    for exercise in exercises.known().values():
+        if exercise.kind in ("exam", "incident"):
+            words = pages[f"notebooks/{exercise.chapter}.html"].words
+            assert f"--exercise {exercise.name}" not in words
+            assert "The book leaves out" in words
+    exam = pages["notebooks/09-exam.html"].words
+    assert "portal-vip" in exam  # the specification stays
+    assert "IPaddr2" not in exam
+    assert not list(site.rglob("*.ipynb")) + list(site.rglob("*.sh"))
+
+    def letters(text):
+        return re.sub(r"[^a-z]", "", text)
+
+    incidents = letters(pages["notebooks/08-incidents.html"].words)
+
+    def is_explained(name):
+        parts = re.split(r"\$\{?\w+|[.:]\s", find(name).debriefing)
+        return letters(max(parts, key=len)) in incidents
+
+    assert is_explained("nantes")  # the worked example
+    drawn = [name for pool in POOLS.values() for name in pool]
+    causes = [cause for name in drawn for cause in find(name).causes]
+    assert [name for name in drawn + causes if is_explained(name)] == []
+
+
+def test_the_sheet_fills_both_sides_of_one_sheet_of_paper(site):
+    with chromium() as browser:
+        page = browser.new_page()
+        page.goto(f"file://{site}/notebooks/sheet.html")
+        for paper in ("A4", "Letter"):
+            assert len(re.findall(rb"/Type /Page\b", page.pdf(format=paper))) == 2, paper
 
 
 def test_the_search_finds_quorum_where_it_is_explained(site: Path) -> None:
