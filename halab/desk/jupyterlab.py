@@ -25,21 +25,19 @@ from typing import NoReturn
 from urllib.parse import urlsplit
 
 from halab.core.command import python
-from halab.core.errors import HalabError, LabError, UsageError
+from halab.core.errors import HalabError, UsageError
 from halab.core.files import make_folder, refuse_untrusted
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS, TEMPLATES
 from halab.core.settings import Settings
 from halab.core.template import render
 from halab.core.timeouts import seconds
-from halab.course import _submission, chapters, student_edition
+from halab.course import _submission
 from halab.desk import _copies
+from halab.desk._overview import WELCOME, Overview
 from halab.desk.cell_timer import DESK
 from halab.desk.proxy import LOG, OWN, PAGE, SOCKET
-from halab.grading.report import Report
 from halab.lab.lab import current
 
-#: The first page that a student sees.
-WELCOME = "welcome.md"
 #: Where JupyterLab keeps which tabs are open (jupyterlab_server chooses the name of the file).
 WORKSPACE = "lab/workspaces/default-37a8.jupyterlab-workspace"
 #: Which chapters the student gets: with exercises to do, or complete.
@@ -128,10 +126,8 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
     (`halab.course.upgrade`). The first page says what happened.
     `base` is the address of the server in the browser, `edition` one of EDITIONS.
     """
-    names = chapters.possible(chapters.names(), settings)
-    facts, notes = [], []
-    for name in names:
-        facts.append(chapters.facts(name, student_edition.read(name, settings.node_name)))
+    overview, notes = Overview(settings, folder), []
+    for name in overview.rows:
         if note := _copies.provide(folder, name, settings.node_name, edition):
             notes.append(note)
             print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names
@@ -139,25 +135,9 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
         shutil.copy(page, folder)
     if not (folder / _submission.HELPER).exists():
         (folder / _submission.HELPER).write_text(_submission.helper())
-    points = {name: _points(folder, name, settings.name) for name in names}
-    prefix = urlsplit(base).path
-    text = render(
-        "welcome.md.j2", chapters=facts, points=points, base=prefix, edition=edition, notes=notes
-    )
+    about = {"base": urlsplit(base).path, "edition": edition, "example": list(overview.rows)[2]}
+    text = render("welcome.md.j2", overview=overview.text(), notes=notes, **about)
     (folder / WELCOME).write_text(text)
-
-
-def _points(folder: Path, chapter: str, lab: str) -> str:
-    """The score of a chapter's last grade in a lab of this name; empty if there is none.
-
-    Other labs may belong to other students.
-    """
-    # Without a checkout, a kernel writes below its working directory: the student's folder.
-    runs = RUNS if IN_CHECKOUT else folder / RUNS.name
-    try:
-        return Report.load(runs / "checks" / lab / f"{chapter}.json").chapter(chapter).score
-    except LabError:  # there is none, or an older halab wrote it
-        return ""
 
 
 def _keep_grades(folder: Path, lab: str) -> None:
@@ -233,6 +213,7 @@ def _server_config(settings: Settings, folder: Path) -> dict:
         "ServerApp": {
             "allow_root": True,
             "answer_yes": True,
+            "jpserver_extensions": {Overview.__module__: True},
             "open_browser": False,
             "root_dir": str(folder),
             "sock_mode": "0600",

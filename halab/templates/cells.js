@@ -1,9 +1,13 @@
-/* A JupyterLab extension: it highlights shell syntax in shell cells, scrolls to a failed cell, and says how to go on
-   when the server does not answer.
+/* A JupyterLab extension: it highlights shell syntax in shell cells, scrolls to a failed cell, reloads the first page
+   when it changes, and says how to go on when the server does not answer.
 
    It has the form that webpack's module federation would give it (https://webpack.js.org/concepts/module-federation/),
    so nobody has to build it. `halab.desk.jupyterlab` installs it. */
 "use strict";
+
+/* JupyterLab breaks long lines of output inside their words. */
+document.head.append(Object.assign(document.createElement("style"), {
+  textContent: ".jp-OutputArea .jp-RenderedText pre { word-break: normal; overflow-wrap: anywhere }" }));
 
 const SHELL = /^%%(host|nodes?|console)\b/;
 let shared; // JupyterLab's own modules: name -> version -> how to get it
@@ -46,6 +50,16 @@ function show(_, { notebook, cell, error }) {
   notebook.scrollToItem(index, "smart");
 }
 
+/* The server rewrites the overview on the first page (`halab.desk._overview`), but JupyterLab watches no file. */
+async function followOverview(app) {
+  for (const { context, isVisible } of [...app.shell.widgets("main")]) {
+    if (document.hidden || !isVisible || context?.path !== "welcome.md" || !context.isReady || context.model.dirty) continue;
+    const file = await app.serviceManager.contents.get(context.path, { content: false }).catch(() => null);
+    if (file && file.last_modified !== context.contentsModel?.last_modified) await context.revert().catch(() => null);
+  }
+  setTimeout(followOverview, 2000, app);
+}
+
 const NO_ANSWER = "JupyterLab was closed, or the machine has restarted. Your saved notebooks are safe. "
   + 'To go on, run the command that opened JupyterLab again, for example "make lab", and open the address that it prints.';
 
@@ -74,6 +88,7 @@ window._JUPYTERLAB.halab = {
     const apputils = await jupyterlab("@jupyterlab/apputils");
     const plugins = [
       { id: "halab:cells", autoStart: true, requires: [INotebookTracker], activate },
+      { id: "halab:overview", autoStart: true, activate: app => { followOverview(app); } },
       { id: "halab:connection-lost", provides: IConnectionLost, activate: () => explainOnce(apputils) },
     ];
     return () => ({ __esModule: true, default: plugins });

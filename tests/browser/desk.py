@@ -6,12 +6,15 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from playwright.sync_api import Browser, FrameLocator, Locator, Page, expect
+from playwright.sync_api import Browser, FrameLocator, Locator, Page, ViewportSize, expect
 
 #: The folder of the screenshots, which are for people to look at.
 SHOTS = Path(__file__).parent / "shots"
 #: Time limits in milliseconds: for the effect of a click, and for a whole chapter.
 SOON, CHAPTER = 30_000, 240_000
+#: Sizes of the window, in pixels.
+LARGE: ViewportSize = {"width": 1500, "height": 950}
+LAPTOP: ViewportSize = {"width": 1366, "height": 768}
 
 
 @dataclass
@@ -22,9 +25,9 @@ class Desk:
     base: str
 
     @classmethod
-    def open(cls, browser: Browser, url: str) -> Desk:
+    def open(cls, browser: Browser, url: str, window: ViewportSize = LARGE) -> Desk:
         """Open JupyterLab in a new page, and wait for its list of files."""
-        page = browser.new_page(viewport={"width": 1500, "height": 950})
+        page = browser.new_page(viewport=window)
         page.set_default_timeout(SOON)
         expect.set_options(timeout=SOON)
         page.goto(url)
@@ -39,6 +42,22 @@ class Desk:
         self.page.locator(".lm-MenuBar-item", has_text=first).first.click()
         for name in rest:
             self.page.locator(".lm-Menu-itemLabel").get_by_text(name, exact=True).click()
+
+    def theme(self, name: str) -> None:
+        """Switch to the theme `Light` or `Dark`."""
+        self.menu("Settings", "Theme", f"JupyterLab {name}")
+        body = self.page.locator("body")
+        expect(body).to_have_attribute("data-jp-theme-name", f"JupyterLab {name}")
+        expect(self.page.locator("#jupyterlab-splash")).to_have_count(0)
+
+    def tab(self, title: str) -> None:
+        """Bring an open tab to the front."""
+        self.page.locator(".lm-DockPanel-tabBar .lm-TabBar-tabLabel", has_text=title).first.click()
+
+    @property
+    def first_page(self) -> Locator:
+        """The page with the overview."""
+        return self.page.locator(".jp-MarkdownViewer")
 
     @property
     def live(self) -> FrameLocator:
@@ -87,6 +106,32 @@ class Desk:
         last = panel.locator(".jp-CodeCell").last
         last.scroll_into_view_if_needed()
         return last
+
+    def code(self, text: str) -> Locator:
+        """Return the code cell with this text. JupyterLab draws only cells near the window."""
+        cell = self.panel.locator(".jp-CodeCell", has_text=text).first
+        for _ in range(60):
+            if cell.count():
+                break
+            self.panel.locator(".jp-WindowedPanel-outer").first.evaluate(
+                "panel => panel.scrollBy(0, 600)"
+            )
+            self.page.wait_for_timeout(100)
+        cell.scroll_into_view_if_needed()
+        return cell
+
+    def run(self, cell: Locator) -> Locator:
+        """Run a cell by Control+Enter. Returns it once it has ended."""
+        cell.locator(".cm-content").click()
+        self.page.keyboard.press("Control+Enter")
+        return self.ended(cell)
+
+    def answer(self, cell: Locator, text: str) -> Locator:
+        """Replace all text of a cell, and run it. Returns it once it has ended."""
+        cell.locator(".cm-content").click()
+        self.page.keyboard.press("Control+a")
+        self.page.keyboard.insert_text(text)
+        return self.run(self.panel.locator(".jp-CodeCell.jp-mod-active"))
 
     def type_and_run(self, code: str) -> Locator:
         """Type into the last cell and press Shift+Enter. Returns that cell once it has ended."""

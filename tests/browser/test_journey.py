@@ -53,6 +53,12 @@ def test_a_chapter_run_by_the_menu_gets_full_points(desk, live, name):
     desk.close_notebook()
 
 
+def test_the_first_page_has_the_points_without_a_restart(desk):
+    desk.tab("welcome.md")
+    expect(desk.first_page.locator("tr", has_text="5. Apache")).to_contain_text("✔ 28 of 28")
+    expect(desk.first_page).to_contain_text("Go on with 6.")
+
+
 def test_the_live_picture_shows_the_cluster(desk):
     for name in ("pacemaker01", "pacemaker02", "pacemaker03"):
         expect(desk.node(name).locator(".state")).to_have_text("online · sees 3 of 3, quorum")

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import nbformat
 import pytest
-from playwright.sync_api import Browser, Locator, expect
+from playwright.sync_api import Browser, expect
 
 from halab.course import chapters, exercises
 from tests.browser.conftest import started
@@ -33,36 +33,15 @@ def desk(opened: Desk, request: pytest.FixtureRequest) -> Iterator[Desk]:
     opened.shot(request.node.name)
 
 
-def code(desk: Desk, text: str) -> Locator:
-    """Return the code cell with this text. JupyterLab draws a cell only near the visible part."""
-    cell = desk.panel.locator(".jp-CodeCell", has_text=text).first
-    for _ in range(60):
-        if cell.count():
-            break
-        desk.panel.locator(".jp-WindowedPanel-outer").first.evaluate(
-            "panel => panel.scrollBy(0, 600)"
-        )
-        desk.page.wait_for_timeout(100)
-    cell.scroll_into_view_if_needed()
-    return cell
-
-
-def run(desk: Desk, cell: Locator) -> Locator:
-    """Run a cell by Control+Enter. Returns it once it has ended."""
-    cell.locator(".cm-content").click()
-    desk.page.keyboard.press("Control+Enter")
-    return desk.ended(cell)
-
-
 @pytest.mark.quick
 def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     panel = desk.chapter("04-virtual-ip")
     desk.run_all(panel)  # to the first exercise, where it stops
     expect(panel.locator(".jp-CodeCell.jp-mod-active")).to_contain_text("your_answer_is_missing")
-    blank = code(desk, "your_answer_is_missing")
+    blank = desk.code("your_answer_is_missing")
     expect(blank).to_contain_text('the exercise "address" has no answer yet')
     desk.shot("student-blank")
-    check = run(desk, code(desk, 'only="address"'))
+    check = desk.run(desk.code('only="address"'))
     expect(check).to_contain_text("expected: agent: ocf:heartbeat:IPaddr2")
     expect(check).to_contain_text("hint:")
     expect(check).not_to_contain_text("Traceback")
@@ -71,8 +50,8 @@ def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     desk.page.keyboard.press("Control+a")
     desk.page.keyboard.insert_text(exercises.find("address").solution)
     desk.page.keyboard.press("Control+Enter")
-    desk.ended(code(desk, "params ip=$VIP"))
-    passed = run(desk, code(desk, 'only="address"'))
+    desk.ended(desk.code("params ip=$VIP"))
+    passed = desk.run(desk.code('only="address"'))
     expect(passed.locator("caption")).to_have_text(FULL)
     desk.shot("student-passed")
 
@@ -94,7 +73,7 @@ def test_the_whole_edition_is_done_in_the_browser(live: Live, desk: Desk) -> Non
     for name in chapters.pick(None, None):
         desk.chapter(name)
         for answer in answers(name):
-            blank = code(desk, "your_answer_is_missing")
+            blank = desk.code("your_answer_is_missing")
             blank.locator(".cm-content").click()
             desk.page.keyboard.press("Control+a")
             desk.page.keyboard.insert_text(answer)

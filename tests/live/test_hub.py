@@ -88,9 +88,12 @@ def test_the_owner_works_in_a_browser_and_keeps_the_points(hub: httpx.Client) ->
         desk.new_notebook()
         cell = desk.type_and_run('import halab; halab.check("01-environment")')
         expect(cell).to_contain_text("points")
+        desk.tab("welcome.md")
+        expect(desk.first_page.locator("tr", has_text="1. The env")).not_to_contain_text("– of")
     hubs.stop(hub, OWNER)
     hubs.start(hub, OWNER)
-    assert " points |\n| [2." in Path(f"~{OWNER}/ha-workbook/welcome.md").expanduser().read_text()
+    page = Path(f"~{OWNER}/ha-workbook/welcome.md").expanduser().read_text()
+    assert " of 16 |\n| [2." in page and "– of 16 |" not in page
 
 
 def test_two_users_have_labs_of_their_own(hub: httpx.Client) -> None:

@@ -11,7 +11,7 @@ from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.course import chapters
-from halab.desk import jupyterlab
+from halab.desk import _overview, jupyterlab
 from halab.grading.report import Chapter, Check, LabFacts, Report
 
 BASE = "http://127.0.0.1:8888"
@@ -86,8 +86,8 @@ def test_the_first_page_has_a_row_for_every_chapter(tmp_path: Path, settings: Se
     for name in chapters.names():
         facts = chapters.facts(name, nbformat.read(chapters.path(name), as_version=4))
         assert facts.title and facts.goal and facts.needs
-        row = f"| [{facts.title}]({name}.ipynb) | "
-        assert f"{row}{facts.minutes}&nbsp;min |" in page
+        time = f"{facts.minutes / 60:g}&nbsp;h" if facts.minutes >= 60 else f"{facts.minutes}&nbsp;"
+        assert f"| [{facts.title}]({name}.ipynb) | {time}" in page
 
 
 @pytest.mark.parametrize(
@@ -109,10 +109,10 @@ def test_links_name_no_host_and_no_port(
 def test_the_first_page_has_the_points_of_this_lab_only(
     tmp_path: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch, in_checkout: bool
 ) -> None:
-    monkeypatch.setattr(jupyterlab, "RUNS", tmp_path / "elsewhere" / "runs")
-    monkeypatch.setattr(jupyterlab, "IN_CHECKOUT", in_checkout)
+    monkeypatch.setattr(_overview, "RUNS", tmp_path / "elsewhere" / "runs")
+    monkeypatch.setattr(_overview, "IN_CHECKOUT", in_checkout)
     # The kernels of an installed package write below the folder of their notebook.
-    runs = jupyterlab.RUNS if in_checkout else tmp_path / "runs"
+    runs = _overview.RUNS if in_checkout else tmp_path / "runs"
     names = ("name", "engine", "release", "image_digest", "instance", "start")
     facts = LabFacts(**dict.fromkeys(names, "x"), versions={})
     for points, lab in enumerate((settings.name, "another"), 1):
@@ -123,7 +123,7 @@ def test_the_first_page_has_the_points_of_this_lab_only(
     (runs / "checks" / settings.name / "03-pacemaker.json").write_text("of an older halab")
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
     page = (tmp_path / jupyterlab.WELCOME).read_text()
-    assert page.count(" of 2 points") == page.count("| 1 of 2 points |") == 1
+    assert page.count(" of 2 |") == page.count("| ✔ 1 of 2 |") == 1
 
 
 def test_graded_cells_stay_locked_in_a_students_copy(tmp_path: Path, settings: Settings) -> None:

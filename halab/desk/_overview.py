@@ -1,0 +1,102 @@
+"""The overview on the first page: points, solved incidents, and where to go on.
+
+This module is also an extension of Jupyter's server, which keeps that part of the page up to date.
+`cells.js` then shows the new page in the browser.
+"""
+
+import re
+import threading
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from halab.core.errors import HalabError, LabError
+from halab.core.files import write_text
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
+from halab.core.settings import Settings
+from halab.core.template import render
+from halab.course import chapters, student_edition
+from halab.grading.report import Chapter, Report
+from halab.lab import _incident_record
+from halab.lab.lab import current
+
+#: The first page that a student sees, and the part of it that `overview.md.j2` writes.
+WELCOME = "welcome.md"
+PART = re.compile(r"<!-- overview -->.*<!-- end of the overview -->\n", re.S)
+
+
+@dataclass
+class Row:
+    """A chapter, what it is worth, and the student's last grade."""
+
+    facts: chapters.Facts
+    part: str
+    worth: float
+    grade: Chapter | None = None
+
+
+class Overview:
+    """The chapters that a lab can run, and how far the student with this folder is."""
+
+    def __init__(self, settings: Settings, folder: Path) -> None:
+        self.paths, self.page = settings.paths, folder / WELCOME
+        # Without a checkout, a kernel writes below its working directory: the student's folder.
+        # The lab's own report is of no use here: a reset grades our solutions into it.
+        self.grades = (RUNS if IN_CHECKOUT else folder / RUNS.name) / "checks" / settings.name
+        self.rows = {}
+        records = chapters._records()
+        for name in chapters.possible(list(records), settings):
+            facts = chapters.facts(name, student_edition.read(name, settings.node_name))
+            part = "two" if records[name].optional else "one"
+            part = part if records[name].folder == NOTEBOOKS else "own"
+            self.rows[name] = Row(facts, part, chapters._points(name))
+
+    def text(self) -> str:
+        """The overview as it is now, in Markdown."""
+        for name, row in self.rows.items():
+            row.grade = None
+            with suppress(LabError):  # there is none, or an older halab wrote it
+                row.grade = Report.load(self.grades / f"{name}.json").chapter(name)
+                row.worth = row.grade.max_points or row.worth
+        attempts = []
+        with suppress(LabError):
+            attempts = _incident_record.attempts(self.paths)
+        rows = list(self.rows.values())
+        return render("overview.md.j2", rows=rows, next=self._next(), attempts=attempts)
+
+    def _next(self) -> Row | None:
+        """The first unfinished chapter from the last check on, or that of a later reset."""
+        names = list(self.rows)
+        last, begin = 0.0, 0
+        for number, name in enumerate(names):
+            for report in self.grades.glob(f"{name}*.json"):  # also those of its exercises
+                with suppress(OSError):
+                    last, begin = max((last, begin), (report.stat().st_mtime, number))
+        with suppress(OSError, KeyError, ValueError):
+            if self.paths.last_reset.stat().st_mtime > last:
+                return self.rows[self.paths.last_reset.read_text()]
+        for name in names[begin:] + names[:begin]:
+            row = self.rows[name]
+            if not row.grade or row.grade.exit_code:
+                return row
+        return None
+
+    def refresh(self) -> None:
+        """Replace the overview on the first page, if it has changed. Raises OSError, ValueError."""
+        old = self.page.read_text()
+        new = PART.sub(lambda _: self.text(), old)
+        if new != old:
+            write_text(self.page, new)
+
+
+def _load_jupyter_server_extension(server: Any) -> None:
+    """Jupyter's server calls this once, when it starts."""
+
+    def keep_up() -> None:
+        overview, never = Overview(current().settings, Path(server.root_dir)), threading.Event()
+        while not never.wait(2):
+            with suppress(OSError, ValueError, HalabError):  # the student may delete the page
+                overview.refresh()
+
+    threading.Thread(target=keep_up, daemon=True).start()
