@@ -8,7 +8,7 @@ outside.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from lxml import etree
@@ -61,12 +61,25 @@ class Status:
     unclean: tuple[str, ...] = ()
     promoted: tuple[tuple[str, str], ...] = ()
     promotable: tuple[str, ...] = ()
+    #: For pictures: the id of each instance that is not active. A clone's id may repeat.
+    _inactive: tuple[str, ...] = field(default=(), repr=False, compare=False)
 
     def _label(self, resource: str, node: str) -> str:
         """What a picture calls a resource on a node: with its role, if it has one."""
         if resource not in self.promotable:
             return resource
         return f"{resource} ({'promoted' if (resource, node) in self.promoted else 'unpromoted'})"
+
+    def _stopped(self) -> dict[str, str]:
+        """Resource id -> what a picture says, if it or one of its instances is stopped."""
+        found = {}
+        for name, nodes in sorted(self.resources.items()):
+            count = self._inactive.count(name)
+            if not nodes:
+                found[name] = "stopped"
+            elif count:
+                found[name] = f"{count} of {count + len(nodes)} stopped"
+        return found
 
     @property
     def ready(self) -> tuple[str, ...]:
@@ -165,6 +178,7 @@ def parse_status(text: str) -> Status:
         unclean=_node_names(root, "[@unclean='true']"),
         promoted=_promoted(root),
         promotable=_values(root, ".//clone[@multi_state='true']//resource/@id"),
+        _inactive=tuple(one.get("id", "") for one in root.iterfind(".//resource[@active='false']")),
     )
 
 

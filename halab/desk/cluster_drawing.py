@@ -12,7 +12,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import FancyBboxPatch
 
 from halab.access.addresses import Sight
-from halab.desk.colours import GOOD, INK, OFF, PALE, SERIES, SHEET, TEXT
+from halab.desk.colours import ADDRESS, BAD, GOOD, INK, OFF, PALE, RESOURCE, SHEET, TEXT
 from halab.desk.picture import Picture, text_width
 
 if TYPE_CHECKING:
@@ -26,6 +26,8 @@ LEAST, MARGIN, LINE, LABEL, BELOW = 112, 4, 18, 24, 46
 #: Each state of a node -> its colour, and the words for it in a sentence.
 STATES = {
     "online": (GOOD, "online"),
+    "standby": (INK, "in standby"),
+    "maintenance": (INK, "in maintenance"),
     "no cluster": (INK, "without a cluster"),
     "off": (OFF, "off"),
 }
@@ -54,7 +56,9 @@ def cluster(lab: Lab, seen: Status | None) -> Picture:
     boxes = [_box(node, seen, holders[node.name]) for node in lab]
     virtual_ip = str(lab.virtual_ip)
     bridge = f"{lab.settings.bridge}  {lab.settings.subnet}"
-    return Picture(describe(boxes, virtual_ip), partial(_draw, boxes, virtual_ip, bridge))
+    stopped = [f"{name}: {text}" for name, text in seen._stopped().items()] if seen else []
+    sentence = " ".join([describe(boxes, virtual_ip), *(f"{text}." for text in stopped)])
+    return Picture(sentence, partial(_draw, boxes, virtual_ip, bridge, stopped))
 
 
 def _box(node: Node, seen: Status | None, sight: Sight) -> Box:
@@ -64,6 +68,8 @@ def _box(node: Node, seen: Status | None, sight: Sight) -> Box:
         state = "no cluster"
         if seen and node.name in seen.online:
             state, dc = "online", seen.dc == node.name
+            if node.name not in seen.ready:
+                state = "standby" if node.name in seen.standby else "maintenance"
             here = [name for name, nodes in seen.resources.items() if node.name in nodes]
             resources = [seen._label(name, node.name) for name in here]
     further = node.lab._further_addresses(node)
@@ -93,16 +99,20 @@ def describe(boxes: list[Box], virtual_ip: str) -> str:
     return " ".join(facts)
 
 
-def _draw(boxes: list[Box], virtual_ip: str, bridge: str, width: int) -> Figure:
-    """Draw the nodes `width` pixels wide, in as many rows as they need, each on the bridge."""
+def _draw(boxes: list[Box], virtual_ip: str, bridge: str, stopped: list[str], width: int) -> Figure:
+    """Draw the nodes `width` pixels wide, in as many rows as they need, each on the bridge.
+
+    What is `stopped` stands below them.
+    """
     rows = ceil(len(boxes) / (width // LEAST))
     columns = ceil(len(boxes) / rows)
     room = width / columns - 2 * MARGIN
-    labels = [_labels(box, virtual_ip, room) for box in boxes]
-    inside = 3 * LINE + LABEL * max(map(len, labels)) + 2 * MARGIN
+    labels = [_labels(box, boxes, virtual_ip, room) for box in boxes]
+    inside = 3 * LINE + max(sum(_height(text) for text, _ in one) for one in labels) + 2 * MARGIN
     step = inside + BELOW
-    figure = Figure(figsize=(width / 96, (rows * step + MARGIN) / 96))
-    axes = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(rows * step + MARGIN, 0))
+    height = rows * step + LABEL * len(stopped) + MARGIN
+    figure = Figure(figsize=(width / 96, height / 96))
+    axes = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
     axes.axis("off")
     for k, box in enumerate(boxes):
         row, column = divmod(k, columns)
@@ -112,6 +122,7 @@ def _draw(boxes: list[Box], virtual_ip: str, bridge: str, width: int) -> Figure:
         y = row * step + inside + 20
         axes.plot([MARGIN, width - MARGIN], [y, y], color=INK, lw=3, solid_capstyle="round")
     axes.text(width / 2, rows * step - 8, bridge, ha="center", va="center_baseline")
+    _pills(axes, [(text, BAD) for text in stopped], width / 2, rows * step + MARGIN, width)
     return figure
 
 
@@ -144,23 +155,44 @@ def _node(
         fitting = shortened(text, width - 8, look.get("weight", "normal"))
         axes.text(centre, y, fitting, ha="center", va="center_baseline", **look)
         y += LINE
-    y += (LABEL - LINE) / 2
-    for text, colour in labels:
-        pill = {"boxstyle": "round,pad=0.3", "fc": colour, "lw": 0}
-        fitting = shortened(text, width - 14)
-        axes.text(centre, y, fitting, ha="center", va="center_baseline", color=TEXT, bbox=pill)
-        y += LABEL
+    _pills(axes, labels, centre, y - LINE / 2, width)
 
 
-def _labels(box: Box, virtual_ip: str, width: float) -> list[tuple[str, str]]:
-    """(text, colour) of what runs on a node, and of what is known about the virtual IP there."""
-    labels = [(name, SERIES[0]) for name in box.resources]
+def _pills(axes: Axes, labels: list[tuple[str, str]], x: float, top: float, width: float) -> None:
+    """Draw labels below each other. One without a colour gets a resource's outline."""
+    for text, fill in labels:
+        edge, ink = (RESOURCE, RESOURCE) if fill == SHEET else (fill, TEXT)
+        pill = {"boxstyle": "round,pad=0.25", "fc": fill, "ec": edge, "lw": 1}
+        fitting = "\n".join(shortened(line, width - 14) for line in text.split("\n"))
+        y = top + _height(text) / 2
+        axes.text(x, y, fitting, ha="center", va="center", color=ink, bbox=pill)
+        top += _height(text)
+
+
+def _height(label: str) -> int:
+    return LABEL + 14 * label.count("\n")
+
+
+def _labels(box: Box, boxes: list[Box], virtual_ip: str, width: float) -> list[tuple[str, str]]:
+    """(text, colour) of what runs on a node, and of its addresses; red if another has one, too."""
+
+    def fitting(text: str, other: str) -> str:
+        return text if text_width(text) < width - 14 else other
+
+    labels = []
+    for name in box.resources:
+        fill = SHEET if name.endswith("(unpromoted)") else RESOURCE
+        labels.append((fitting(name, name.replace(" (", "\n(")), fill))
     if box.sight is Sight.HELD:
-        holds = f"holds {virtual_ip}"
-        labels.append((holds if text_width(holds) < width - 14 else "virtual IP", SERIES[1]))
+        twice = sum(one.sight is Sight.HELD for one in boxes) > 1
+        labels.append((fitting(f"holds {virtual_ip}", "virtual IP"), BAD if twice else ADDRESS))
     elif box.sight is Sight.UNKNOWN:
         labels.append(("IP unknown", OFF))
-    return labels + [(address, SERIES[1]) for address in box.further]
+    for address in box.further:
+        twice = sum(address in one.further for one in boxes) > 1
+        end = "…" + address.split(".", 2)[-1]  # the beginning is the same for all
+        labels.append((fitting(address, end), BAD if twice else ADDRESS))
+    return labels
 
 
 def shortened(text: str, width: float, weight: str = "normal") -> str:

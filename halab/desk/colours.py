@@ -1,12 +1,14 @@
-"""The colours of all pictures: of the drawn ones and of the live one."""
+"""The colours of all pictures, drawn or live. One colour means one thing throughout the course."""
 
 INK = "#263238"
 PALE = "#eceff1"
+#: Healthy; failed, stopped or in conflict; powered off or unknown.
 GOOD = "#2e7d32"
 BAD = "#c62828"
 OFF = "#546e7a"
-#: For things of a kind, one after another: resources, addresses, the DC, terms of a gap.
 SERIES = ("#1565c0", "#bf4d00", "#6a1b9a", "#00707a", "#4b7a25", "#ad1457")
+#: What each of these means. An unpromoted instance of a resource has only an outline.
+RESOURCE, ADDRESS, DC, COROSYNC, RECOVERY, FENCING = SERIES
 #: The background of a drawn picture.
 SHEET = "#ffffff"
 #: Text on a bar or a label in one of the strong colours above.

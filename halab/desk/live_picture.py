@@ -18,9 +18,10 @@ import time
 from http.server import BaseHTTPRequestHandler
 from io import BytesIO
 
+from halab.core.errors import HalabError
 from halab.core.template import render
 from halab.core.timeouts import seconds
-from halab.desk import colours
+from halab.desk import _live_incident, colours
 from halab.desk.live_state import Poller
 from halab.lab.lab import current
 
@@ -52,17 +53,24 @@ class PictureServer(socketserver.ThreadingUnixStreamServer):
 
 
 class PictureHandler(BaseHTTPRequestHandler):
-    """Serves the page that draws (`/`), the picture (`/now`) and what a node serves (`/page`)."""
+    """Serves the page that draws (`/`), its data (`/now`, `/ticket`) and a node's `/page`."""
 
     server: PictureServer
 
     def do_GET(self) -> None:
         """Answer one request (BaseHTTPRequestHandler)."""
         below = re.fullmatch(r"/page(/[!-~]*)?", self.path)
+        paths = self.server.poller.lab.settings.paths
         if below:
             self._page(below[1] or "/")
         elif self.path == "/now":
-            self._send("application/json", json.dumps(self.server.poller.now()).encode(), OWN)
+            now = self.server.poller.now() | {"incident": _live_incident.clock(paths)}
+            self._send("application/json", json.dumps(now).encode(), OWN)
+        elif self.path == "/ticket":
+            try:
+                self._send(PLAIN, _live_incident.ticket(paths).encode(), OWN)
+            except HalabError as error:
+                self._send(PLAIN, error.one_line.encode(), OWN, status=503)
         elif self.path == "/":
             self._live()
         else:

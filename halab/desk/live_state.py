@@ -7,7 +7,9 @@ cannot be observed is unknown, never none. A node that hangs does not delay the 
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from threading import Lock
+from typing import Any
 
 from halab.access.addresses import Sight
 from halab.cluster import corosync, pacemaker
@@ -22,6 +24,8 @@ WAIT = 1.0
 OLD = 5.0
 #: What libvirt calls the state of a machine -> what the picture calls it, where the two differ.
 POWER = {"shut off": "off", "absent": "not made"}
+#: Where the CIB has the addresses of the agents IPaddr and IPaddr2.
+ADDRESSES = "//primitive[starts-with(@type, 'IPaddr')]/instance_attributes/*[@name='ip']/@value"
 
 
 @dataclass(frozen=True)
@@ -31,6 +35,7 @@ class NodeView:
     `power` is libvirt's state or `unknown`, `sight` says whether the node holds the virtual IP,
     `members` and `quorate` are corosync's view on that node, `status` is pacemaker's. `at` is in
     seconds of the monotonic clock. `further` are its addresses besides its own and the virtual IP.
+    `configured` are the addresses that the cluster's resources should bring up.
     """
 
     power: str = "unknown"
@@ -40,6 +45,7 @@ class NodeView:
     status: Status | None = None
     at: float = field(default_factory=time.monotonic)
     further: tuple[str, ...] = ()
+    configured: tuple[str, ...] = ()
 
 
 NEVER = NodeView(at=float("-inf"))
@@ -58,14 +64,22 @@ def observe(node: Node) -> NodeView:
     if power != "running":
         return NodeView(power, sight)
     further = node.lab._further_addresses(node)
-    members, quorate, status = None, None, None
+    members, quorate, status, configured = None, None, None, ()
     try:
         members = tuple(corosync.joined(node))
         quorate = corosync.quorate(node)
         status = pacemaker.status(node)
+        if status.resources:
+            configured = _configured(pacemaker.cib(node))
     except HalabError:  # no answer, or the cluster does not run there: what is missing stays None
         pass
-    return NodeView(power, sight, members, quorate, status, further=further)
+    return NodeView(power, sight, members, quorate, status, further=further, configured=configured)
+
+
+def _configured(cib: pacemaker.Element) -> tuple[str, ...]:
+    """The IPv4 addresses in a CIB. The observers see no others."""
+    values: Any = cib.xpath(ADDRESSES, smart_strings=False)
+    return tuple(value for value in values if ":" not in value)
 
 
 class Poller:
@@ -123,8 +137,23 @@ def picture(lab: Lab, views: dict[str, NodeView], now: float) -> dict:
         "unobserved": unobserved,
         "reporter": reporter,
         "nodes": nodes,
+        "addresses": _addresses(lab, fresh),
         **_cluster(status, fresh),
     }
+
+
+def _addresses(lab: Lab, views: dict[str, NodeView]) -> dict[str, list[str]]:
+    """Address -> its holders, for each address at which the cluster serves or should serve.
+
+    Programs besides pacemaker may hold one. But one in another network is a node's further link.
+    """
+    found: dict[str, list[str]] = {one: [] for view in views.values() for one in view.configured}
+    for name, view in views.items():
+        virtual = [str(lab.virtual_ip)] if view.sight is Sight.HELD else []
+        for address in (*virtual, *view.further):
+            if address in found or ip_address(address) in lab.settings.subnet:
+                found.setdefault(address, []).append(name)
+    return dict(sorted(found.items()))
 
 
 def _cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
@@ -138,6 +167,7 @@ def _cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
         "quorum": status.quorum,
         "resources": {name: list(nodes) for name, nodes in status.resources.items()},
         "promoted": [list(pair) for pair in status.promoted],
+        "stopped": status._stopped(),
         "failures": list(status.failures),
     }
 
@@ -175,6 +205,7 @@ def _node(
         "dc": bool(status and status.dc == node.name and view.status),
         "members": view.members,
         "quorate": view.quorate,
+        "known": len(view.status.known) if view.status else None,
         "resources": resources,
         "further": list(view.further),
         "silent": silent,

@@ -12,6 +12,7 @@ from halab.grading.report import Chapter, Check
 from tests.chromium import violations
 
 NODE = {"address": "192.168.100.10", "silent": None, "members": [1, 2], "quorate": True}
+NODE |= {"further": []}
 PICTURE = {
     "lab": "lab",
     "virtual_ip": "192.168.100.100",
@@ -21,6 +22,8 @@ PICTURE = {
     "dc": "pacemaker01",
     "reporter": "pacemaker01",
     "resources": {"ClusterIP": ["pacemaker01"], "WebSite": []},
+    "stopped": {"WebSite": "stopped"},
+    "addresses": {"192.168.100.100": ["pacemaker01"]},
     "bridge": "ubuntu_br",
     "failures": ["WebSite: start failed on pacemaker01"],
     "nodes": [

@@ -1,14 +1,17 @@
 """The picture of a lab says what each node is and does."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+from matplotlib.colors import to_hex
 
 from halab.access.addresses import Sight
-from halab.cluster.pacemaker import Status
-from halab.desk import cluster_drawing
+from halab.cluster.pacemaker import Status, parse_status
+from halab.desk import cluster_drawing, colours
 from halab.desk.picture import text_width
 from tests.drawings import faults, words
+from tests.unit.conftest import CAPTURED
 
 HELD, NOT, UNKNOWN = Sight.HELD, Sight.NOT_HELD, Sight.UNKNOWN
 
@@ -108,3 +111,47 @@ def test_a_text_is_shortened_to_a_width() -> None:
     short = cluster_drawing.shortened("a-resource-with-a-long-name", 100)
     assert short.endswith("…")
     assert 85 < text_width(short) <= 100
+
+
+def drawn(file, lab):
+    return cluster_drawing.cluster(lab, parse_status((CAPTURED / "trixie" / file).read_text()))
+
+
+def fills(figure):
+    """Text -> colour of each label."""
+    labels = [text for text in figure.axes[0].texts if text.get_bbox_patch()]
+    return {text.get_text(): to_hex(text.get_bbox_patch().get_facecolor()) for text in labels}
+
+
+@pytest.mark.parametrize(
+    ("file", "label"),
+    [("crm_mon-failure.xml", "Broken: stopped"), ("crm_mon-clones.xml", "Banned: 1 of 3 stopped")],
+)
+def test_what_is_stopped_is_red_and_in_the_sentence(file, label):
+    picture = drawn(file, Lab(["running"] * 3, [HELD, NOT, NOT]))
+    assert repr(picture).endswith(f" {label}.")
+    for figure in (picture.wide, picture.narrow):
+        assert [text for text, fill in fills(figure).items() if fill == colours.BAD] == [label]
+        assert not faults(figure)
+
+
+def test_a_narrow_picture_keeps_roles_and_addresses_apart():
+    lab = Lab(["running"] * 3, [HELD, HELD, NOT])
+    lab[0].further = ("192.168.100.201",)
+    figure = drawn("crm_mon-promoted.xml", lab).narrow
+    labels = {text.replace("\n", " "): fill for text, fill in fills(figure).items()}
+    assert labels == {
+        **dict.fromkeys(("ClusterIP", "WebSite", "DbIP", "Db (promoted)"), colours.RESOURCE),
+        "Db (unpromoted)": colours.SHEET,
+        "Fencing": colours.RESOURCE,
+        "virtual IP": colours.BAD,
+        "…100.201": colours.ADDRESS,
+    }
+    assert not faults(figure)
+
+
+def test_a_node_that_may_run_nothing_is_not_called_online():
+    seen = replace(STATUS, standby=("pacemaker01",), maintenance=("pacemaker02",))
+    picture = cluster_drawing.cluster(Lab(["running"] * 2, [NOT] * 2), seen)
+    assert repr(picture).startswith("2 nodes: 1 in standby, 1 in maintenance.")
+    assert not faults(picture.narrow)

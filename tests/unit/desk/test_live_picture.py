@@ -1,5 +1,6 @@
 """The live picture's web server: what it lets through from a node to the browser, and back."""
 
+import json
 import socket
 import socketserver
 import threading
@@ -13,9 +14,11 @@ import httpx
 import pytest
 
 from halab.access.addresses import Sight
+from halab.core.records import write_record
 from halab.core.settings import Settings
 from halab.desk import live_picture, live_state
 from halab.desk.live_state import NodeView
+from halab.lab._incident_record import Attempt, Result
 from halab.lab.lab import Lab
 
 VIRTUAL_IP = ("192.168.100.100", 80)
@@ -74,6 +77,38 @@ def test_the_picture_itself_may_load_nothing(page: httpx.Client) -> None:
     answer = page.get("/now")
     assert directives(answer)["default-src"] == "'none'"
     assert answer.headers["x-content-type-options"] == "nosniff"
+
+
+def test_of_an_incident_only_its_name_and_its_times_are_passed_on(page, lab):
+    assert page.get("/now").json()["incident"] is None
+    path = lab.settings.paths.records / "incidents.json"
+    path.parent.mkdir(parents=True)
+    result = Result(verdicts="", state="", details="the cause")
+    attempt = Attempt(name="aarhus", seed=1, started=1, logged=["the cause"], result=result)
+    write_record(path, [attempt])
+    answer = page.get("/now")
+    assert "the cause" not in answer.text
+    seconds = pytest.approx(time.time(), abs=60)
+    assert answer.json()["incident"] == {"name": "aarhus", "started": 1, "seconds": seconds}
+    path.write_text("damaged")
+    assert page.get("/now").json()["incident"] is None
+
+
+def test_the_ticket_comes_from_the_broker_as_plain_text(page, lab):
+    assert page.get("/ticket").status_code == 503
+    asked = []
+
+    class Broker(socketserver.StreamRequestHandler):
+        def handle(self):
+            asked.append(json.loads(self.rfile.readline()))
+            self.wfile.write(b'{"result": null}\n{"result": "<b>No page</b>"}\n')
+
+    lab.settings.paths.folder.mkdir(parents=True)
+    with socketserver.UnixStreamServer(str(lab.settings.paths.broker), Broker) as broker:
+        threading.Thread(target=broker.handle_request, daemon=True).start()
+        answer = page.get("/ticket")
+    assert (answer.headers["content-type"], answer.text) == (live_picture.PLAIN, "<b>No page</b>")
+    assert asked[0]["arguments"]["action"] == "ticket"
 
 
 def directives(answer: httpx.Response) -> dict[str, str]:

@@ -1,13 +1,15 @@
 """The state for the live picture. It calls unknown whatever nobody observed."""
 
+import random
 import threading
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from lxml import etree
 
 from halab.access.addresses import Sight
-from halab.cluster.pacemaker import Status, parse_status
+from halab.cluster.pacemaker import Status, parse, parse_status
 from halab.core.settings import Settings
 from halab.desk import live_state
 from halab.desk.live_state import OLD, NodeView, picture
@@ -156,3 +158,27 @@ def test_it_shows_roles_and_further_addresses(lab):
     roles = [[name for name in node["resources"] if "(" in name] for node in shown["nodes"]]
     assert roles == [["Db (promoted)"], ["Db (unpromoted)"], ["Db (unpromoted)"]]
     assert [node["further"] for node in shown["nodes"]] == [["192.168.100.201"], [], []]
+
+
+def test_the_addresses_are_those_that_are_configured_or_held_in_the_labs_network(lab):
+    further = ("10.9.0.10", "172.16.0.1", "192.168.100.150")
+    first = replace(GOOD, configured=("172.16.0.1", "192.168.100.222"), further=further)
+    second = replace(GOOD, further=("192.168.100.150",))
+    assert seen(lab, pacemaker01=first, pacemaker02=second)["addresses"] == {
+        "172.16.0.1": ["pacemaker01"],
+        "192.168.100.150": ["pacemaker01", "pacemaker02"],
+        "192.168.100.222": [],
+    }
+    assert seen(lab)["addresses"] == {"192.168.100.100": ["pacemaker02"]}
+
+
+def test_the_configured_addresses_come_from_the_cib(captured):
+    cib = parse(captured("cib.xml"), "cib")
+    assert live_state._configured(cib) == ("192.168.100.100",)
+    draw, (address,) = random.Random(1), cib.xpath("//primitive[@type='IPaddr2']")
+    for _ in range(20):  # also in groups and clones, and without IPv6
+        parent = etree.SubElement(address.getparent(), draw.choice(("group", "clone")))
+        parent.append(address)
+        value = draw.choice((f"10.0.0.{draw.randrange(256)}", "fd00::1", "a typing mistake"))
+        address.find(".//nvpair[@name='ip']").set("value", value)
+        assert live_state._configured(cib) == (() if value == "fd00::1" else (value,))

@@ -1,0 +1,28 @@
+"""What the live picture shows of an open incident: its name, its clock and its ticket.
+
+The incident's file and its record also hold the cause. So the picture opens no such file, and
+passes on only the name and the times of the record. The machine's side gives the ticket.
+"""
+
+import time
+from contextlib import suppress
+
+from halab.core.errors import LabError
+from halab.core.paths import LabPaths
+from halab.host.broker import Client, read_answer
+from halab.lab import _incident_record
+
+
+def clock(paths: LabPaths) -> dict | None:
+    """The open incident, and for how many seconds it has been open. A browser's time may differ."""
+    with suppress(LabError):  # a damaged record must not hide the cluster
+        if one := _incident_record.current(paths):
+            return {"name": one.name, "started": one.started, "seconds": time.time() - one.started}
+    return None
+
+
+def ticket(paths: LabPaths) -> str:
+    """The ticket of the open incident. This starts a program, so ask once. Raises HalabError."""
+    talk = Client(paths.broker).talk("incident", action="ticket", name="", seed=0)
+    with talk as link, link.makefile("rb") as answers:
+        return read_answer(answers, "incident")
