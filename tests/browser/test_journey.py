@@ -191,7 +191,7 @@ def test_after_a_hanging_cell_was_interrupted_the_next_one_runs(desk):
     expect(cell).to_contain_text("running for")
     desk.menu("Kernel", "Interrupt Kernel")
     desk.ended(cell)
-    expect(cell).to_contain_text("KeyboardInterrupt")
+    expect(cell).to_contain_text("The cell was interrupted")
     expect(desk.type_and_run('lab["pacemaker01"].check_output("hostname")')).to_contain_text(
         "pacemaker01"
     )

@@ -39,7 +39,7 @@ def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     desk.run_all(panel)  # to the first exercise, where it stops
     expect(panel.locator(".jp-CodeCell.jp-mod-active")).to_contain_text("your_answer_is_missing")
     blank = desk.code("your_answer_is_missing")
-    expect(blank).to_contain_text('the exercise "address" has no answer yet')
+    expect(blank).to_contain_text('The exercise "address" has no answer yet')
     desk.shot("student-blank")
     check = desk.run(desk.code('only="address"'))
     expect(check).to_contain_text("expected: agent: ocf:heartbeat:IPaddr2")
@@ -61,7 +61,7 @@ def test_the_solution_is_shown_after_a_try_and_not_before(desk: Desk) -> None:
     desk.close_notebook()
     desk.new_notebook()
     refused = desk.type_and_run('import halab\nhalab.solution("colocation")')
-    expect(refused).to_contain_text("UsageError")
+    expect(refused).to_contain_text("has not been checked yet")
     expect(refused).to_contain_text('halab.check("05-apache", only="colocation")')
     expect(desk.type_and_run('halab.solution("address")')).to_contain_text("IPaddr2")
 

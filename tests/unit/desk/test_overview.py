@@ -59,8 +59,9 @@ def overview(settings, tmp_path, monkeypatch):
 def test_a_new_student_sees_the_parts_with_their_times_and_points(overview):
     assert "**Begin with [1. The environment](01-environment.ipynb)**" in overview.text()
     assert "**0 of 336 points**. Solved incidents: none yet." in overview.text()
-    assert line(overview, "Part one").endswith("| 10.25&nbsp;h | 0 of 180 points |")
-    assert line(overview, "Part two").endswith("| 17&nbsp;h | 0 of 156 points |")
+    for title, optional, points in (("Part one", False, 180), ("Part two", True, 156)):
+        hours = sum(one.hours for one in chapters._records().values() if one.optional == optional)
+        assert line(overview, title).endswith(f"| {hours:g}&nbsp;h | 0 of {points} points |")
     assert line(overview, "| [3. ").endswith("| 45&nbsp;min | – of 14 |")
     assert line(overview, "| [9. ").endswith("| 2.5&nbsp;h | – of 40 |")
     assert overview.text().index("[7. ") < overview.text().index("Part two")
