@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import cache
 from html import escape
 from pathlib import Path
+from typing import Any
 
 import nbformat
 
@@ -62,7 +63,7 @@ def sections() -> dict[str, list[Row]]:
     for heading, tasks in tomllib.loads(TASKS.read_text()).items():
         rows = found[heading] = []
         for command, entry in tasks.items():
-            about = {"task": entry} if isinstance(entry, str) else entry
+            about: dict[str, Any] = {"task": entry} if isinstance(entry, str) else entry
             if command in forms:
                 form, chapter = forms.pop(command)
                 lines = about.get("pcs", form.pcs.strip().splitlines())
