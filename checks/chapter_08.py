@@ -2,6 +2,7 @@
 
 import random
 
+from halab.core import _messages
 from halab.core.settings import Settings
 from halab.course import _clusters, incident
 from halab.course._incident_files import filled, find
@@ -32,9 +33,10 @@ def start(lab: Lab, exercise: str) -> None:
 
 def begin(lab: Lab, name: str, seed: int) -> None:
     """Start this incident in place of an open one."""
+    record.wait_for_work(lab.settings.paths)
     if attempt := record.current(lab.settings.paths):
         print(f"{attempt.name} ends unsolved")
-        _clusters.begin_practice(lab, print)
+        _clusters.begin_practice(lab, _messages.tell)
     lab.close()
     incident.start(name, seed=seed)
 

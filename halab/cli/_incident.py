@@ -13,8 +13,6 @@ import click
 from halab.cli import _reference_lab
 from halab.cli.lab_host_entry import _run_and_publish, only_run, printer, rerun_inside, started_host
 from halab.core.errors import UsageError
-from halab.core.locks import held
-from halab.core.timeouts import eventually
 from halab.course import _clusters, _texts
 from halab.host import _saved
 from halab.host.broker import Client, read_answer
@@ -68,10 +66,7 @@ def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
 def _alone(lab: Lab) -> Iterator[None]:
     """Hold the lab, unless the run that executes this notebook holds it."""
     with nullcontext() if _clusters.in_command() else only_run(lab), _clusters.one_command():
-        work = record.at_work(lab.settings.paths)
-        if held(work):
-            click.echo("waiting until the interrupted command has cleaned up")
-            eventually(lambda: not held(work), within="failover", what="it has cleaned up")
+        record.wait_for_work(lab.settings.paths)
         yield
 
 

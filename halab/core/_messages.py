@@ -34,6 +34,11 @@ def in_notebook(text: str) -> str:
     return COMMAND.sub(r"\1 in a terminal", text)
 
 
+def tell(text: str) -> None:
+    """Print a message in a notebook."""
+    print(in_notebook(text))
+
+
 def sentence(text: str) -> str:
     """A message for a notebook, whose first line begins and ends as a sentence does."""
     first, end, rest = in_notebook(text).partition("\n")

@@ -51,7 +51,7 @@ def begin(
         chapters.possible([own.name], lab.settings)
     _clusters.take_over(lab)
     if _clusters.in_practice(lab):
-        print(_messages.in_notebook(PRACTICE))
+        _messages.tell(PRACTICE)
     if own.rebuilds and _packages.begun(lab, own):
         down = prerequisites._how_to_start(lab, own)
         step = f"Its cluster is down. First {down}. Then go on" if down else "Go on"
@@ -62,7 +62,8 @@ def begin(
     if before:
         _mutual_ssh.allow(lab)
     _packages.offer(lab, own)
-    if before and (down := prerequisites._how_to_start(lab, own)):
+    is_own = before and not _clusters.in_practice(lab)
+    if is_own and (down := prerequisites._how_to_start(lab, own)):
         print(f"Your cluster is down. To go on with it, {down}.")
     result = prerequisites._result_of(own)
     with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
@@ -132,7 +133,7 @@ def remove_nodes(lab: Lab) -> None:
             raise UsageError("your nodes are kept", fix="go on with the next cell")
     else:
         print("there are no nodes to remove")
-    _clusters.remove_nodes(lab, "chapter 01", print)
+    _clusters.remove_nodes(lab, "chapter 01", _messages.tell)
 
 
 def reset(chapter: str) -> None:
