@@ -64,7 +64,8 @@ def observe(node: Node) -> NodeView:
     if power != "running":
         return NodeView(power, sight)
     further = node.lab._further_addresses(node)
-    members, quorate, status, configured = None, None, None, ()
+    members, quorate, status = None, None, None
+    configured: tuple[str, ...] = ()
     try:
         members = tuple(corosync.joined(node))
         quorate = corosync.quorate(node)

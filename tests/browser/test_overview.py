@@ -85,6 +85,8 @@ def test_its_link_opens_the_chapter(served):
 
 def test_output_does_not_break_inside_words(served):
     desk, _ = served
-    desk.new_notebook()
-    output = desk.type_and_run('print("quorum " * 40)').locator(".jp-RenderedText pre")
+    desk.chapter("04-virtual-ip")
+    cell = desk.answer(desk.code("your_answer_is_missing"), 'print("quorum " * 40)')
+    output = cell.locator(".jp-RenderedText pre")
+    expect(output).to_contain_text("quorum quorum")
     expect(output).to_have_css("word-break", "normal")
