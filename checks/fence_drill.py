@@ -15,10 +15,13 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
+import story
+
 from halab.access.hypervisor import Hypervisor
 from halab.cluster import fencing, pacemaker, stonith
 from halab.cluster.clock import ClockWatch
 from halab.cluster.fencing import Event
+from halab.core import _steps
 from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
 from halab.core.timeouts import eventually, seconds
 from halab.drills import units
@@ -212,9 +215,11 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         observer.start(machines.zero)
         at_end.callback(observer.stop)
         at_end.enter_context(machines)
+        _steps.say(f"cutting off {name}, which hangs")
         missing = _cut_off(lab, victim, survivors, machines, before)
         victim.close()
         missing = missing or _wait_for_return(lab, victim)
+        story.after(machines.zero, missing or f"{name} is back")
         # Survivors that a minority fenced are booting now.
         eventually(
             lambda: all(node.answers for node in survivors),
@@ -281,15 +286,17 @@ def _cut_off(
     victim.check_output("kill -STOP $(pidof pacemaker-execd)")
     # Not faults.partition, which would repair the node: here it must come back by itself.
     with lab.network.dropping(([name], others), (others, [name])):
-        return (
-            _missing(f"{name} is fenced", was_fenced)
-            or _missing(
-                f"the machine of {name} is off or restarted",
-                lambda: name in restarted(machines.snapshots),
-                within="daemon",
-            )
-            or _missing("another node holds the address", lambda: lab.holder() not in (None, name))
-        )
+        if missing := _missing(f"{name} is fenced", was_fenced) or _missing(
+            f"the machine of {name} is off or restarted",
+            lambda: name in restarted(machines.snapshots),
+            within="daemon",
+        ):
+            return missing
+        story.after(machines.zero, f"{name} is fenced")
+        moved = "another node holds the address"
+        if not (missing := _missing(moved, lambda: lab.holder() not in (None, name))):
+            story.after(machines.zero, moved)
+        return missing
 
 
 def _wait_for_return(lab: Lab, victim: Node) -> str:

@@ -9,6 +9,7 @@ from ipaddress import IPv4Address
 from typing import TypeVar
 
 import pytest
+import story
 from crash_test import all_ready, happens
 
 import invariants
@@ -50,7 +51,7 @@ def drilled(drill: Callable[[Lab], T], lab: Lab, kind: type[T]) -> T:
     """Run a drill for a check. The evidence keeps its result, so that a regrade needs no lab."""
 
     def run() -> T:
-        with answers.recording.paused(), full_waits():
+        with answers.recording.paused(), full_waits(), story.told():
             return drill(lab)
 
     return answers.ask(run, kind, "drill", drill.__name__)

@@ -6,14 +6,18 @@ which would tidy it, is not used. A cluster that does not recover is an error of
 finding, except when a node stays away because of the student's own configuration.
 """
 
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+
+import story
 
 import spares
 from halab.access.addresses import Sight
 from halab.access.http import ask
 from halab.cluster import pacemaker
+from halab.core import _steps
 from halab.core.errors import DeadlinePassed, StudentError, as_lab_errors
 from halab.core.timeouts import eventually, full_waits
 from halab.drills import faults, measure, until
@@ -87,6 +91,7 @@ def moves(lab: Lab) -> list[Move]:
         home = lab.nodes.index(lab.node(until.held(lab)))
         try:
             for node in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
+                _steps.say(f"moving the service to {node.name}")
                 others = [other for other in lab if other is not node]
                 with _standby(node, others), Probe(lab, holders=True) as probe:
                     unserved = spares.why_unserved(probe, node, detection=0)
@@ -132,10 +137,12 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
         with suppress(DeadlinePassed):  # an operation that hangs was reported at the last cut
             settled = spares.SETTLES_WITHIN
             eventually(lambda: pacemaker.idle(successor), within=settled, retry=(StudentError,))
-        cut = probe.mark("power cut")
+        _steps.say(f"cutting the power of {victim.name}")
+        cut, began = probe.mark("power cut"), time.monotonic()
         try:
             victim.power_off()
             unserved = spares.why_unserved(probe, successor, detection)
+            story.after(began, f"{successor.name} {'does not serve' if unserved else 'serves'}")
             samples = probe.history.samples
             servers = {sample.node for sample in samples if sample.node and sample.sent > cut}
             steering.close()
@@ -144,6 +151,7 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
         finally:
             powered_on = probe.mark("power on")
             absent = spares.why_absent(victim, successor)
+    story.after(began, f"{victim.name} is {'not ' if absent else ''}back")
     history = probe.read_journals(victim)
     return Cut(
         measured=_measured(successor, history),
@@ -184,10 +192,12 @@ def apache_killed(lab: Lab) -> Injected:
         try:
             with Probe(lab, holders=True) as probe:
                 until.served(probe, by=victim)
+                _steps.say(f"killing Apache on {victim.name}")
                 probe.mark("apache killed")
                 with faults.killed(victim, "apache2"), suppress(DeadlinePassed):
                     until.silent(probe)
                     eventually(lambda: probe.now, within=LOST_AFTER)
+                    _steps.say(f"the page is back after {probe.longest:.0f} s")
                 until.idle(lab.nodes[0])
             return _measured(lab.nodes[0], probe.read_journals(victim, elsewhere=False))
         finally:
@@ -196,6 +206,7 @@ def apache_killed(lab: Lab) -> Injected:
 
 def _measured(node: Node, history: History) -> Injected:
     """What a fault did, according to the history and to the cluster as this node sees it."""
+    story.tell(history)
     status = pacemaker.status(node)
     where = status.resources.get("ClusterIP", ())
     return Injected(

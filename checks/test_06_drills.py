@@ -11,6 +11,7 @@ import token_timeout
 from facts import watched
 from halab.cluster import corosync, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
+from halab.core import _steps
 from halab.core.process import Process
 from halab.core.timeouts import full_waits
 from halab.drills import until
@@ -273,6 +274,7 @@ def test_pause_forgiven(lab: Lab) -> None:
     holder = until.held(lab)
     spare = next(node for node in reversed(lab.nodes) if node.name != holder)
     pause = PAUSE * _slowness(lab)
+    _steps.say(f"pausing corosync on {spare.name} for {pause:g} s")
     with full_waits():
         forgiven = token_timeout.forgiven(spare, pause)
         until.all_ready(lab)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
+import story
 
 import fence_drill
 from facts import only_root_reads
@@ -71,7 +72,7 @@ RESTS_ON = {"device": ("03-pacemaker/service",)}
 @pytest.fixture(scope="module")
 def drills(lab: Lab) -> tuple[Drill, ...]:
     """One drill for each node: it hangs and is cut off. All checks about it share the drills."""
-    with full_waits():
+    with full_waits(), story.watched(lab):
         return fence_drill.drills(lab)
 
 

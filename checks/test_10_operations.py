@@ -7,6 +7,7 @@ import own_agent
 import own_alert
 import ping_rule
 import pytest
+import story
 from further import HEALTHY, check, drilled, require_healthy, require_invariants
 
 import invariants
@@ -113,7 +114,8 @@ def test_ping(lab: Lab, cib: Element) -> None:
 
 @pytest.fixture(scope="module")
 def cut_off(lab: Lab) -> bool:
-    return drilled(chapter_10.lose_gateway, lab, bool)
+    with story.watched(lab):
+        return drilled(chapter_10.lose_gateway, lab, bool)
 
 
 @check(
@@ -257,7 +259,8 @@ def test_restarts(lab: Lab, cib: Element, flaws: dict[str, own_agent.Flaw], kill
 
 @pytest.fixture(scope="module")
 def toured(lab: Lab) -> dict[str, str]:
-    return drilled(chapter_10.tour, lab, dict[str, str])
+    with story.watched(lab):
+        return drilled(chapter_10.tour, lab, dict[str, str])
 
 
 @check(

@@ -14,6 +14,8 @@ from halab.access import _guard
 from halab.core import answers
 from halab.core.errors import StudentError
 from halab.core.timeouts import seconds
+from halab.drills import probe
+from halab.drills.history import History, Sample
 
 #: Seconds between two rows; and without an answer, until a row counts as unknown.
 EVERY, PATIENCE = 0.02, 1
@@ -91,6 +93,16 @@ class Writer:
     def __exit__(self, *_: object) -> None:
         self._ended.set()
         self._thread.join()
+        for collected in probe._collectors:
+            zero = self.writes[0].at if self.writes else 0
+            collected.append((zero, self._history(zero)))
+
+    def _history(self, zero: float) -> History:
+        """The writes as a timeline shows them, on a clock that begins at `zero`."""
+        samples = []
+        for one in self.writes:
+            samples.append(Sample(one.at - zero, one.at + one.took - zero, one.server or None))
+        return History(samples, answer="write")
 
     def acknowledged(self, *, since: float = 0) -> list[Write]:
         return [one for one in self.writes if one.told == "acknowledged" and one.at >= since]

@@ -30,6 +30,7 @@ from halab.core.errors import UsageError
 from halab.core.files import full_path, write_text
 from halab.core.locks import only_one
 from halab.course import _clusters
+from halab.desk._narration import narrated
 from halab.host import student_side
 from halab.lab.lab import current
 
@@ -222,7 +223,7 @@ def check(
     if not lab.host.inside:
         return rerun_inside(machine=lab.settings.capabilities.private_host)
     names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
-    with runner.temporary_folder() as folder:
+    with narrated("checking"), runner.temporary_folder() as folder:
         path, kept = folder / "report.json", folder / "answers"
         if student_side.here():
             _refuse_own_checker(more, verbose, evidence)
@@ -231,12 +232,12 @@ def check(
             keep = kept if evidence else None
             report = runner.run(names, path, more=more, verbose=verbose, keep=keep)
         answers = kept.read_text() if kept.exists() else ""
-    with as_owner():
-        for path, render in outputs.items():
-            _write(path, render(report))
-        if evidence:
-            _write(evidence.absolute(), answers)
-    click.echo(str(report))
+        with as_owner():
+            for path, render in outputs.items():
+                _write(path, render(report))
+            if evidence:
+                _write(evidence.absolute(), answers)
+        click.echo(str(report))
     lab.close()
     return report.exit_code
 
@@ -353,7 +354,7 @@ def reset(chapter: str) -> int:
         return _run_and_publish(host)
     from halab.course.reset import reset_to
 
-    with only_run(lab):
+    with only_run(lab), narrated("resetting"):
         reset_to(lab, name, printer())
     screen.print(f"the lab is at the start of {name}")
     _mention_kernels(lab)

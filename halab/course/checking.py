@@ -5,6 +5,7 @@ from pathlib import Path
 
 from IPython.display import display
 
+from halab.core import _steps
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
 from halab.course import exercises, questions
@@ -35,7 +36,7 @@ def check(chapter: str, only: str | None = None) -> None:
         return
     graded = _grade(chapter)
     if graded.exit_code:
-        raise FellShort(f"{chapter}: every check passes", _score(graded), "see the table above")
+        raise FellShort(_shortfall(f"chapter {chapter}", graded), fix="see the table above")
 
 
 def _check_exercise(chapter: str, exercise: Exercise) -> None:
@@ -64,7 +65,7 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
         fix = f'try again; halab.solution("{name}") shows one solution'
         if exercise.kind in ("incident", "exam"):
             fix = "see the table above"
-        raise FellShort(f"{name}: every check passes", _score(graded), fix)
+        raise FellShort(_shortfall(f'the exercise "{name}"', graded), fix=fix)
 
 
 def _name_cause(exercise: Exercise) -> None:
@@ -72,15 +73,32 @@ def _name_cause(exercise: Exercise) -> None:
     if runner._breaks(exercise.chapter):  # these checks would inject faults of their own
         return
     path = _own_report(f"{exercise.chapter}-{exercise.name}")
-    graded = client.grade([exercise.chapter], path, only=exercise.checks).chapter(exercise.chapter)
+    try:
+        report = client.grade([exercise.chapter], path, only=exercise.checks)
+    finally:
+        _steps.tell(_steps.Step("end"))  # the cell has ended before
+    graded = report.chapter(exercise.chapter)
+    graded._scored = False
     if graded.exit_code == StudentError.exit_code:
         print(f'The checks of your last exercise, "{exercise.name}", may show why:')
         display(graded)
 
 
+class _Points(float):
+    """nbgrader reads a cell's plain text as a number. A person sees the sentence."""
+
+    sentence = ""
+
+    def _repr_html_(self) -> str:
+        return self.sentence
+
+
 def points(chapter: str) -> float:
     """Run the checks of a chapter, show the table and return the points, for nbgrader."""
-    return _grade(chapter).points
+    graded = _grade(chapter)
+    earned = _Points(graded.points)
+    earned.sentence = f"You have <b>{graded.points:g} of {graded.max_points:g} points</b>."
+    return earned
 
 
 def solution(name: str) -> None:
@@ -117,6 +135,8 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
         path = Path(os.environ.get("HALAB_REPORT") or _own_report(chapter))
         report = client.grade([chapter], path)
     graded = report.chapter(chapter)
+    if exercise:
+        graded._scored = exercise.kind != "diagnose" and graded.max_points > 0
     display(graded)
     if graded.exit_code == 3:
         raise LabError(
@@ -126,8 +146,9 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     return graded
 
 
-def _score(graded: Chapter) -> str:
-    return f"{graded.points:g} of {graded.max_points:g} points"
+def _shortfall(what: str, graded: Chapter) -> str:
+    count = sum(check.verdict in ("failed", "skipped") for check in graded.checks)
+    return f"{what} is not right yet: {count} {'check' if count == 1 else 'checks'} did not pass"
 
 
 def _cause(exercise: Exercise, graded: Chapter) -> Exercise | None:

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.cluster import corosync, pacemaker, stonith
-from halab.core import _course, _digest
+from halab.core import _course, _digest, _steps
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
 from halab.course import _resume, chapters, prerequisites
@@ -103,15 +103,18 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     chapters back.
     """
     name = name_of(done)
+    _steps.say("copying the nodes' disks")
     if name in lab.engine.kept_disks():
         lab.engine.restore_disks(name)
     else:
         _take_from_cache(lab, name)
     lab.each(lambda node: node.define())
+    _steps.say("booting the nodes")
     lab.up(line)
     records = chapters._way_to(done[-1].stem)
     code = _course.code(records[-1].code) if records[-1].code.exists() else None
     if key := _renew(lab, stonith.KEY):
+        _steps.say("starting the fence device and the cluster")
         FenceDevice(lab).start(key)
         # A new key can split a running cluster for a moment, and this one would then fence a node.
         # Its nodes wait after a boot, so corosync has seldom started yet.
@@ -119,6 +122,7 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
         lab.each(lambda node: node.check_output(_IF_STARTED))
         getattr(code, "booted", _start_at_once)(lab)
     lasting = records[-1:] if records[-1].rebuilds else records
+    _steps.say(f"waiting until all is as at the end of {done[-1].stem}")
     eventually(
         lambda: not any(prerequisites._result_of(one).missing(lab) for one in lasting),
         within="election",

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from halab.core import _steps
 from halab.core.errors import HalabError, LabError
 from halab.core.files import write_text
 from halab.course import _clusters, chain, chapters, checkpoints
@@ -61,11 +62,16 @@ def _to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
         done = 1
     run = chain.Run(lab, before[done:], folder=folder)
     run.keeps_disks = True
+    run.on_cell = _note_cell
     if run.names and run.execute(line):
         raise LabError(
             f"the lab did not reach the end of {before[-1]}: a chapter does not pass; see {folder}",
             fix=ANEW,
         )
+
+
+def _note_cell(chapter: str, done: int, cells: int) -> None:
+    _steps.tell(_steps.Step("now", f"running {chapter}: cell {done + 1} of {cells}"))
 
 
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:

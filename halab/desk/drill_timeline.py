@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 #: The terms of a gap in order, and their colours.
 TERMS = {
-    "detection": SERIES[2],
+    "detection": OFF,
     "consensus": SERIES[3],
-    "decision": OFF,
+    "decision": SERIES[2],
     "fencing": SERIES[5],
     "recovery": SERIES[4],
 }
@@ -75,7 +75,7 @@ def describe(history: History) -> str:
     marks = [f"{text} at {at:.1f} s" for at, text in history.marks]
     parts = [
         f"A timeline of {history.end:.1f} s: {', '.join(marks) or 'nothing was done'}.",
-        f"The longest time without the page was {history.longest:.1f} s.",
+        f"The longest time without the {history.answer} was {history.longest:.1f} s.",
     ]
     if history.watched and history.holders:
         first, last = history.holders[0], history.holders[-1]
@@ -87,7 +87,8 @@ def describe(history: History) -> str:
         )
     elif history.servers:
         first, last = history.servers[0], history.servers[-1]
-        parts.append(f"The first page came from node {first}, the last one from node {last}.")
+        came = f"came from node {first}, the last one from node {last}"
+        parts.append(f"The first {history.answer} {came}.")
     if history.victim:
         terms = _seconds(explain(history).parts, 1)
         predicted = _seconds(_predicted(history), 2)
@@ -153,9 +154,9 @@ def _key(history: History, terms: dict[str, float]) -> dict[str, Artist | tuple[
     if history.watched:
         key["holds the address"] = holds
     page = Line2D([], [], color=TEXT if history.watched else SERIES[0], marker="|", ls="")
-    key["a page"] = (holds, page) if history.watched else page
+    key[f"a {history.answer}"] = (holds, page) if history.watched else page
     if history.outages:
-        key[f"no page for {history.longest:.1f} s"] = Patch(**GONE)
+        key[f"no {history.answer} for {history.longest:.1f} s"] = Patch(**GONE)
     if history.watched and history.doubles:
         key[f"two holders for {history.double_seconds:.1f} s"] = Patch(color=BAD)
     if any(one.unknown for one in history.observations):

@@ -12,13 +12,10 @@ from bisect import bisect_left
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import groupby, pairwise
-from typing import TYPE_CHECKING
 
+from halab.cluster.journal import Event
 from halab.core.errors import UsageError
 from halab.lab.observations import Double, Observation, doubles
-
-if TYPE_CHECKING:
-    from halab.cluster.journal import Event
 
 
 @dataclass(frozen=True)
@@ -65,6 +62,7 @@ class History:
         timeouts: corosync's token and consensus in force, in seconds; empty until the journals were
             read.
         service: the resources that the page needs; empty means those of the course.
+        answer: what the client asks for, such as a page.
     """
 
     samples: list[Sample] = field(default_factory=list)
@@ -76,6 +74,7 @@ class History:
     events: list[Event] = field(default_factory=list)
     timeouts: tuple[float, ...] = ()
     service: tuple[str, ...] = ()
+    answer: str = "page"
 
     @property
     def fault_at(self) -> float:

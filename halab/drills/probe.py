@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from halab.lab.node import Node
 
 __all__ = ["Probe", "ask"]
+#: A probe that ends adds its monotonic start and its history to these lists (`checks/story.py`).
+_collectors: list[list[tuple[float, History]]] = []
 
 
 class Probe:
@@ -77,6 +79,8 @@ class Probe:
         self._stop.wait(self.after)
         self._stop.set()
         self._thread.join(seconds(self.timeout + 5))
+        for collected in _collectors:
+            collected.append((self._zero, self.history))
         if self._observer:
             try:
                 self._observer.stop()

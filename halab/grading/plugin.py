@@ -33,21 +33,21 @@ import signal
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import nullcontext
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
 import pytest
 
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.core import _course, _facts, answers
+from halab.core import _course, _facts, _steps, answers
 from halab.core.errors import HalabError, StudentError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
 from halab.grading import attempts, runner, settled, verdict
 from halab.grading.expect import require_soon
 from halab.grading.image_shell import ImageShell
-from halab.grading.report import Check, Report, lab_facts
+from halab.grading.report import SIGNS, Check, Report, lab_facts
 from halab.host import student_side
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
@@ -56,6 +56,8 @@ from halab.lab.lab import Lab, current
 LIMIT = 400
 #: The report of this run. It is written after each verdict.
 REPORT = pytest.StashKey[Report]()
+#: Sends a step to whoever started this run; None if nobody listens there.
+_PARENT = pytest.StashKey[_steps.Listener | None]()
 #: id of a check -> its verdict in this run.
 _verdicts: dict[str, str] = {}
 #: id of a check that failed or was skipped -> the id of the failed check that explains it, which
@@ -89,6 +91,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the marker of a check."""
+    config.stash[_PARENT] = _steps.to_parent()
     config.addinivalue_line(
         "markers",
         "check(points, needs, hint, more, read, partial, level): what a check is worth and says",
@@ -261,8 +264,20 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     Shorten the waits of a check that is unlikely to pass because an earlier one failed.
     """
     read_only = getattr(getattr(item, "module", None), "READ_ONLY", False)
-    with _facts.shared(read_only), short_waits() if _cause(item) else nullcontext():
+    # What a held-back check does to the cluster is in no report, so it is not told either.
+    narrates = item.config.stash[_PARENT] and not _held_back(item)
+    _send(item, _steps.Step("now", f"checking: {_title(item)}"))
+    with (
+        _facts.shared(read_only),
+        short_waits() if _cause(item) else nullcontext(),
+        _steps.listening(partial(_send, item)) if narrates else nullcontext(),
+    ):
         yield
+
+
+def _send(item: pytest.Item, step: _steps.Step) -> None:
+    if parent := item.config.stash[_PARENT]:
+        parent(step._replace(of_check=True))
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -318,6 +333,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
     elif word == "skipped":
         _causes[name] = _cause(item)
     _verdicts[name] = word
+    _send(item, _steps.Step("verdict", f"{SIGNS[word]} {word}: {_title(item)}"))
     only = item.config.getoption("--halab-only")
     asked = not only or name in only  # the others run only because these need them
     tries, failures = attempts.count(name, word if asked else "")

@@ -65,6 +65,8 @@ class Chapter(BaseModel):
     name: str
     checks: list[Check] = []
     not_run: int = Field(0, ge=0)
+    #: False for the table of an exercise that earns no points. It is no part of a report.
+    _scored: bool = True
 
     @computed_field  # type: ignore[prop-decorator]
     @property
@@ -89,6 +91,9 @@ class Chapter(BaseModel):
     @property
     def score(self) -> str:
         """The points in words, with the number of held-back checks that were not run."""
+        if not self._scored:
+            good = sum(c.verdict == "passed" for c in self.checks)
+            return f"{good} of {len(self.checks)} checks passed"
         score = f"{self.points:g} of {self.max_points:g} points"
         if self.not_run == 0:
             return score
@@ -102,7 +107,8 @@ class Chapter(BaseModel):
         lines = [f"{self.name}: {self.score}"]
         for c in self.checks:
             sign = SIGNS[c.verdict]
-            lines.append(f"  {sign} {c.title:<{width}}  {c.verdict:<7}  {c.score}")
+            score = c.score if self._scored else ""
+            lines.append(f"  {sign} {c.title:<{width}}  {c.verdict:<7}  {score}".rstrip())
             for line in c.shown_message.splitlines():
                 lines.append(f"      {line}")
         return "\n".join(lines)

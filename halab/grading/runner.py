@@ -28,7 +28,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO
 
-from halab.core import _course, _toml
+from halab.core import _course, _steps, _toml
 from halab.core.command import PATH
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.locks import only_one
@@ -210,17 +210,19 @@ def _pytest(
     and they hold the lock `held` until they have ended. Raises LabError at the limit.
     """
     output = None if verbose else subprocess.PIPE
-    with subprocess.Popen(
-        ["setpriv", "--pdeathsig", "INT", *argv],
-        cwd="/",
-        env=_environment(),
-        stdout=output,
-        stderr=output,
-        text=True,
-        errors="replace",
-        start_new_session=True,
-        pass_fds=[held.fileno()] if held else [],
-    ) as process:
+    with (
+        _steps.from_child(_environment(), *([held.fileno()] if held else [])) as inherited,
+        subprocess.Popen(
+            ["setpriv", "--pdeathsig", "INT", *argv],
+            cwd="/",
+            stdout=output,
+            stderr=output,
+            text=True,
+            errors="replace",
+            start_new_session=True,
+            **inherited,
+        ) as process,
+    ):
         try:
             out, err = process.communicate(timeout=limit)
         except BaseException as error:

@@ -2,9 +2,9 @@
 
     python -m halab.grading.service CHAPTER… [--only=CHECK…]
 
-The lab's broker starts this program (`halab.lab.verbs`), and its client reads one line: the
-verdicts. A notebook cannot reach this process, nor the report that it keeps among the lab's
-records. When stdin ends, the client is gone: the checks repair what they broke, and end.
+The lab's broker starts this program (`halab.lab.verbs`), and its client reads the steps, and last
+a line with the verdicts. A notebook cannot reach this process, nor the report that it keeps among
+the lab's records. When stdin ends, the client is gone: the checks repair what they broke, and end.
 """
 
 import os
@@ -15,6 +15,7 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 
+from halab.core import _steps
 from halab.core.errors import HalabError, LabError
 from halab.core.problem import Problem
 from halab.grading import runner
@@ -60,13 +61,20 @@ def _interrupt_without_client() -> None:
 
 def main() -> None:
     """Answer one request."""
-    _serve(lambda: grade(sys.argv[1:]))
+    _serve(lambda: grade(sys.argv[1:]), of_checks=True)
 
 
-def _serve(answer: Callable[[], Answer]) -> None:
+def _serve(answer: Callable[[], Answer], *, of_checks: bool = False) -> None:
+    """Send the steps of some work, then its answer. `of_checks`: also the steps of checks."""
+    write = _steps.writer(sys.stdout)
+
+    def relay(step: _steps.Step) -> None:
+        if of_checks or not step.of_check:
+            write(step)
+
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a caller may ignore it (nohup(1))
     threading.Thread(target=_interrupt_without_client, daemon=True).start()
-    with suppress(KeyboardInterrupt):
+    with suppress(KeyboardInterrupt), _steps.listening(relay):
         print(answer().model_dump_json(), flush=True)
 
 

@@ -28,7 +28,7 @@ from typing import IO, Any
 
 from pydantic import BaseModel, ConfigDict, JsonValue, TypeAdapter, ValidationError, validate_call
 
-from halab.core import answers
+from halab.core import _steps, answers
 from halab.core.errors import DeadlinePassed, HalabError, HostDown, LabError, UsageError, unknown
 from halab.core.problem import Problem
 from halab.core.timeouts import seconds
@@ -266,9 +266,13 @@ def _exchange(
 
 
 def read_answer(answers: IO[bytes] | socket.SocketIO, verb: str) -> Any:
-    """Read the answer to a request, and return its result. Raises as `Client.ask` does."""
+    """Read the answer to a request, and return its result. Raises as `Client.ask` does.
+
+    A program may send steps before its answer (`halab.core._steps`); they are told here.
+    """
     try:
-        line = answers.readline()
+        while (line := answers.readline()).startswith(_steps.BEGINNING.encode()):
+            _steps.hear(line.decode())
     except TimeoutError:
         raise DeadlinePassed(f"the lab's broker did not answer `{verb}` in time") from None
     except ConnectionError:
