@@ -150,7 +150,7 @@ def _lanes(axes: Axes, nodes: list[str], history: History, scale: float) -> None
 def _key(history: History, terms: dict[str, float]) -> dict[str, Artist | tuple[Artist, ...]]:
     """What the colours in this picture mean."""
     key: dict[str, Artist | tuple[Artist, ...]] = {}
-    holds = Patch(color=SERIES[0])
+    holds = Patch(color=SERIES[1])
     if history.watched:
         key["holds the address"] = holds
     page = Line2D([], [], color=TEXT if history.watched else SERIES[0], marker="|", ls="")
@@ -174,7 +174,7 @@ def _holding(axes: Axes, lane: int, observations: list[Observation], name: str) 
     """
     for begin, end, sight, double in _stretches(observations, name):
         if sight is Sight.HELD:
-            style: dict[str, Any] = {"color": BAD if double else SERIES[0]}
+            style: dict[str, Any] = {"color": BAD if double else SERIES[1]}
         elif sight is Sight.UNKNOWN:
             style = {"color": PALE, "edgecolor": OFF, "hatch": "///"}
         else:

@@ -1,0 +1,67 @@
+"""How steps and timelines look in a terminal, and when they are left out."""
+
+import pytest
+from pydantic import TypeAdapter
+
+from halab.core import _steps
+from halab.core.timeouts import eventually
+from halab.desk import _narration
+from halab.desk._narration import as_text, narrated
+from halab.drills.history import History, Sample
+
+
+def failover(gap: int) -> History:
+    nodes = ["pacemaker01"] * 5 + [None] * gap + ["pacemaker02"] * 5
+    samples = [Sample(at, at + 0.1, node) for at, node in enumerate(nodes)]
+    return History(samples, marks=[(4.5, "crashing pacemaker01"), (len(nodes) - 1, "power on")])
+
+
+@pytest.fixture(autouse=True)
+def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("JPY_PARENT_PID", "HALAB_DESK", "HALAB_REPORT"):
+        monkeypatch.delenv(name, raising=False)
+
+
+def test_steps_go_to_stderr_and_end_with_the_worst_outage(capsys: pytest.CaptureFixture) -> None:
+    with narrated():
+        _steps.say("crashing pacemaker01")
+        assert capsys.readouterr() == ("", "   0 s  crashing pacemaker01\n")
+        for gap in (2, 6, 3):
+            text = TypeAdapter(History).dump_json(failover(gap)).decode()
+            _steps.tell(_steps.Step("timeline", text))
+    out, err = capsys.readouterr()
+    assert not out
+    assert err.endswith("The longest time without a page was 7.0 s.\n")
+    assert not _steps.listeners
+
+
+def test_silence_is_filled(capsys: pytest.CaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert _narration.SILENCE < 10
+    monkeypatch.setattr(_narration, "SILENCE", 0.02)
+    with narrated("resetting"):
+        assert eventually(lambda: "… still resetting" in capsys.readouterr().err, within=10)
+
+
+@pytest.mark.parametrize(
+    ("variables", "shown"),
+    [([], False), (["HALAB_DESK"], True), (["HALAB_DESK", "HALAB_REPORT"], False)],
+)
+def test_command_of_a_kernel_shows_steps_only_to_a_person(
+    variables: list[str],
+    shown: bool,
+    capsys: pytest.CaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    for name in ["JPY_PARENT_PID", *variables]:
+        monkeypatch.setenv(name, "1")
+    with narrated():
+        _steps.say("booting the nodes")
+    assert ("booting" in capsys.readouterr().err) is shown
+
+
+@pytest.mark.parametrize("width", [50, 80, 200])
+def test_timeline_fits_the_terminal(width: int) -> None:
+    lines = as_text(failover(6), width).splitlines()
+    assert max(map(len, lines)) < width
+    first, second, gone = lines[:3]
+    assert first.rindex("█") == gone.index("x") < gone.rindex("x") == second.index("█")
