@@ -15,8 +15,6 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-import story
-
 from halab.access.hypervisor import Hypervisor
 from halab.cluster import fencing, pacemaker, stonith
 from halab.cluster.clock import ClockWatch
@@ -219,7 +217,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         missing = _cut_off(lab, victim, survivors, machines, before)
         victim.close()
         missing = missing or _wait_for_return(lab, victim)
-        story.after(machines.zero, missing or f"{name} is back")
+        _say(machines, missing or f"{name} is back")
         # Survivors that a minority fenced are booting now.
         eventually(
             lambda: all(node.answers for node in survivors),
@@ -257,6 +255,11 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
     )
 
 
+def _say(machines: Machines, text: str) -> None:
+    # Not `story.after`: as `halab.drills.fence_drill`, this module finds no other one of checks/.
+    _steps.say(f"{text} after {time.monotonic() - machines.zero:.0f} s")
+
+
 def _ask_fencers(
     survivors: Sequence[Node], victim: str, since: float
 ) -> tuple[tuple[Event, ...], tuple[str, ...]]:
@@ -292,10 +295,10 @@ def _cut_off(
             within="daemon",
         ):
             return missing
-        story.after(machines.zero, f"{name} is fenced")
+        _say(machines, f"{name} is fenced")
         moved = "another node holds the address"
         if not (missing := _missing(moved, lambda: lab.holder() not in (None, name))):
-            story.after(machines.zero, moved)
+            _say(machines, moved)
         return missing
 
 

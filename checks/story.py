@@ -80,11 +80,11 @@ def watched(lab: Lab) -> Iterator[None]:
     """Offer a timeline of a drill that has no probe of its own."""
     with told(), ExitStack() as stack:
         if _steps.listeners:
-            with suppress(HalabError), answers.recording.paused():
+            with suppress(HalabError, OSError), answers.recording.paused():
                 stack.callback(_end, _Onlooker(lab).__enter__())
         yield
 
 
 def _end(onlooker: _Onlooker) -> None:
-    with suppress(HalabError):
+    with suppress(HalabError, OSError):
         onlooker.__exit__(None)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from pydantic import BaseModel, Field, computed_field
 
+from halab.core._messages import in_notebook
 from halab.core.errors import LabError
 from halab.core.files import write_text
 from halab.core.template import render
@@ -116,7 +117,9 @@ class Chapter(BaseModel):
     __repr__ = __str__
 
     def _repr_html_(self) -> str:
-        return render("verdicts.html.j2", chapter=self, signs=SIGNS, colours=COLOURS)
+        return render(
+            "verdicts.html.j2", chapter=self, signs=SIGNS, colours=COLOURS, reword=in_notebook
+        )
 
 
 class LabFacts(BaseModel):

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
+import nbformat
 import pytest
 from playwright.sync_api import Browser, expect
 
@@ -31,7 +32,8 @@ _steps.tell(_steps.Step("timeline", TypeAdapter(History).dump_json(failover(6)).
 def plain(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Desk]:
     """A JupyterLab whose kernels believe that `halab lab` started them."""
     home = tmp_path_factory.mktemp("steps")
-    (home / "a-file").touch()
+    kernel = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
+    nbformat.write(nbformat.v4.new_notebook(metadata=kernel), home / "steps.ipynb")
     argv = [sys.executable, "-m", "jupyterlab", "--no-browser", "--allow-root", "--ip=127.0.0.1"]
     argv += ["--expose-app-in-browser", "--LabApp.news_url=None", "--port=18949"]
     argv += ["--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate"]
@@ -42,6 +44,7 @@ def plain(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterato
             urls = (re.search(r"http://127\S+token=\w+", line) for line in server.stderr)
             desk = Desk.open(browser, next(filter(None, urls)).group())
             desk.page.set_viewport_size({"width": 1366, "height": 768})
+            desk.chapter("steps")
             yield desk
         finally:
             server.terminate()
@@ -54,8 +57,6 @@ def test_steps_appear_then_fold_above_a_timeline(plain: Desk, theme: str, tmp_pa
     expect(plain.page.locator("body")).to_have_attribute(
         "data-jp-theme-name", f"JupyterLab {theme}"
     )
-    if not plain.panel.count():
-        plain.new_notebook()
     cell = plain.begin(CELL.format(go=str(tmp_path / "go")))
     steps = cell.locator(".halab-steps")
     expect(steps).to_contain_text("checking: Each node is fenced …")

@@ -2,6 +2,7 @@
 
 from contextlib import nullcontext
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ from halab.course.checking import FellShort
 from halab.grading.report import Chapter, Check
 
 ONE = "01-environment"
+GRADE = checking._grade
 
 
 @pytest.fixture(autouse=True)
@@ -71,3 +73,28 @@ def test_a_right_answer_counts_as_an_attempt(verdicts: dict[str, str]) -> None:
     verdicts["names"] = "passed"
     checking.check(ONE, only="hosts")
     assert tried("hosts")
+
+
+def test_a_shortfall_is_a_sentence(verdicts: dict[str, str]) -> None:
+    verdicts |= {"addresses": "passed", "names": "failed"}
+    with pytest.raises(FellShort, match='exercise "hosts" is not right yet: 1 check did not'):
+        checking.check(ONE, only="hosts")
+
+
+def test_points_are_a_number_for_nbgrader_and_a_sentence_for_people(verdicts) -> None:
+    verdicts["names"] = "failed"
+    earned = checking.points(ONE)
+    assert (earned, repr(earned)) == (0, "0.0")
+    assert "0 of 1 points" in earned._repr_html_()
+
+
+@pytest.mark.parametrize(("kind", "scored"), [("diagnose", False), ("copy", True)])
+def test_a_diagnosis_shows_no_points(kind: str, scored: bool, monkeypatch) -> None:
+    passed = Check(id=f"{ONE}/names", title="names", verdict="passed", points=2, max_points=2)
+    report = SimpleNamespace(chapter=lambda name: Chapter(name=name, checks=[passed]))
+    monkeypatch.setattr(checking.client, "grade", lambda *words, only: report)
+    monkeypatch.setattr(checking, "_own_report", str)
+    graded = GRADE(ONE, replace(exercises.find("hosts"), kind=kind))
+    for table in (str(graded), graded._repr_html_()):
+        assert ("points" in table, "2/2" in table) == (scored, scored)
+    assert graded.model_dump() == Chapter(name=ONE, checks=[passed]).model_dump()

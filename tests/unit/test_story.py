@@ -1,0 +1,85 @@
+"""The timelines that the drills of checks offer."""
+
+from collections.abc import Iterator
+from types import SimpleNamespace
+
+import pytest
+from pydantic import TypeAdapter
+
+from halab.access.addresses import Sight
+from halab.cluster.journal import Event
+from halab.core import _course, _steps
+from halab.core.errors import LabError
+from halab.core.paths import CHECKS
+from halab.core.timeouts import eventually
+from halab.desk.drill_timeline import describe
+from halab.drills.history import History, Sample
+from halab.lab.observations import Observation
+
+story = _course.code(CHECKS / "story.py")
+Writer = _course.code(CHECKS / "writer.py").Writer
+LAB = SimpleNamespace(virtual_ip="127.0.0.1")
+
+
+@pytest.fixture
+def offered() -> Iterator[list[History]]:
+    found = []
+
+    def keep(step: _steps.Step) -> None:
+        if step.kind == "timeline":
+            found.append(TypeAdapter(History).validate_json(step.text))
+
+    with _steps.listening(keep):
+        yield found
+
+
+def test_history_arrives_whole(offered: list[History]) -> None:
+    history = History(
+        [Sample(0, 0.1, "pacemaker01"), Sample(1, 1.5, None)],
+        marks=[(0.5, "power cut")],
+        observations=[Observation(0.2, {"pacemaker01": Sight.HELD})],
+        events=[Event(1.2, "pacemaker02", "token lost")],
+    )
+    story.tell(history)
+    assert offered == [history]
+    assert offered[0].observations[0].holders == ("pacemaker01",)
+
+
+@pytest.mark.parametrize("broken", ["", "start", "stop"])
+def test_onlooker_marks_actions_and_never_fails_a_drill(broken, offered, monkeypatch) -> None:
+    def act(name: str) -> None:
+        if name == broken:
+            raise LabError("the observer ended early")
+
+    asked = []
+    observer = SimpleNamespace(observations=[], start=lambda _: act("start"))
+    observer.stop = lambda: act("stop")
+    monkeypatch.setattr(story, "Observer", lambda lab, every: observer)
+    monkeypatch.setattr(story, "EVERY", 0.01)
+    monkeypatch.setattr(story.http, "_fetch", lambda *_: asked.append(1) or ("pacemaker01", True))
+    with story.watched(LAB):
+        _steps.say("crashing pacemaker01")
+        _steps.say("pacemaker01 is fenced after 4 s")
+        before = len(asked)
+        eventually(lambda: broken == "start" or len(asked) > before + 1, within=10)
+    marks = [text for history in offered for _, text in history.marks]
+    assert marks == ([] if broken == "start" else ["crashing pacemaker01"])
+
+
+def test_nothing_is_watched_when_nobody_listens(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(story, "_Onlooker", pytest.fail)
+    with story.watched(LAB):
+        assert not story.probe._collectors
+
+
+def test_database_has_a_timeline_of_writes(offered, monkeypatch: pytest.MonkeyPatch) -> None:
+    def write(self: Writer) -> None:
+        for server in ("pacemaker01", "", "pacemaker02"):
+            self._note(story.time.monotonic(), "acknowledged" if server else "failed", server)
+
+    monkeypatch.setattr(Writer, "_write", write)
+    with story.told(), Writer("127.0.0.1"):
+        pass
+    (history,) = offered
+    assert history.servers == ["pacemaker01", "pacemaker02"]
+    assert "without the write" in describe(history)
