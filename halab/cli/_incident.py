@@ -14,6 +14,7 @@ from halab.cli import _reference_lab
 from halab.cli.lab_host_entry import _run_and_publish, only_run, printer, rerun_inside, started_host
 from halab.core.errors import UsageError
 from halab.course import _clusters, _texts
+from halab.desk._narration import narrated
 from halab.host import _saved
 from halab.host.broker import Client, read_answer
 from halab.lab import _incident_record as record
@@ -66,8 +67,9 @@ def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
 def _alone(lab: Lab) -> Iterator[None]:
     """Hold the lab, unless the run that executes this notebook holds it."""
     with nullcontext() if _clusters.in_command() else only_run(lab), _clusters.one_command():
-        record.wait_for_work(lab.settings.paths)
-        yield
+        with narrated():
+            record.wait_for_work(lab.settings.paths)
+            yield
 
 
 def _show(text: _texts.Text) -> None:
