@@ -85,6 +85,6 @@ def watched(lab: Lab) -> Iterator[None]:
         yield
 
 
-def _end(onlooker: _Onlooker) -> None:
+def _end(onlooker: probe.Probe) -> None:
     with suppress(HalabError, OSError):
         onlooker.__exit__(None)

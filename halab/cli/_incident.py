@@ -66,10 +66,13 @@ def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
 @contextmanager
 def _alone(lab: Lab) -> Iterator[None]:
     """Hold the lab, unless the run that executes this notebook holds it."""
-    with nullcontext() if _clusters.in_command() else only_run(lab), _clusters.one_command():
-        with narrated():
-            record.wait_for_work(lab.settings.paths)
-            yield
+    with (
+        nullcontext() if _clusters.in_command() else only_run(lab),
+        _clusters.one_command(),
+        narrated(),
+    ):
+        record.wait_for_work(lab.settings.paths)
+        yield
 
 
 def _show(text: _texts.Text) -> None:
