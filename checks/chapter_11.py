@@ -11,6 +11,7 @@ from further import all_back, at_address, dropped, forget_failures
 
 from halab.access.http import ask
 from halab.cluster import pacemaker
+from halab.core import _steps
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually, stays
 from halab.desk.colours import BAD, PALE
@@ -104,6 +105,7 @@ def restart_each(lab: Lab) -> Requests:
     with Probe(lab, timeout=PATIENCE) as probe:
         probe.mark("first stop")
         for node in lab:
+            _steps.say(f"restarting Apache on {node.name}, while a client sends requests")
             with banned("WebClone", node):
                 Event().wait(AWAY)  # the length of the fault
             happens(lambda back=node: _serves_again(probe, back), 20)  # type: ignore[misc]
@@ -119,8 +121,10 @@ def crash_one(lab: Lab) -> Requests:
     victim = lab.nodes[-1]
     until_balanced(lab)
     with Probe(lab, timeout=PATIENCE) as probe:
+        _steps.say(f"killing Apache on {victim.name} in the middle of its requests")
         probe.mark("Apache hangs, then dies")
         victim.check_output("killall -STOP apache2; sleep 0.4; killall -KILL apache2")
+    _steps.say("waiting for the cluster to restart that Apache")
     happens(lambda: pacemaker.status(victim).failures, 15)
     forget_failures(victim)
     happens(lambda: not missing(lab))
@@ -159,11 +163,12 @@ def vrrp_holder(lab: Lab) -> Node:
 
 def both_on_one_node(lab: Lab) -> Node:
     """Move pacemaker's address to the holder of keepalived's, and return that node."""
+    _until_whole(lab)  # an interrupted drill may have left a node on its way back
     node = vrrp_holder(lab)
     if lab.holder() != node.name:
         node.check_output("crm_resource --move --resource ClusterIP --node %s", node.name)
         until.held(lab, by=node)
-        node.check_output("crm_resource --clear --resource ClusterIP")
+    node.check_output("crm_resource --clear --resource ClusterIP")
     until.idle(node)
     return node
 
@@ -183,6 +188,7 @@ def _watched(lab: Lab) -> Iterator[dict[str, Probe]]:
 
 def _until_whole(lab: Lab) -> None:
     lab.close()
+    _steps.say("waiting until all nodes are ready")
     if not all_back(lab):
         until.all_ready(lab)  # says what is missing
     until_everywhere(lab, "Proxy")
@@ -194,6 +200,7 @@ def power_cut(victim: Node) -> Both:
     lab = victim.lab
     try:
         with _watched(lab) as probes:
+            _steps.say(f"cutting the power of {victim.name}")
             victim.power_off()
             until.held(lab, other_than=victim)
             for probe in probes.values():
@@ -209,6 +216,7 @@ def partition(victim: Node) -> Both:
     """Cut the node that holds both addresses off from the other nodes."""
     lab, alone = victim.lab, [victim.name]
     others = [node.name for node in lab if node is not victim]
+    _steps.say(f"cutting {victim.name} off from the other nodes")
     with _watched(lab) as probes, lab.network.dropping((alone, others), (others, alone)):
         until.held(lab, other_than=victim)
     _until_whole(lab)
@@ -218,6 +226,7 @@ def partition(victim: Node) -> Both:
 def drop_vrrp(lab: Lab) -> Both:
     """Drop only the VRRP packets, for some seconds."""
     other = addresses(lab)["keepalived"]
+    _steps.say("dropping all VRRP packets")
     with _watched(lab) as probes, ExitStack() as filters:
         for node in lab:
             filters.enter_context(dropped(node, "ip protocol vrrp"))

@@ -3,6 +3,7 @@
 import acl_rights
 import chapter_10
 import cib_backup
+import daily_work
 import own_agent
 import own_alert
 import ping_rule
@@ -403,3 +404,6 @@ def test_backup(lab: Lab, cib: Element) -> None:
         observed=seen,
         command=f"ls -l {BACKUP}",
     )
+
+
+test_traced = daily_work.test_traced

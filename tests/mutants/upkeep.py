@@ -344,3 +344,10 @@ def one_pid_file_in_a_folder_of_tmpfiles(lab):
     with with_pid_file_in_a_folder(lab, lab.nodes):
         yield
     everywhere(lab, "rm /etc/tmpfiles.d/downloads.conf")
+
+
+@mutant("", warns="10/traced")
+def a_start_without_its_trace(lab):
+    """Apache was started by hand without `-VV`."""
+    with edited([lab[1]], "/root/start.trace", "/^+/d"):
+        yield
