@@ -52,6 +52,11 @@ def test_a_chapter_has_no_image_without_a_source(name):
     assert [cell for cell in pictured if not cells.ID.fullmatch(cell)] == []
 
 
+def test_each_diagram_is_in_one_chapter():
+    found = [cells.ID.fullmatch(cell.id) for name in chapters.names() for cell in read(name).cells]
+    assert sorted(one[1] for one in found if one) == sorted(DIAGRAMS)
+
+
 @pytest.mark.parametrize("name", DIAGRAMS)
 def test_a_diagram_has_words_and_fits_every_edition(name):
     source = cells.source(name)

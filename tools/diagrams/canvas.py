@@ -4,22 +4,22 @@ import re
 from html import escape
 from math import atan2, degrees, dist
 
-from halab.desk.colours import BAD, DARK, GOOD, INK, OFF, PALE, SERIES, SHEET, TEXT
+from halab.desk import colours
 
 #: What each colour means, as in the live picture and the timelines. A diagram uses only these.
 MEANINGS = {
-    "ink": INK,  # words, and things without a colour of their own
-    "sheet": SHEET,
-    "text": TEXT,  # words on a filled box
-    "node": PALE,
-    "resource": SERIES[0],
-    "address": SERIES[1],
-    "dc": SERIES[2],
-    "corosync": SERIES[3],
-    "fencing": SERIES[5],
-    "good": GOOD,
-    "bad": BAD,
-    "off": OFF,
+    "ink": colours.INK,  # words, and things without a colour of their own
+    "sheet": colours.SHEET,
+    "text": colours.TEXT,  # words on a filled box
+    "node": colours.PALE,
+    "resource": colours.RESOURCE,
+    "address": colours.ADDRESS,
+    "dc": colours.DC,
+    "corosync": colours.COROSYNC,
+    "fencing": colours.FENCING,
+    "good": colours.GOOD,
+    "bad": colours.BAD,
+    "off": colours.OFF,
 }
 #: In pixels. The width fits a notebook beside the live picture, on a screen of 1366 x 768.
 WIDTH, SIZE, LINE = 600, 13, 17
@@ -108,7 +108,7 @@ class Canvas:
         light, dark = "", ""
         for name, colour in MEANINGS.items():
             light += f"--{name}:{colour};"
-            dark += f"--{name}:{DARK[colour]};"
+            dark += f"--{name}:{colours.DARK[colour]};"
         style = f"svg{{{light}font:{SIZE}px {FONTS}}}"
         style += f"@media (prefers-color-scheme:dark){{svg{{{dark}}}}}"
         return (
