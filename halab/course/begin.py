@@ -7,7 +7,7 @@ from contextlib import suppress
 from types import ModuleType
 
 from halab.access import _guard
-from halab.core import _course, _messages
+from halab.core import _course, _messages, _steps
 from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
@@ -156,14 +156,17 @@ def _halab(*words: str) -> int:
     from IPython.display import display  # slow to import
 
     current()  # refuses a notebook outside the lab host
-    with subprocess.Popen(
-        python("halab", *words),
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        env=os.environ | {_texts.FOR_CELL: "1"},
-    ) as work:
+    with (
+        _steps.from_child(os.environ | {_texts.FOR_CELL: "1"}) as inherited,
+        subprocess.Popen(
+            python("halab", *words),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            **inherited,
+        ) as work,
+    ):
         assert work.stdout
         try:
             for line in work.stdout:
