@@ -62,6 +62,9 @@ class Console:
             self.__exit__()
             message = f"{self.name} does not answer on its console: {shown}"
             raise Unreachable(message, fix=STATUS) from None
+        except BaseException:  # such as an interrupt: a console serves one user at a time
+            self.__exit__()
+            raise
         return self
 
     def __exit__(self, *_: object) -> None:
