@@ -25,7 +25,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises incidents exam further real-servers upstream pcs clean drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean drills soak pictures
 
 ##@ Take the course
 
@@ -130,6 +130,9 @@ exercises: setup ## leave every exercise blank, one at a time, and verify that i
 	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec --root -- \
 		$(PY) -m tests.exercises; code=$$?; HALAB_NAME=exercises $(HALAB) down; exit $$code
 
+twice: setup ## interrupt every cell of the chapters, run it again and a second time, and demand full points (CHAPTER=12: only this one)
+	$(PY) -m pytest $(SLOWEST) tests/live/test_twice.py -m slow $(if $(CHAPTER),-k $(CHAPTER)-)
+
 mutants: setup ## break a running cluster in every known way, and verify that the checks notice; continues after an interruption (STAGE=05: only after chapter 05; AGAIN=1: everything again)
 	$(PY) -m tests.mutants.matrix --labs $(or $(LABS),2) $(if $(STAGE),--stage $(STAGE)) $(if $(AGAIN),--again)
 
@@ -158,8 +161,9 @@ upstream: setup ## run the cluster tests of crmsh and pacemaker themselves again
 drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption
 	$(PY) -m tools.campaign
 
-bench: setup ## measure durations and memory beside the least that could do the same (IMAGE=1: also build the image)
+bench: setup ## measure durations and memory beside the least that could do the same (IMAGE=1: also build the image; CHAPTERS="03 13": time the checks of only these)
 	$(PY) -m tests.bench --record $(if $(IMAGE),--image)
+	$(PY) -m tests.bench.verdicts --record $(CHAPTERS)
 
 bench-pairs: ## compare the speed of this checkout with that of another one (OTHER=FOLDER)
 	@$(DOCKER)
