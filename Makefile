@@ -25,7 +25,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean drills soak pictures
 
 ##@ Take the course
 
@@ -188,6 +188,10 @@ lock: setup-student ## write requirements.lock after a change of pyproject.toml 
 record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=13: the later ones too)
 	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m tools.record_outputs
+
+diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands
+	$(PY) -m tools.diagrams
+	$(PY) -m tools.sheet
 
 book: ## build a web site with the executed chapters, in build/book/html
 	@PYTHON_GROUP=book sh .ci/setup
