@@ -45,6 +45,8 @@ runuser -u postgres -- touch {DATA}.new/standby.signal
 rm -rf {DATA}; mv {DATA}.new {DATA}
 systemctl start pacemaker"""
 SLOTS = "select slot_name from pg_replication_slots where slot_type = 'physical' and not temporary"
+#: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
+BLACKOUT = "/var/lib/halab-blackout"
 #: Seconds for which the standbys get nothing before the power cut.
 BEHIND = 2
 #: Seconds in which the client must be able to write again.
@@ -179,8 +181,14 @@ def blackout(lab: Lab) -> None:
     if any(map(_in_cluster, running)) and (lacks := missing(lab)):
         fix = "`tools.end_blackout(lab)` after a power failure; else let the old primary rejoin"
         raise StudentError("a primary with all its standbys", describe(lacks), fix)
+    for node in running:
+        node.check_output("touch %s && sync %s", BLACKOUT, BLACKOUT)
     _power_cycle(lab)
     print("All nodes have lost their power, and have booted again.")
+
+
+def _in_blackout(lab: Lab) -> bool:
+    return any(node.answers and node.run("test -e %s", BLACKOUT).ok for node in lab)
 
 
 def _power_cycle(lab: Lab) -> None:
@@ -204,21 +212,25 @@ def _comes_up(lab: Lab) -> bool:
 
 def give_it_time(lab: Lab) -> None:
     """Wait for a cluster that the student has started. The exercise's checks report a failure."""
-    if _comes_up(lab):
+    if _in_blackout(lab) and _comes_up(lab):
         with suppress(HalabError):
             until_whole(lab)
 
 
 def end_blackout(lab: Lab) -> None:
     """Start the cluster if the student has not, so that the exercise costs no points."""
+    if not _in_blackout(lab):  # `blackout` may have refused to harm this cluster
+        print("There is no power failure of ours to end.")
+        return
     if _comes_up(lab):
         until_whole(lab)
         print("Your database runs.")
-        return
-    if not all(node.answers for node in lab) or any(map(_in_cluster, lab)):
-        _power_cycle(lab)  # an orderly stop would fail at a crashed server
-    cold_start(lab)
-    print("We have started your database.")
+    else:
+        if not all(node.answers for node in lab) or any(map(_in_cluster, lab)):
+            _power_cycle(lab)  # an orderly stop would fail at a crashed server
+        cold_start(lab)
+        print("We have started your database.")
+    lab.each(lambda node: node.check_output("rm -f %s", BLACKOUT))
 
 
 # -- the drill -------------------------------------------------------------------------------------

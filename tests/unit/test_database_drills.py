@@ -41,3 +41,53 @@ def test_a_second_crash_first_brings_back_the_victim_of_the_first(monkeypatch):
     monkeypatch.setattr(chapter, "_crash", lambda node, _: steps.append(f"crash {node.name}"))
     chapter.crash(nodes(out="c")[0])
     assert steps == ["rejoin c", "crash a"]
+
+
+class Disks(list):
+    """Three nodes in the cluster that start nothing at boot, and keep only our mark."""
+
+    def __init__(self):
+        self.marked = set()
+        super().__init__(self.node(name) for name in "abc")
+
+    def node(self, name):
+        def run(command, *_):
+            if command.startswith("touch"):
+                self.marked.add(name)
+            if command.startswith("rm"):
+                self.marked.discard(name)
+            marked = name in self.marked
+            return SimpleNamespace(ok=marked if "test -e" in command else "is-active" in command)
+
+        return SimpleNamespace(name=name, answers=True, run=run, check_output=run)
+
+    def each(self, ask):
+        return [ask(node) for node in self]
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    done = []
+    monkeypatch.setattr(chapter, "_power_cycle", lambda _: done.append("power"))
+    monkeypatch.setattr(chapter, "cold_start", lambda _: done.append("start"))
+    monkeypatch.setattr(chapter, "_comes_up", lambda _: done.append("wait"))
+    return done
+
+
+def test_a_refused_blackout_is_not_ended_with_a_power_cut(steps, monkeypatch):
+    monkeypatch.setattr(chapter, "missing", lambda _: {"c": "does not stream"})
+    lab = Disks()
+    with pytest.raises(StudentError, match="a primary with all its standbys"):
+        chapter.blackout(lab)
+    chapter.give_it_time(lab)
+    chapter.end_blackout(lab)
+    assert steps == []
+
+
+def test_a_blackout_is_ended_once(steps, monkeypatch):
+    monkeypatch.setattr(chapter, "missing", lambda _: {})
+    lab = Disks()
+    chapter.blackout(lab)
+    chapter.end_blackout(lab)
+    chapter.end_blackout(lab)
+    assert steps == ["power", "wait", "power", "start"]
