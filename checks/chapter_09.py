@@ -41,7 +41,7 @@ Specification: the site of the {s.cluster} team
 11. After a power failure of the whole site, everything starts by itself, with no failed action.
 
 The fence device answers `fence_xvm`, and knows each machine by its node's name. Its key is in
-`{key}` on the first node. The nodes have pcs, and their package source has crmsh."""
+`{key}` on the first node. `apt-get install` gives you crmsh or pcs."""
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ import re
 WORDINGS = {
     r"halab incident check --explain": "halab.incident.check(explain=True)",
     r"halab incident give-up": "halab.incident.give_up()",
-    r"halab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
+    r"\bhalab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
     r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',
     r"^(halab: )?expected: ": "Expected: ",
     r"^halab: ": "",
