@@ -379,6 +379,9 @@ def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     require(not observed, expected=expected, observed=observed, command=f"id viewer; {command}")
 
 
+test_traced = daily_work.test_traced
+
+
 @check(
     2,
     "save the CIB after your last change, and copy the file to another node",
@@ -404,6 +407,3 @@ def test_backup(lab: Lab, cib: Element) -> None:
         observed=seen,
         command=f"ls -l {BACKUP}",
     )
-
-
-test_traced = daily_work.test_traced
