@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
+import story
 from crash_test import PATIENCE, all_ready, crash_each, happens
 
 from halab.access.http import ask
@@ -170,7 +171,9 @@ def _remains(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None]:
     # After a repair the checks come last, because the reboots may complete it.
     if untouched and (details := _findings(after)):
         return f"the service runs, but {WILL_FAIL}", details
-    if missing := crash_each(lab, serves) or _down(lab):
+    with story.watched(lab):
+        missing = crash_each(lab, serves)
+    if missing := missing or _down(lab):
         _rule_out_load(missing)
         happens(lambda: all_ready(lab), "membership")  # a node that still boots would mislead
         with suppress(LabError):  # the verdict stands without its details

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import exam_pages
 import pytest
+import story
 from chapter_09 import Specification, specification
 from exam_drills import Site
 from exam_timing import LEAST_WORK, Outage, fence_delay
@@ -63,7 +64,7 @@ def _drilled(drill: Callable[[], T], kind: type[T]) -> T:
     """Run a drill. The evidence keeps its result, which depends on the clock and on the load."""
 
     def run() -> T:
-        with answers.recording.paused(), full_waits():
+        with answers.recording.paused(), full_waits(), story.told():
             return drill()
 
     return answers.ask(run, kind, "drill", drill.__name__)

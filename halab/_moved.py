@@ -321,6 +321,7 @@ LEFT = {
     "halab.course.book": "tools",
     "halab.course.record_outputs": "tools",
     "halab.course.reference": "tools",
+    "halab.course.solutions": "tools",  # the book imports it
     "halab.drills.campaign": "tools",
     "halab.drills.results": "tools",
     "halab.drills.fence_drill": "checks",

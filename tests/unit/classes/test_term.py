@@ -706,4 +706,5 @@ def test_the_plan_of_a_term_is_that_of_the_records():
 
 def test_the_exam_takes_as_long_as_its_record_says():
     first = nbformat.read(chapters.path("09-exam"), as_version=4).cells[0].source
-    assert f"Plan for {chapters._records()['09-exam'].hours:g} hours." in first
+    hours, minutes = divmod(round(60 * chapters._records()["09-exam"].hours), 60)
+    assert f"About {hours} hours {minutes} minutes." in first
