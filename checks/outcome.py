@@ -94,9 +94,11 @@ def _shortened(line: str, pattern: str) -> str:
     )
     found = re.search(pattern, line)
     start = line.rfind(" ", 0, max(0, found.start() - 60)) if found else 0
-    if start <= 90:
-        return cut(line, LONGEST)
-    return f"{cut(line, 90)} {cut(line[start:], LONGEST - 90)}"
+    short = cut(line, LONGEST)
+    if start > 90:
+        short = f"{cut(line, 90)} {cut(line[start:], LONGEST - 90)}"
+    # A path in the CIB can be one very long word. The evidence counts more than the length.
+    return line if found and not re.search(pattern, short) else short
 
 
 def has_page(lab: Lab) -> bool:

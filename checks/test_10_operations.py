@@ -1,5 +1,7 @@
 """Chapter 10: a group, a ping rule, an agent of the student's own, alerts, an ACL and a backup."""
 
+import re
+
 import acl_rights
 import chapter_10
 import cib_backup
@@ -379,7 +381,26 @@ def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     require(not observed, expected=expected, observed=observed, command=f"id viewer; {command}")
 
 
-test_traced = daily_work.test_traced
+TRACE = "/root/start.trace"
+
+
+@daily_work.feedback(
+    "the exercise by-hand is optional; `--force-start` traces the agent only with `-VV`",
+    "the trace goes to the standard error, so redirect both streams",
+    "crm_resource(8)",
+)
+def test_traced(lab: Lab) -> None:
+    """You have started Apache by hand, and kept the trace of its agent"""
+    text = lab.nodes[0].run("cat %s", TRACE).stdout
+    lacks = ""
+    if not text:
+        lacks = "no such file, or an empty one"
+    elif not re.search(r"Operation force-start for WebSite .* returned 0", text):
+        lacks = "it reports no successful force-start of WebSite"
+    elif not re.search(r"(?m)^\++ ", text):
+        lacks = "it has none of the agent's commands"
+    expected = f"{TRACE} on {lab.nodes[0].name} has the trace of a start"
+    require(not lacks, expected=expected, observed=lacks, command=f"less {TRACE}")
 
 
 @check(

@@ -428,5 +428,50 @@ def test_no_lost_row(crashed: Rows) -> None:
     )
 
 
-test_switched = daily_work.test_switched
-test_standby_alarm = daily_work.test_standby_alarm
+CHECK_DB = "/usr/local/bin/check_db"
+#: What the agent pgsqlms logs before it promotes the heir of a primary that has stopped cleanly.
+SWITCHED = "Switchover in progress from"
+
+
+@daily_work.feedback(
+    "the exercise switchover is optional; move only the promoted role, not the whole clone",
+    "`crm_resource --move` takes `--promoted` and `--node`; wait for the cluster before you clear",
+    "PAF's documentation, Administration",
+)
+def test_switched(lab: Lab) -> None:
+    """The third node has taken over from a primary that stopped in an orderly way"""
+    command = "zgrep -q %s /var/log/pacemaker/pacemaker.log*"
+    require(
+        lab[3].run(command, SWITCHED).ok,
+        expected=f"the agent on {lab[3].name} has logged a switchover",
+        observed="it has logged none",
+        command="grep -i switchover /var/log/pacemaker/pacemaker.log",
+    )
+
+
+def _status(node: Node) -> pacemaker.Status | None:
+    try:
+        return pacemaker.status(node)
+    except StudentError:
+        return None
+
+
+@daily_work.feedback(
+    "the exercise standby-alarm is optional; compare the attributes of the three instances of Db",
+    "a stopped instance is listed, too, with other values for `role` and `active`",
+    daily_work.PLUGINS,
+)
+def test_standby_alarm(lab: Lab) -> None:
+    """Your program for the monitoring notices a stopped standby"""
+    first = lab.nodes[0]
+    daily_work.require_program(first, CHECK_DB)
+    status = _status(first)
+    if not status or len(status.resources.get("Db", ())) != len(lab.nodes) or not status.promoted:
+        return  # the check `roles` reports this cluster, and the program is right to complain
+    daily_work.require_status(first, CHECK_DB, 0, "while all servers run")
+    history = "//node_state[@uname='{}']//lrm_resource[@id='Db']".format
+    standby = history(chapter_12._standbys(lab)[-1].name)
+    daily_work.require_status(first, CHECK_DB, 1, "when a standby is stopped", standby)
+    daily_work.require_status(
+        first, CHECK_DB, 2, "without a primary", history(status.promoted[0][1])
+    )

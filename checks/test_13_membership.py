@@ -318,5 +318,24 @@ def test_returns(lab: Lab, split: Split) -> None:
         )
 
 
-alarmed = daily_work.alarmed
-test_link_alarm = daily_work.test_link_alarm
+@pytest.fixture(scope="module")
+def alarmed(lab: Lab) -> list[tuple[int, str]]:
+    return drilled(chapter_13.ask_without_a_link, lab, list[tuple[int, str]])
+
+
+@daily_work.feedback(
+    "the exercise link-alarm is optional; only corosync knows its links",
+    "`corosync-cfgtool -s` ends with 0 even when a link is down, so search its output",
+    daily_work.PLUGINS,
+)
+def test_link_alarm(lab: Lab, alarmed: list[tuple[int, str]]) -> None:
+    """Your program for the monitoring notices a lost link and a stopped resource"""
+    first, program = lab.nodes[0], chapter_13.CHECK_CLUSTER
+    daily_work.require_program(first, program)
+    if not alarmed:
+        return  # other checks report this cluster, and the program is right to complain
+    daily_work.require_answer(program, alarmed[0], 0, "while all is well")
+    daily_work.require_answer(program, alarmed[1], 1, "when a link is down")
+    daily_work.require_status(
+        first, program, 2, "when Apache is stopped", "//lrm_resource[@id='WebSite']"
+    )

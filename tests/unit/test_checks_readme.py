@@ -28,7 +28,7 @@ def users():
             seen |= new
             new = set().union(*map(imports, new)) - seen
         for name in seen:
-            if not name.startswith("chapter_"):
+            if not name.startswith(("chapter_", "test_")):
                 found.setdefault(name, set()).add(int(path.stem.split("_")[1]))
     return found
 

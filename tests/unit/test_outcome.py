@@ -464,6 +464,11 @@ def test_a_line_that_all_nodes_log_is_shown_once_and_files_come_second(lab):
     assert outcome.logged(lab, "denied") == ["two:error.log: denied"]
 
 
+def test_a_long_word_is_not_cut_out_if_it_matches(lab):
+    lab[1].journal = [f"start {'/path' * 80}/statusurl: @value=x"]
+    assert outcome.logged(lab, "statusurl.*value") == lab[1].journal
+
+
 def test_a_long_line_keeps_its_start_and_the_match(lab):
     lab[1].journal = [f"start {'before ' * 80}needle{' after' * 80}"]
     (line,) = outcome.logged(lab, "ne+dle")

@@ -705,6 +705,6 @@ def test_the_plan_of_a_term_is_that_of_the_records():
 
 
 def test_the_exam_takes_as_long_as_its_record_says():
-    first = nbformat.read(chapters.path("09-exam"), as_version=4).cells[0].source
+    first = nbformat.read(chapters.path("09-exam"), as_version=4).cells[1].source
     hours, minutes = divmod(round(60 * chapters._records()["09-exam"].hours), 60)
     assert f"About {hours} hours {minutes} minutes." in first
