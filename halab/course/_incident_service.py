@@ -91,7 +91,7 @@ def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = Fal
     `explain` adds their details. If the last result still holds, it gives only the details of that.
     Raises LabError if there is no verdict.
     """
-    result, parts = attempt.result, [f"{incident.name} is not solved yet"]
+    result, parts = attempt.result, [f"the incident {incident.name} is not solved yet"]
     # A hand-in cannot ask again, and a repair may escape the quick look.
     may_reuse = explain and not _saved.confined(lab.settings.paths).exists()
     if not (may_reuse and result and result.state == outcome().state(lab, incident.after)):
