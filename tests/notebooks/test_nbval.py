@@ -60,8 +60,11 @@ def test_every_rule_is_needed(name: str) -> None:
 def test_the_rules_hide_little_of_what_is_compared() -> None:
     """Each rule takes a number or a name out of a line, and leaves the line.
 
-    Drawings do not count: they make up most of the bytes, and none of them is compared."""
-    texts = [re.sub(r'data:image/[^"]*', "", text) for text in committed()]
+    Drawings do not count: they make up most of the bytes, and none of them is compared.
+    Nor do a debriefing's measurements as HTML: their plain text counts already."""
+    texts = [
+        re.sub(r'data:image/[^"]*|<div class="halab-measured">.*', "", text) for text in committed()
+    ]
     assert sum(map(len, map(sanitised, texts))) > 0.93 * sum(map(len, texts))
 
 
