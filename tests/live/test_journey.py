@@ -59,7 +59,7 @@ def green_cells(folder):
             kinds = [output.output_type for output in cell.get("outputs", [])]
             if cell.id.startswith("check-") and kinds == ["display_data"]:
                 table = cell.outputs[0].data["text/plain"]
-                if re.search(r"\b(\d+) of \1 points", table):
+                if re.search(r"\b(\d+) of \1 (points|checks passed)", table):
                     found.add(cell.id.removeprefix("check-"))
     return found
 

@@ -214,7 +214,12 @@ def test_a_picture_has_a_sentence_with_its_numbers(path: Path) -> None:
     for cell in cells(path, "code"):
         for output in cell.outputs:
             data = output.get("data", {})
-            if "<img " in data.get("text/html", ""):
+            if 'class="halab-measured"' in data.get("text/html", ""):  # a debriefing has more text
+                (sums,) = re.findall(
+                    r'alt="The timeline of the incident: (.+?)\."', data["text/html"]
+                )
+                assert re.search(r"\d", sums) and sums in data["text/plain"]
+            elif "<img " in data.get("text/html", ""):
                 assert f'alt="{escape(data["text/plain"])}"' in data["text/html"]
                 assert re.search(r"\d", data["text/plain"])
 
