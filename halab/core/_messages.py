@@ -2,12 +2,15 @@
 
 import re
 
-#: Pattern -> replacement, in this order. The first ones are the commands that have a function.
-WORDINGS = {
+#: Pattern -> replacement, in this order: the commands that have a function.
+FUNCTIONS = {
     r"halab incident check --explain": "halab.incident.check(explain=True)",
     r"halab incident give-up": "halab.incident.give_up()",
     r"\bhalab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
     r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',
+}
+#: The same for the labels of an error's lines.
+LABELS = {
     r"^(halab: )?expected: ": "Expected: ",
     r"^halab: ": "",
     r"^  seen: ": "Seen: ",
@@ -29,8 +32,15 @@ def in_notebook(text: str) -> str:
     >>> in_notebook("`halab reset 04` replaces it, and `halab restore` brings it back")
     '`halab.reset("04")` replaces it, and `halab restore` in a terminal brings it back'
     """
-    for pattern, replacement in WORDINGS.items():
+    for pattern, replacement in LABELS.items():
         text = re.sub(pattern, replacement, text, flags=re.MULTILINE)
+    return with_functions(text)
+
+
+def with_functions(text: str) -> str:
+    """As `in_notebook`, for a check's message, whose labels stay."""
+    for pattern, replacement in FUNCTIONS.items():
+        text = re.sub(pattern, replacement, text)
     return COMMAND.sub(r"\1 in a terminal", text)
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from pydantic import BaseModel, Field, computed_field
 
-from halab.core._messages import in_notebook
+from halab.core._messages import with_functions
 from halab.core.errors import LabError
 from halab.core.files import write_text
 from halab.core.template import render
@@ -118,7 +118,7 @@ class Chapter(BaseModel):
 
     def _repr_html_(self) -> str:
         return render(
-            "verdicts.html.j2", chapter=self, signs=SIGNS, colours=COLOURS, reword=in_notebook
+            "verdicts.html.j2", chapter=self, signs=SIGNS, colours=COLOURS, reword=with_functions
         )
 
 
