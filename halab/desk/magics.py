@@ -165,7 +165,7 @@ class LabMagics(Magics):
         from halab.drills.probe import Probe
 
         assert self.shell
-        with Probe(lab, holders=True) as probe:
+        with Probe(lab, holders=lab.settings.capabilities.sees_inside) as probe:
             self.shell.user_ns["probe"] = probe
             until.served(probe)
             begin = probe.mark(label)

@@ -70,6 +70,7 @@ def environment(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_the_wheel_has_every_file_of_the_package_and_of_the_course(wheel: Path) -> None:
     folders = {"halab": PACKAGE, "halab/_data/notebooks": NOTEBOOKS, "halab/_data/checks": CHECKS}
+    folders["halab/_data/tools"] = REPOSITORY / "tools"  # its modules have released names
     expected = {}
     for name, folder in folders.items():
         for path in folder.rglob("*"):
