@@ -10,10 +10,12 @@ from halab.cluster import corosync
 from halab.lab.node import Node
 
 CLIENT, SERVER = "corosync-qdevice", "corosync-qnetd"
-CERTIFICATE = "certutil -L -d /etc/corosync/qdevice/net/nssdb -n 'Cluster Cert'"
+#: A daemon -> its NSS database, unless its option `-S` names another one.
+DATABASES = {CLIENT: "/etc/corosync/qdevice/net/nssdb", SERVER: "/etc/corosync/qnetd/nssdb"}
+CERTIFICATE = "certutil -L -d %s -n 'Cluster Cert'"
 #: Succeeds if the server trusts the certificate on stdin. Usage 0 is a TLS client (vfychain(1)).
 TRUSTED = """file=$(mktemp); trap 'rm $file' EXIT; cat > $file
-vfychain -d /etc/corosync/qnetd/nssdb -u 0 -a $file"""
+vfychain -d %s -u 0 -a $file"""
 #: The last error of a unit that runs, or the errors with which it failed; older ones would mislead.
 #: After five failures in ten seconds, systemd refuses the next start, which therefore has no
 #: messages (systemd.unit(5), StartLimitBurst).
@@ -66,18 +68,26 @@ def state(node: Node, unit: str) -> str:
     return f"{unit} is {service_state(node, unit)}{quoted}"
 
 
+def database(node: Node, unit: str) -> str:
+    """The NSS database that a daemon would open at its next start."""
+    text = node.run("systemctl cat %s; cat /etc/default/%s", unit, unit).stdout
+    named = re.findall(r"""(?m)^[^#\n]*nss_db_dir=([^\s,"']+)""", text)
+    return named[-1] if named else DATABASES[unit]
+
+
 def certificate_problem(member: Node, server: Node) -> str:
     """Why the server would not accept a member's client; empty if it would."""
     if not member.run("test -x /usr/sbin/%s", CLIENT).ok:
         return f"{CLIENT} is not installed"
-    subject = re.search(r'Subject: "CN=([^",]+)', member.run(CERTIFICATE).stdout)
+    own = database(member, CLIENT)
+    subject = re.search(r'Subject: "CN=([^",]+)', member.run(CERTIFICATE, own).stdout)
     if not subject:
         return "no certificate"
     cluster = corosync.cmap(member).get("totem.cluster_name")
     if subject[1] != cluster:
         return f"a certificate for {subject[1]}, but cluster_name is {cluster or 'not set'}"
-    exported = member.check_output(f"{CERTIFICATE} -a")
-    if not server.run(TRUSTED, input=exported.encode()).ok:
+    exported = member.check_output(f"{CERTIFICATE} -a", own)
+    if not server.run(TRUSTED, database(server, SERVER), input=exported.encode()).ok:
         return f"a certificate that the server on {server.name} does not trust"
     return ""
 

@@ -226,8 +226,13 @@ def test_stickiness(lab: Lab, cib: Element) -> None:
                     return operation.node
         return ""
 
+    def advice() -> str:
+        if not pacemaker.status(node).resources.get("ClusterIP"):
+            return "ClusterIP does not run, so it has no node to stay on\nlet it start first"
+        return causes.advice(cib, lambda other: not moves(other))
+
     seen = moves(cib)
-    with hinted(lambda: causes.advice(cib, lambda other: not moves(other))):
+    with hinted(advice):
         require(
             not seen,
             expected="ClusterIP stays, even if a location score of 50 prefers another node",

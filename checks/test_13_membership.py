@@ -180,7 +180,7 @@ def test_arbiter(lab: Lab) -> None:
         lab,
         lambda node: quorum_device.certificate_problem(node, server),
         "the client, and a certificate from this server for the cluster's name in corosync.conf",
-        CERTIFICATE,
+        CERTIFICATE % quorum_device.DATABASES[CLIENT],
     )
 
 

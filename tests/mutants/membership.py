@@ -280,3 +280,24 @@ def an_alarm_that_misses_a_lost_link(lab):
     """The program for the monitoring searches for a word that corosync does not print."""
     with edited([lab[1]], chapter().CHECK_CLUSTER, "s/-q disconnected/-q Disconnected/"):
         yield
+
+
+@alternative
+def databases_in_other_folders(lab):
+    """The server and a client find their certificates through the advanced settings of `-S`."""
+    daemons = (
+        (lab[2], "corosync-qnetd", "/etc/corosync/qnetd/nssdb", "nss_db_dir"),
+        (lab[1], "corosync-qdevice", "/etc/corosync/qdevice/net/nssdb", "net_nss_db_dir"),
+    )
+
+    def use(node, unit, source, target, options):
+        script = f's|_OPTIONS=".*"|_OPTIONS="{options}"|'
+        node.check_output("mv %s %s; sed -i %s /etc/default/%s", source, target, script, unit)
+        node.check_output("systemctl reset-failed %s; systemctl restart %s", unit, unit)
+        chapter().until_whole(lab)
+
+    for node, unit, folder, setting in daemons:
+        use(node, unit, folder, f"{folder}2", f"-S {setting}={folder}2")
+    yield
+    for node, unit, folder, _ in daemons:
+        use(node, unit, f"{folder}2", folder, "")
