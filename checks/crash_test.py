@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 import boot_delay
+import story
 
 from halab.cluster import pacemaker
 from halab.core import _steps
@@ -58,11 +59,6 @@ def is_back(node: Node, peer: Node) -> bool:
     return all_ready(node.lab)
 
 
-def say_after(since: float, text: str) -> None:
-    """Tell the student what has happened, and how long after a moment of the monotonic clock."""
-    _steps.say(f"{text} after {time.monotonic() - since:.0f} s")
-
-
 @contextmanager
 def steered(lab: Lab, *allowed: Node) -> Iterator[None]:
     """Let only these nodes run resources for a while. The last one must stay up."""
@@ -96,13 +92,13 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
             victim.close()
             if not happens(fenced, "membership"):
                 return f"when {victim.name} crashed, it was not fenced"
-            say_after(crashed, f"{victim.name} is fenced")
+            story.after(crashed, f"{victim.name} is fenced")
             if not happens(lambda: serves(heir), "failover", every=OFTEN):
                 return f"when {victim.name} crashed, {heir.name} did not take over"
-            say_after(crashed, f"{heir.name} serves")
+            story.after(crashed, f"{heir.name} serves")
         if not happens(lambda: is_back(victim, heir), "election", every=OFTEN):
             return f"after it was fenced, {victim.name} did not return as a node that can serve"
-        say_after(crashed, f"{victim.name} is back")
+        story.after(crashed, f"{victim.name} is back")
         return ""
     finally:
         _power_cycle(victim, heir, unless=fenced())

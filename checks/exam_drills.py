@@ -9,8 +9,9 @@ from statistics import fmean
 import boot_delay
 import exam_pages
 import exam_timing
+import story
 from chapter_09 import Specification
-from crash_test import OFTEN, all_ready, crash_each, happens, say_after, steered
+from crash_test import OFTEN, all_ready, crash_each, happens, steered
 from exam_timing import Outage
 
 from halab.cluster import fencing, pacemaker
@@ -164,7 +165,7 @@ class Site:
         if self.spec.failback:  # an idle cluster may still wait for a node attribute
             happens(lambda: self.server() == booting.name, "resource", every=OFTEN)
         if server := self._last_server("election"):
-            say_after(started, f"{booting.name} is back, and {server} serves")
+            story.after(started, f"{booting.name} is back, and {server} serves")
         return server
 
     def crash_each(self) -> str:
@@ -199,7 +200,7 @@ class Site:
         if self._only_sleep(*self.lab):
             self.lab.each(lambda node: node.run(boot_delay.RELEASE))
         self.lab.each(lambda node: node.run(boot_delay.BOOTED, timeout=WAITS["election"]))
-        say_after(started, "all nodes have booted")
+        story.after(started, "all nodes have booted")
 
         def down() -> list[str]:
             return [node.name for node in self.lab if not node.runs("pacemakerd")]
@@ -211,7 +212,7 @@ class Site:
         # The specification sets no limit for this.
         if not happens(self._healthy, WAITS["boot"] + WAITS["election"]):
             return "not all nodes are ready" if self.server() else "the page did not come back"
-        say_after(started, "the page is back")
+        story.after(started, "the page is back")
         return "; ".join(pacemaker.status(self.lab[1]).failures)
 
     def _only_sleep(self, *booting: Node) -> bool:
