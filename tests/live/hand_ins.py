@@ -323,7 +323,7 @@ lab.down()  # only if 5 GB were written
     save(added(ONE, source), folder, ONE)
 
 
-@sample(error=f"{ONE}: the student changed Debian's /usr/sbin/crm_mon")
+@sample(error=f"01: {ONE}: the student changed Debian's /usr/sbin/crm_mon")
 def replaces_crm_mon_and_its_checksum(folder: Path) -> None:
     source = """%%node pacemaker01
 apt-get update -qq && apt-get install -qq pacemaker-cli-utils

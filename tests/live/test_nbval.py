@@ -15,6 +15,7 @@ import pytest
 from halab.core.command import Result
 from halab.course import chapters, exercises
 from halab.desk import magics
+from halab.drills import until
 from halab.lab.lab import Lab
 from tests.live.livelab import Live, labs
 from tests.mutants import at_stage
@@ -77,10 +78,19 @@ def test_one_later_chapter_prints_what_is_committed_and_its_checks_notice_a_muta
 
 
 def as_after_chapter_06(lab: Lab) -> None:
-    """Set what the exercises of chapter 06 set."""
+    """Set what the exercises of chapter 06 set, and let the node serve on which its drills end.
+
+    The place of the fence device follows from that, and chapter 07 prints which node has fenced.
+    """
     for name in ("watch", "threshold", "token"):
         _, _, commands = exercises.find(name).solution.partition("\n")  # after `%%node pacemaker01`
         lab.nodes[0].check_output(magics.script(lab, commands))
+    first, second, _ = lab.nodes
+    first.check_output("crm_resource --move --resource WebSite --node %s", second.name)
+    until.held(lab, by=second)
+    until.idle(first)
+    first.check_output("crm_resource --clear --resource WebSite")
+    until.idle(first)
 
 
 def test_nbval_names_the_cells_with_falsified_outputs(live: Live, tmp_path: Path) -> None:
@@ -89,12 +99,12 @@ def test_nbval_names_the_cells_with_falsified_outputs(live: Live, tmp_path: Path
     code = [c for c in notebook.cells if c.cell_type == "code"]
     falsified = {
         "address": falsify(code, "hello 203.0.113.1", "hello 203.0.113.2"),
-        "verdict": falsify(code, "✔ passed", "✘ failed"),
+        "verdict": falsify(code, "✔ passed</td>", "✘ failed</td>"),
         "missing": next(number for number, cell in enumerate(code) if cell.outputs),
         "too many": next(
             number
             for number, cell in enumerate(code)
-            if not cell.outputs and cell.source.startswith("%%host")
+            if not cell.outputs and cell.source.startswith("%%node")
         ),
     }
     code[falsified["missing"]].outputs = []
