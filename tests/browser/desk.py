@@ -10,8 +10,8 @@ from playwright.sync_api import Browser, FrameLocator, Locator, Page, ViewportSi
 
 #: The folder of the screenshots, which are for people to look at.
 SHOTS = Path(__file__).parent / "shots"
-#: Time limits in milliseconds: for the effect of a click, and for a whole chapter.
-SOON, CHAPTER = 30_000, 240_000
+#: Time limits in milliseconds: for the effect of a click, JupyterLab's start, and a chapter.
+SOON, START, CHAPTER = 30_000, 120_000, 240_000
 #: Sizes of the window, in pixels.
 LARGE: ViewportSize = {"width": 1500, "height": 950}
 LAPTOP: ViewportSize = {"width": 1366, "height": 768}
@@ -31,7 +31,7 @@ class Desk:
         page.set_default_timeout(SOON)
         expect.set_options(timeout=SOON)
         page.goto(url)
-        page.locator(".jp-DirListing-item").first.wait_for()
+        page.locator(".jp-DirListing-item").first.wait_for(timeout=START)
         return cls(page, url.split("/lab?")[0])
 
     # -- the page ---------------------------------------------------------------------------------

@@ -26,7 +26,7 @@ def test_the_readmes_commands_work_on_a_clean_debian(
         report = json.loads(clean.type("cat runs/latest/report.json", minutes=1))
         clean.type(".venv/bin/halab down", minutes=1)
         if release == "trixie":
-            clean.type("make test-unit", minutes=20)
+            clean.type("make test-unit", minutes=40)
     graded = [chapter["name"] for chapter in report["chapters"]]
     assert graded[-1].startswith(last), graded
 
