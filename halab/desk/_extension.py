@@ -3,12 +3,13 @@
 from functools import wraps
 from typing import Any
 
-from halab.desk import cell_errors, cell_timer, magics, reset_notice
+from halab.desk import _narration, cell_errors, cell_timer, magics, reset_notice
 
 
 def load(shell: Any) -> None:
-    """Add the cell magics, the timer of long cells, and plain messages for common errors."""
+    """Add the cell magics, the steps and the timer of long cells, and plain messages for errors."""
     magics.register(shell)
+    _narration.watch(shell)
     cell_timer.watch(shell)
     cell_errors.explain(shell)
     reset_notice.watch(shell)

@@ -120,7 +120,9 @@ class CellNarrator(Narrator):
 
 
 def watch(shell: Any) -> None:
-    """Show steps under the cells of an IPython shell."""
+    """Show steps under the cells of an IPython shell when a person looks at it."""
+    if not _person_looks():
+        return
     narrator = CellNarrator()
     _steps.listeners[:] = [narrator]  # the extension may be loaded again
     shell.events.register("pre_run_cell", narrator.begin)

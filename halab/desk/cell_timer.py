@@ -58,11 +58,8 @@ def _person_looks() -> bool:
 
 
 def watch(shell: Any) -> None:
-    """Time the cells of an IPython shell, and show their steps, when a person looks at it."""
+    """Time the cells of an IPython shell when a person looks at it."""
     if _person_looks():
-        from halab.desk import _narration
-
-        _narration.watch(shell)
         timer = CellTimer(_line)
         shell.events.register("pre_run_cell", timer.begin)
         shell.events.register("post_run_cell", timer.end)

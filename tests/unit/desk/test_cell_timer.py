@@ -4,7 +4,7 @@ from threading import Event
 import pytest
 
 from halab.core import _steps
-from halab.desk import cell_timer
+from halab.desk import _narration, cell_timer
 from halab.desk.cell_timer import CellTimer, watch
 
 
@@ -62,13 +62,14 @@ class Shell:
 @pytest.mark.parametrize(
     ("desk", "run", "hooks"), [(True, False, 4), (False, False, 0), (True, True, 0)]
 )
-def test_only_a_person_sees_the_timer(
+def test_only_a_person_sees_the_steps_and_the_timer(
     desk: bool, run: bool, hooks: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, given in (("HALAB_DESK", desk), ("HALAB_REPORT", run)):
         monkeypatch.setenv(name, "1") if given else monkeypatch.delenv(name, raising=False)
     monkeypatch.setattr(_steps, "listeners", [])
     shell = Shell()
+    _narration.watch(shell)
     watch(shell)
     assert bool(_steps.listeners) == bool(hooks)
     assert len(shell.hooks) == hooks
