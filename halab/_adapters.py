@@ -5,14 +5,19 @@ from __future__ import annotations
 import re
 from collections import Counter
 from dataclasses import replace
+from http.client import HTTPException
 from importlib import import_module
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
+from halab.access import _guard
 from halab.access.addresses import Sight
 from halab.access.hypervisor import Hypervisor
 from halab.cluster import corosync, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element, milliseconds, nvpairs, truth
 from halab.core.errors import StudentError, UsageError
+from halab.core.settings import Settings
+from halab.core.template import render
 from halab.core.timeouts import eventually
 from halab.drills import drill, measure
 from halab.drills.heal import _clean_up, heal
@@ -20,6 +25,8 @@ from halab.drills.history import History, Sample
 from halab.drills.probe import Probe
 from halab.host import student_side
 from halab.host.lab_host import Host
+from halab.lab.engines.base import Engine
+from halab.lab.engines.selection import CLASSES
 from halab.lab.fence_daemon import STRANGER, FenceDaemon
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab, current
@@ -27,6 +34,8 @@ from halab.lab.node import Node
 from halab.lab.observations import Observation, Observer
 
 if TYPE_CHECKING:
+    from nbformat import NotebookNode
+
     from halab.desk.picture import Picture
 
 #: Sections of corosync.conf that an option of their own tells apart. `parse_conf` leaves them out.
@@ -197,6 +206,16 @@ def fence_holder(lab: Lab) -> object:
         heal(lab, settings=False)
 
 
+def restarted(machines: Any) -> dict[str, float]:
+    """node name -> when `fence_drill.Machines` first saw that it was off, or had restarted."""
+    return import_module("halab.drills.fence_drill").restarted(machines.snapshots)
+
+
+def late(machines: Any) -> float | None:
+    """Seconds from the victim's next start until corosync ran there."""
+    return import_module("halab.drills.fence_drill").late(machines.snapshots, machines.victim.name)
+
+
 def stranger(device: FenceDevice) -> str:
     """The XML of the machine that is no node."""
     return FenceDaemon(device.lab.host).stranger
@@ -299,6 +318,93 @@ def holders_in_turn(observer: Observer) -> list[str]:
     return History(observations=observer.observations).holders
 
 
+# -- the lab ---------------------------------------------------------------------------------------
+
+
 def about(host: Host) -> dict:
     """The record of the lab host as a dictionary. Raises HostDown."""
     return host.record.model_dump(mode="json")
+
+
+def run_lock(lab: Lab) -> Path:
+    """The file that a run locks."""
+    return lab.settings.paths.run_lock
+
+
+def pick_engine(
+    name: str, host: Host, hypervisor_for: type[Hypervisor] = Hypervisor
+) -> tuple[Engine, Hypervisor | None]:
+    """The engine of that name, and its connection to libvirt if it has one."""
+    engine = CLASSES[name](host)
+    uri = engine.capabilities.libvirt_uri
+    if uri:
+        vars(engine)["hypervisor"] = hypervisor_for(uri)
+    return engine, engine.hypervisor if uri else None
+
+
+def build_image(image: Any, *, quiet: bool = False) -> None:
+    """Build an image unless it is built. `quiet` gives plain lines on a terminal, too."""
+    if quiet:
+        image.build(print)
+    else:
+        import_module("halab.cli.lab_host_entry").build(image)
+
+
+def served(lab: Lab, path: str) -> tuple[str, bytes]:
+    """Type and body of the page at the virtual IP, or of one that says why there is none."""
+    from halab.desk import live_picture
+
+    _guard.require_lab_host(lab.settings)
+    try:
+        return live_picture.served((str(lab.virtual_ip), 80), path or "/")
+    except (OSError, ValueError, HTTPException) as why:
+        text = render("no_page.html.j2", virtual_ip=lab.virtual_ip, why=why)
+        return live_picture.HTML, text.encode()
+
+
+# -- editions: nbformat is slow to import, and checks read no notebook -----------------------------
+
+
+def chapter_facts(name: str) -> dict[str, str]:
+    """A chapter's `name`, `title`, `goal` and `needs`."""
+    from halab.course import chapters
+
+    facts = chapters.facts(name, _editions().read(name))
+    return {key: getattr(facts, key) for key in ("name", "title", "goal", "needs")}
+
+
+def blank(notebook: NotebookNode, settings: Settings) -> NotebookNode:
+    """A chapter with no cell executed, for the lab of these settings."""
+    return _for_lab(_editions().unexecuted(notebook), settings)
+
+
+def edition(notebook: NotebookNode, chapter: str, settings: Settings) -> NotebookNode:
+    """The same, with a cell that checks each exercise."""
+    return _for_lab(_editions().with_check_cells(notebook, chapter), settings)
+
+
+def exercises(notebook: NotebookNode, chapter: str, settings: Settings) -> NotebookNode:
+    """The same, without solutions."""
+    return _for_lab(_editions().student_chapter(notebook, chapter), settings)
+
+
+def write_student(folder: Path, settings: Settings) -> list[Path]:
+    """Write the student's edition. It needs no settings: today's chapters find their lab."""
+    return _editions().write_student(folder)
+
+
+def write_course(folder: Path, settings: Settings) -> list[Path]:
+    """The same for a course of nbgrader."""
+    return _editions().write_course(folder)
+
+
+def _editions() -> Any:
+    return import_module("halab.course.student_edition")
+
+
+def _for_lab(notebook: NotebookNode, settings: Settings) -> NotebookNode:
+    for cell in notebook.cells:
+        if "parameters" in cell.metadata.get("tags", ()):
+            cell.source = f'lab_name = "{settings.name}"\nengine = "{settings.engine}"\n'
+            cell.source += f"nodes = {settings.nodes}"
+    return notebook

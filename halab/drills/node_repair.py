@@ -234,18 +234,21 @@ def repair_cib_file(node: Node) -> None:
     A node that is about to write the file is left alone. Without a cluster there, nothing happens:
     whoever verifies the cluster afterwards reports the problem."""
     with suppress(HalabError):
-        if not stays(lambda: cib_file_problem(node), samples=5):
-            return
-        node.check_output(
-            "systemctl stop pacemaker && rm -f %s %s && systemctl start pacemaker",
-            pacemaker.SAVED,
-            f"{pacemaker.SAVED}.sig",
-            timeout=120,
-        )
-        eventually(
-            lambda: not cib_file_problem(node),
-            within="election",
-            every=0.5,
-            retry=(StudentError,),
-            what=f"{node.name} has the CIB on its disk",
-        )
+        if stays(lambda: cib_file_problem(node), samples=5):
+            _fetch_cib(node)
+
+
+def _fetch_cib(node: Node) -> None:
+    node.check_output(
+        "systemctl stop pacemaker && rm -f %s %s && systemctl start pacemaker",
+        pacemaker.SAVED,
+        f"{pacemaker.SAVED}.sig",
+        timeout=120,
+    )
+    eventually(
+        lambda: not cib_file_problem(node),
+        within="election",
+        every=0.5,
+        retry=(StudentError,),
+        what=f"{node.name} has the CIB on its disk",
+    )

@@ -11,6 +11,7 @@ from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 
+import nbformat
 import pytest
 from lxml import etree
 
@@ -20,6 +21,7 @@ from halab.access.addresses import Sight
 from halab.access.hypervisor import Hypervisor
 from halab.cluster.pacemaker import parse
 from halab.core import errors
+from halab.core.files import caller
 from halab.drills.drill import DrillResult
 from halab.drills.history import History, Sample
 from halab.grading.expect import Mismatch
@@ -139,7 +141,6 @@ def test_an_unknown_name_fails_as_in_any_module():
         import_module("halab.relay")
     assert not hasattr(halab, "relay")
     assert not hasattr(halab.pacemaker, "nothing")
-    assert not hasattr(halab.live, "served")  # today's function of this name does something else
 
 
 def test_old_classes_are_todays_classes():
@@ -240,6 +241,59 @@ def test_the_fence_drill_heals_the_lab_also_after_an_error(lab, monkeypatch):
     with pytest.raises(errors.LabError):
         halab.fence_drill.drill(lab)
     assert calls == ["pacemaker02", {"settings": False}]
+
+
+def test_the_machines_of_a_fence_drill_tell_what_they_saw(lab):
+    machines = halab.fence_drill.Machines(lab, lab.node(1), 0)
+    for at, run, corosync in ((0, 7, True), (2, None, False), (3, 8, False), (9, 8, True)):
+        machines.looks.append(halab.fence_drill.Snapshot(at, {"pacemaker01": run}, corosync))
+    assert (machines.restarted, machines.late) == ({"pacemaker01": 2}, 6)
+
+
+def test_a_node_fetches_its_cib_without_a_look_at_its_file_before(monkeypatch):
+    commands = []
+    monkeypatch.setattr("halab.drills.node_repair.cib_file_problem", lambda node: "")
+    node = SimpleNamespace(name="n1", check_output=lambda *words, timeout: commands.append(words))
+    halab.repair.rewrite(node)
+    assert "/var/lib/pacemaker/cib/cib.xml.sig" in commands[0]
+
+
+def test_a_teachers_program_makes_editions(settings, tmp_path):
+    name, student = "02-corosync", halab.student
+    complete = nbformat.read(halab.exercise.NOTEBOOKS / f"{name}.ipynb", as_version=4)
+    made = [student.blank(complete, settings)]
+    made += [make(complete, name, settings) for make in (student.edition, student.exercises)]
+    texts = ["\n".join(cell.source for cell in one.cells) for one in made]
+    assert all(f'lab_name = "{settings.name}"' in text for text in texts)
+    assert not any(cell.get("outputs") for one in made for cell in one.cells)
+    assert ['only="config"' in text for text in texts] == [False, True, True]
+    assert ["BEGIN SOLUTION" in text for text in texts] == [True, True, False]
+    assert tmp_path / f"a/{name}.ipynb" in student.write_student(tmp_path / "a", settings)
+    assert tmp_path / "b/nbgrader_config.py" in student.write_course(tmp_path / "b", settings)
+    assert import_module("halab.desk").about(name)["title"].startswith("2. Corosync")
+
+
+def test_a_program_gets_an_engine_an_image_and_the_lock_of_a_run(lab, capsys):
+    engine, hypervisor = halab.engine.pick("lxc", lab.host)
+    assert engine.hypervisor is hypervisor and hypervisor.uri == engine.uri
+    assert halab.door.run_lock(lab) == lab.settings.paths.run_lock
+    assert halab.door.owner() == caller()
+    image = SimpleNamespace(built=False, folder=Path("trixie"), build=lambda line: line("I: done"))
+    for quiet in (True, False):
+        halab.door.build(image, quiet=quiet)
+        assert "I: done" in capsys.readouterr().out
+
+
+def test_the_page_at_the_virtual_ip_is_fetched_or_explained(lab, monkeypatch):
+    def exchange(address, request):
+        if not request.startswith(b"GET / "):
+            raise ConnectionRefusedError("nobody listens")
+        return b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\nthe page"
+
+    monkeypatch.setattr("halab.desk.live_picture._exchange", exchange)
+    monkeypatch.setattr("halab.access._guard.require_lab_host", lambda settings: None)
+    assert halab.live.served(lab, "") == ("text/html", b"the page")
+    assert b"nobody listens" in halab.live.served(lab, "/other")[1]
 
 
 @pytest.mark.parametrize("in_a_notebook", [True, False])
