@@ -45,3 +45,15 @@ ExecStart=/usr/sbin/iptables-restore /etc/iptables/rules.v4
 WantedBy=multi-user.target
 END
 }
+
+# fences NODE: print how often the cluster has fenced it.
+fences() { stonith_admin --history $1 --verbose | grep -c successful || true; }
+
+# await_fence NODE: return when the cluster has fenced it, and has recovered.
+await_fence() {
+    until test $(fences $1) -gt 0; do sleep 0.3; done
+    crm_resource --wait --timeout 30s || true
+}
+
+# back NODE: succeeds if it is online again, and the service runs.
+back() { status "Online:.* $1 " && status "WebSite.*Started"; }

@@ -39,7 +39,7 @@ def chapter(number):
 
 def test_there_are_enough_on_three_levels_in_all_areas():
     assert len(ALL) >= 24 and min(Counter(one.level for one in ALL.values()).values()) >= 4
-    areas = "network corosync quorum constraints agents apache boot fencing".split()
+    areas = "network corosync quorum constraints agents apache boot fencing fenced".split()
     assert set(areas) <= {one.area for one in ALL.values()}
     assert all((len(one.causes) == 2) == (one.level == 3) for one in ALL.values())
 
@@ -126,6 +126,15 @@ def test_no_student_meets_a_cause_twice_in_chapter_08():
         assert {ALL[name].level for name in pool} == {level}
         causes.append({cause for name in pool for cause in ALL[name].causes or [name]})
     assert sum(map(len, causes)) + 1 == len({"nantes"}.union(*causes))
+
+
+def test_the_pools_of_chapter_08_never_change():
+    """One more name in a pool would give many editions another incident."""
+    assert {name: " ".join(pool) for name, pool in chapter("08").POOLS.items()} == {
+        "first": "aarhus dakar esbjerg halifax izmir riga walvis",
+        "second": "jakarta malaga santos ulsan xiamen zadar",
+        "third": "bristol callao durban emden funchal",
+    }
 
 
 def test_the_draws_of_an_edition_never_change():
