@@ -3,13 +3,14 @@
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from threading import Event
 
 import lanes
-from crash_test import happens
+from crash_test import OFTEN, happens
 from further import all_back, at_address, dropped, forget_failures
 
-from halab.access.http import ask
+from halab.access.http import ask, listens
 from halab.cluster import pacemaker
 from halab.core import _steps
 from halab.core.errors import HalabError, StudentError
@@ -27,7 +28,7 @@ from trouble import Trouble
 VRRP = 200
 PAGE = "/var/www/html/index.html"
 #: Seconds: a client waits so long for a page; a restart keeps a back end away so long.
-PATIENCE, AWAY = 2, 1.5
+PATIENCE, AWAY = 2, 2.5
 #: Seconds that a cell waits for the effect of an answer.
 SOON = 30
 #: Who moves an address -> what a client saw there.
@@ -65,9 +66,11 @@ def until_everywhere(lab: Lab, resource: str) -> None:
 
 
 @contextmanager
-def banned(clone: str, node: Node) -> Iterator[None]:
+def banned(clone: str, node: Node, *, wait: bool = True) -> Iterator[None]:
     """Let the cluster stop a clone on one node during the block."""
-    command = "crm_resource --%s --resource %s --node %s && crm_resource --wait --timeout 30s"
+    command = "crm_resource --%s --resource %s --node %s"
+    if wait:
+        command += " && crm_resource --wait --timeout 30s"
     try:
         node.run(command, "ban", clone, node.name)
         yield
@@ -106,10 +109,16 @@ def restart_each(lab: Lab) -> Requests:
         probe.mark("first stop")
         for node in lab:
             _steps.say(f"restarting Apache on {node.name}, while a client sends requests")
-            with banned("WebClone", node):
+            with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
+                happens(partial(_is_closed, node), "resource", every=OFTEN)
                 Event().wait(AWAY)  # the length of the fault
-            happens(lambda back=node: _serves_again(probe, back), 20)  # type: ignore[misc]
+            happens(partial(_serves_again, probe, node), "resource", every=OFTEN)
+    happens(lambda: pacemaker.idle(lab.nodes[0]), "resource", every=OFTEN)
     return Requests.of(probe.history)
+
+
+def _is_closed(node: Node) -> bool:
+    return not listens(node.address, 8080)
 
 
 def _serves_again(probe: Probe, node: Node) -> bool:
@@ -125,9 +134,10 @@ def crash_one(lab: Lab) -> Requests:
         probe.mark("Apache hangs, then dies")
         victim.check_output("killall -STOP apache2; sleep 0.4; killall -KILL apache2")
     _steps.say("waiting for the cluster to restart that Apache")
-    happens(lambda: pacemaker.status(victim).failures, 15)
+    # A probe finds the death at once, and the monitor only after its interval.
+    victim.run("crm_resource --refresh --resource WebClone --node %s", victim.name)
+    happens(lambda: not missing(lab), every=OFTEN)
     forget_failures(victim)
-    happens(lambda: not missing(lab))
     return Requests.of(probe.history)
 
 

@@ -10,7 +10,7 @@ from functools import partial
 import chapter_11
 import next_start
 from chapter_11 import PAGE, PATIENCE, Requests
-from crash_test import happens
+from crash_test import OFTEN, happens
 from further import forget_failures
 
 from halab.access.http import ask, listens
@@ -254,7 +254,7 @@ def _follow(
                 del waiting[name]
         return not waiting
 
-    happens(arrived, WAITS[FOLLOWS])
+    happens(arrived, WAITS[FOLLOWS], every=OFTEN)
     found = {}
     for name, holders in {name: holder_names(side) for name, side in waiting.items()}.items():
         if holders == [heir.name]:

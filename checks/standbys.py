@@ -21,6 +21,11 @@ from halab.lab.node import Node
 PREFIX = re.compile(r"^.*?(LOG|FATAL|failed): +(FATAL: +)?")
 #: The sources of a setting that a start reads again. Others, such as the command line, win.
 FILES = ("default", "configuration file")
+#: Takes names. The last column says whether the files decide the value after the next start. Each
+#: such value costs a run of `postgres -C`, so a default that no file names is left out.
+SETTINGS = """select name, setting, source = 'configuration file'
+or source = 'default' and name in (select lower(f.name) from pg_file_settings f)
+from pg_settings where name = any('{%s}')"""
 #: A standby stops its replay if it has less of these than the primary (Hot Standby).
 LIMITS = (
     "max_connections",
@@ -62,10 +67,9 @@ def _on_disk(node: Node, names: list[str]) -> Settings:
 
 def settings(node: Node, *names: str) -> tuple[Settings, Settings]:
     """These settings as they are in force, and as they would be after the server's next start."""
-    sql = "select name, setting, source from pg_settings where name = any('{%s}')"
-    rows = query(node.address, sql % ",".join(names))
+    rows = query(node.address, SETTINGS % ",".join(names))
     now = {name: value for name, value, _ in rows}
-    return now, now | _on_disk(node, [name for name, _, source in rows if source in FILES])
+    return now, now | _on_disk(node, [name for name, _, in_files in rows if in_files])
 
 
 def cannot_follow(node: Node, heirs: list[Node]) -> str:
