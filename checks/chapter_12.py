@@ -33,7 +33,7 @@ PRIMARY = 201
 BIN, DATA = "/usr/lib/postgresql/17/bin", "/var/lib/postgresql/17/main"
 CONFIG = "/etc/postgresql/17/main"
 PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG} -l /tmp/postgresql.log"
-#: The agent refuses a server that has crashed. A start recovers its data, and a stop is clean.
+#: The agent reports a crashed server as failed. A start recovers its data, and a stop is clean.
 RECOVER = f"""cd /; systemctl -q is-active pacemaker ||
 {{ {PG_CTL} status || {PG_CTL} start && {PG_CTL} stop; }}"""
 #: Takes a connection string, and whether the node keeps what `alter system` has set there.

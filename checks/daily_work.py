@@ -11,6 +11,10 @@ from halab.lab.node import Node
 #: Takes an XPath and a program. The program's crm_mon reads a copy of the CIB without these parts.
 ON_A_COPY = """CIB=$(mktemp); trap 'rm -f $CIB*' EXIT; cibadmin --query > $CIB; export CIB_file=$CIB
 cibadmin --delete-all --force --xpath %s > /dev/null; timeout 20 %s"""
+#: The same for a copy that says that the cluster has no quorum. Takes the program.
+WITHOUT_QUORUM = """CIB=$(mktemp); trap 'rm -f $CIB*' EXIT
+cibadmin --query | sed 's/have-quorum="[^"]*"/have-quorum="0"/' > $CIB
+CIB_file=$CIB timeout 20 %s"""
 PLUGINS = "Monitoring Plugins Development Guidelines, Plugin Return Codes; crm_mon(8)"
 
 
@@ -23,6 +27,14 @@ def require_status(node: Node, program: str, want: int, case: str, without: str 
     """Run a program for a monitoring system. `without`: the XPath of what its CIB lacks."""
     done = node.run(ON_A_COPY, without, program) if without else node.run("timeout 20 %s", program)
     require_answer(program, (done.status, done.stdout), want, case)
+
+
+def require_quorum_alarm(node: Node, program: str) -> None:
+    """Raise Mismatch unless a program raises the alarm when the CIB shows no quorum."""
+    if node.run("grep -Eq 'corosync-quorumtool|crm_node' %s", program).ok:
+        return  # it may ask the running cluster, which has quorum
+    done = node.run(WITHOUT_QUORUM, program)
+    require_answer(program, (done.status, done.stdout), 2, "without quorum")
 
 
 def require_answer(program: str, answer: tuple[int, str], want: int, case: str) -> None:

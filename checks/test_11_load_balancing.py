@@ -241,7 +241,7 @@ def restarts(lab: Lab) -> Findings:
 @check(
     3,
     "after a refused connection, HAProxy must try another server, and at once",
-    "without a number, redispatch acts only at the last retry; did HAProxy load your file?",
+    "look up `retries` and `option redispatch`; did HAProxy load your file?",
     MANUAL,
     "balanced",
 )

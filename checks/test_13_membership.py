@@ -339,3 +339,4 @@ def test_link_alarm(lab: Lab, alarmed: list[tuple[int, str]]) -> None:
     daily_work.require_status(
         first, program, 2, "when Apache is stopped", "//lrm_resource[@id='WebSite']"
     )
+    daily_work.require_quorum_alarm(first, program)

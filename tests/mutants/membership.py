@@ -301,3 +301,10 @@ def databases_in_other_folders(lab):
     yield
     for node, unit, folder, _ in daemons:
         use(node, unit, f"{folder}2", folder, "")
+
+
+@mutant("", warns="13/link_alarm")
+def an_alarm_that_ignores_quorum(lab):
+    """The program for the monitoring is content with any status."""
+    with edited([lab[1]], chapter().CHECK_CLUSTER, 's/with_quorum="true"/with_quorum=/'):
+        yield
