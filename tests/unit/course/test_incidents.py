@@ -137,6 +137,20 @@ def test_the_pools_of_chapter_08_never_change():
     }
 
 
+def test_the_incidents_with_a_fenced_node_are_practice_and_credit_a_report():
+    fenced = [one for one in ALL.values() if one.area == "fenced"]
+    drawn = [name for pool in chapter("08").POOLS.values() for name in pool]
+    drawn += [cause for name in drawn for cause in ALL[name].causes]
+    lesson = (NOTEBOOKS / "08-incidents.ipynb").read_text()
+    manual = (CHECKS.parent / "docs/incidents.md").read_text()
+    reports = set()
+    for one in fenced:
+        assert one.name not in drawn and one.after == "07-fencing"
+        assert f"`{one.name}`" in lesson and f"| `{one.name}` | {one.level} |" in manual
+        reports.update(re.findall(r"https://\S+", one.debriefing))
+    assert len(reports) == len(fenced) == 4
+
+
 def test_the_draws_of_an_edition_never_change():
     settings = Settings(**Variant.of("ada").model_dump())
     assert [chapter("08").drawn(settings, name) for name in chapter("08").POOLS] == [
