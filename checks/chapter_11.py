@@ -1,6 +1,6 @@
 """What chapter 11 does behind its cells, and the drills of its checks."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -14,7 +14,7 @@ from halab.access.http import ask, listens
 from halab.cluster import pacemaker
 from halab.core import _steps
 from halab.core.errors import HalabError, StudentError
-from halab.core.timeouts import eventually, stays
+from halab.core.timeouts import eventually, seconds, stays
 from halab.desk.colours import BAD, PALE
 from halab.desk.picture import Picture
 from halab.drills import until
@@ -27,8 +27,9 @@ from trouble import Trouble
 #: The last number of keepalived's address.
 VRRP = 200
 PAGE = "/var/www/html/index.html"
-#: Seconds: a client waits so long for a page; a restart keeps a back end away so long.
-PATIENCE, AWAY = 2, 2.5
+#: Seconds: a client waits so long for a page; a restart keeps a back end away so long, which is
+#: enough for a `DOWN` with `inter 2s fall 3`.
+PATIENCE, AWAY = 2, 6
 #: Seconds that a cell waits for the effect of an answer.
 SOON = 30
 #: Who moves an address -> what a client saw there.
@@ -102,17 +103,26 @@ class Requests:
         return lanes.Lane(title, [(at, "a page" if ok else "failed") for at, ok in self.sent])
 
 
-def restart_each(lab: Lab) -> Requests:
-    """Stop each back end for a moment, while a client sends requests."""
+def restart_each(
+    lab: Lab, away: float = AWAY, then: Callable[[], object] | None = None
+) -> Requests:
+    """Stop each back end for `away` seconds, while a client sends requests.
+
+    `then` runs after each return. Raises StudentError if the cluster does not stop a back end.
+    """
     until_balanced(lab)
     with Probe(lab, timeout=PATIENCE) as probe:
         probe.mark("first stop")
         for node in lab:
             _steps.say(f"restarting Apache on {node.name}, while a client sends requests")
             with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
-                happens(partial(_is_closed, node), "resource", every=OFTEN)
-                Event().wait(AWAY)  # the length of the fault
+                if not happens(partial(_is_closed, node), "resource", every=OFTEN):
+                    expected = f"after a ban, the cluster stops Apache on {node.name}"
+                    raise StudentError(expected, "it still runs", "crm_mon -1")
+                Event().wait(seconds(away))  # the length of the fault; it scales as PATIENCE does
             happens(partial(_serves_again, probe, node), "resource", every=OFTEN)
+            if then:
+                then()
     happens(lambda: pacemaker.idle(lab.nodes[0]), "resource", every=OFTEN)
     return Requests.of(probe.history)
 

@@ -31,7 +31,7 @@ def require_status(node: Node, program: str, want: int, case: str, without: str 
 
 def require_quorum_alarm(node: Node, program: str) -> None:
     """Raise Mismatch unless a program raises the alarm when the CIB shows no quorum."""
-    if node.run("grep -Eq 'corosync-quorumtool|crm_node' %s", program).ok:
+    if node.run("grep -Eq '^[^#]*(corosync-quorumtool|crm_node +(-q|--quorum))' %s", program).ok:
         return  # it may ask the running cluster, which has quorum
     done = node.run(WITHOUT_QUORUM, program)
     require_answer(program, (done.status, done.stdout), 2, "without quorum")

@@ -28,6 +28,8 @@ Findings = dict[str, str]
 VIRTUAL = "the virtual IP"
 #: Seconds until a broken back end gets no requests: the task's 10, and time for our own requests.
 NOTICED = 12
+#: Seconds that a restart keeps a back end away: longer than a client waits for its page.
+AWAY = PATIENCE + 0.5
 #: The wait for an address to follow HAProxy. The tasks name its length.
 FOLLOWS = "http"
 #: A constraint that keeps a resource off the nodes whose name is (eq) or is not (ne) this one.
@@ -174,7 +176,13 @@ def _break(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
 
 def restarted_back_ends(lab: Lab) -> Findings:
     """Where requests fail while each back end restarts."""
-    return at_every_proxy(lab, partial(_losses, lab, chapter_11.restart_each))
+
+    def test(places: Places) -> Findings:
+        # Each HAProxy needs its own time to take a back end in again.
+        taken_in = partial(require_balanced, lab, places, ", after Apache has started again")
+        return _losses(lab, partial(chapter_11.restart_each, away=AWAY, then=taken_in), places)
+
+    return at_every_proxy(lab, test)
 
 
 def crashed_back_end(lab: Lab) -> Findings:
