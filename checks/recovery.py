@@ -17,7 +17,8 @@ from halab.core import answers
 from halab.grading.expect import hinted, holder_names, require
 from halab.lab.lab import Lab
 
-#: A start or stop that may take less (ms) fails although it is done.
+#: A start or stop that may take only so long (ms) fails although it is done. Apache's agent sleeps
+#: for a second before it looks again.
 HASTY = 1000
 
 
@@ -179,12 +180,12 @@ def _require_one_place(lab: Lab, cib: Element, resource: str) -> None:
         )
     hasty = {}
     for (name, operation), limit in effective.timeouts(node, cib).items():
-        if name == resource and operation in ("start", "stop") and limit < HASTY:
+        if name == resource and operation in ("start", "stop") and limit <= HASTY:
             hasty[operation] = f"{limit} ms"
-    with hinted(lambda: f"`crm configure edit {resource}`: leave `timeout` out, or write its unit"):
+    with hinted(lambda: f"`crm configure edit {resource}`: leave `timeout` out, or raise it"):
         require(
             not hasty,
-            expected=f"{resource} may take {HASTY / 1000:g} s or more to start and to stop",
+            expected=f"{resource} may take more than {HASTY / 1000:g} s to start and to stop",
             observed=hasty,
             command=f"crm configure show {resource}",
         )

@@ -56,6 +56,13 @@ def a_stop_within_milliseconds(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("05/recovers")
+def a_stop_within_a_second(lab: Lab) -> Iterator[None]:
+    """The stop of WebSite may take 1 s. The agent sleeps for as long before it looks again."""
+    with configured(lab, operation("WebSite", "stop", 'timeout="1s"')):
+        yield
+
+
 @mutant("04/recovers 05/recovers")
 def unmanaged_at_night(lab: Lab) -> Iterator[None]:
     """A rule leaves all resources unmanaged for some hours of each day."""
