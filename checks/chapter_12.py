@@ -37,8 +37,9 @@ PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG} -l /tmp/postgresql.lo
 RECOVER = f"""cd /; systemctl -q is-active pacemaker ||
 {{ {PG_CTL} status || {PG_CTL} start && {PG_CTL} stop; }}"""
 #: Takes a connection string, and whether the node keeps what `alter system` has set there.
-#: The old data goes only when the copy is whole.
-COPY = f"""set -e; cd /; systemctl stop pacemaker; rm -rf {DATA}.new
+#: The old data goes only when the copy is whole. The copy of an interrupted cell may still run.
+COPY = f"""set -e; cd /; exec 9> /run/halab-copy.lock; flock 9
+systemctl stop pacemaker; rm -rf {DATA}.new
 runuser -u postgres -- pg_basebackup --no-password -d %s -D {DATA}.new --checkpoint fast
 if %s; then cp -p {DATA}/postgresql.auto.conf {DATA}.new/ || true; fi
 runuser -u postgres -- touch {DATA}.new/standby.signal
@@ -99,6 +100,12 @@ def primary(lab: Lab) -> Node:
     if name not in [node.name for node in lab]:
         raise StudentError("each server has its node's name", f"its cluster_name is '{name}'")
     return lab.node(name)
+
+
+def until_primary(lab: Lab) -> Node:
+    """Wait for a primary: an interrupted drill may leave a failover behind. Raises StudentError."""
+    happens(lambda: primary(lab), "failover")
+    return primary(lab)
 
 
 def until_whole(lab: Lab) -> None:
@@ -276,6 +283,8 @@ def crash(victim: Node, patience: str | float = PATIENCE) -> Rows:
                 node.start()
             node.wait_for_ssh()
             rejoin(node)
+    with suppress(HalabError):  # a node may have only just joined
+        until_whole(victim.lab)
     return _crash(victim, patience)
 
 

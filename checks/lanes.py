@@ -7,6 +7,7 @@ from functools import partial
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
+from halab.core.errors import StudentError
 from halab.desk.colours import INK, SERIES
 from halab.desk.picture import Picture, plot_area
 
@@ -31,6 +32,8 @@ def since(zero: float, events: Iterable[tuple[float, str]]) -> list[tuple[float,
 
 def picture(sentence: str, lanes: list[Lane], colours: dict[str, str], fault: str) -> Picture:
     """Draw the lanes. `colours` has every state, and `fault` names what happened at 0 s."""
+    if not lanes:
+        raise StudentError("the result of a drill to draw", "none", "run the drill above")
     return Picture(sentence, partial(_draw, lanes, colours, fault))
 
 

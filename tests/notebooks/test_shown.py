@@ -18,9 +18,9 @@ ONLY_IN_THE_LAB = """
     halab.until.fenced halab.until.held halab.until.idle halab.until.served
     tools.both_on_one_node tools.clock tools.crash tools.draw tools.draw_holders tools.draw_race
     tools.draw_requests tools.drop_vrrp tools.gaps tools.left_out tools.link_cut tools.most_holders
-    tools.needed tools.no_pings tools.page_goes tools.partition tools.power_cut tools.primary
+    tools.needed tools.no_pings tools.page_goes tools.partition tools.power_cut
     tools.restart_each tools.split tools.status_complains tools.until_back tools.until_balanced
-    tools.until_one_is_fenced
+    tools.until_one_is_fenced tools.until_primary
 """.split()
 
 

@@ -39,8 +39,27 @@ def test_a_second_crash_first_brings_back_the_victim_of_the_first(monkeypatch):
     steps = []
     monkeypatch.setattr(chapter, "rejoin", lambda node: steps.append(f"rejoin {node.name}"))
     monkeypatch.setattr(chapter, "_crash", lambda node, _: steps.append(f"crash {node.name}"))
+    monkeypatch.setattr(chapter, "until_whole", lambda _: steps.append("wait"))
     chapter.crash(nodes(out="c")[0])
-    assert steps == ["rejoin c", "crash a"]
+    assert steps == ["rejoin c", "wait", "crash a"]
+
+
+def test_a_drill_waits_for_the_failover_that_an_interrupted_one_has_begun(monkeypatch):
+    answers = iter([None, "b", "b"])
+
+    def primary(_):
+        if name := next(answers):
+            return name
+        raise StudentError("PostgreSQL answers", "no answer")
+
+    monkeypatch.setattr(chapter, "primary", primary)
+    assert chapter.until_primary(nodes()) == "b"
+
+
+def test_a_picture_without_a_drill_asks_for_the_drill():
+    with pytest.raises(StudentError) as raised:
+        chapter.draw({})
+    assert raised.value.fix == "run the drill above"
 
 
 class Disks(list):
