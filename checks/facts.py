@@ -93,7 +93,8 @@ def only_root_reads(node: Node, path: str) -> bool | str:
 @cache
 def _texts_at_boot(node: Node) -> dict[str, str]:
     """Name -> text of everything that the node starts at boot (`at_boot.py`)."""
-    return json.loads(node.check_output("python3 -", input=AT_BOOT))
+    # It asks systemd many times, and a busy one may still reload after a `systemctl enable`.
+    return json.loads(node.check_output("python3 -", input=AT_BOOT, timeout=180))
 
 
 def starts_at_boot(node: Node, *patterns: str) -> list[str]:
