@@ -34,12 +34,15 @@ PAGE = """\
 
 Replace the words in capitals; `…` stands for several. A command across both columns needs neither
 crm nor pcs. The last column names a chapter that explains the command. With a `*`, crm and pcs
-differ in more than their words: that chapter says how. To print the sheet, open it in the book.
+differ in more than their words. That chapter says how, or else the list below the table. To print
+the sheet, open it in the book.
 
 <table class="table sheet">
 <thead><tr><th>task</th><th>crm</th><th>pcs 0.12</th><th>ch.</th></tr></thead>
 {}
 </table>
+
+{}
 """
 
 
@@ -107,7 +110,16 @@ def page() -> str:
         lines.append(f'<tbody><tr><th colspan="4" scope="rowgroup">{escape(heading)}</th></tr>')
         lines += map(_html, rows)
         lines.append("</tbody>")
-    return PAGE.format("\n".join(lines))
+    return PAGE.format("\n".join(lines), "\n".join(_notes()))
+
+
+def _notes() -> list[str]:
+    """The differences that no fold of a chapter tells, because no cell has their command."""
+    told = ""
+    for record in _course.read(NOTEBOOKS).values():
+        folded = pcs.add_folds(nbformat.read(record.notebook, as_version=4))
+        told += "".join(cell.source for cell in folded.cells)
+    return [f"- `{pair.crm}`: {pair.note}" for pair in pcs.pairs() if pair.note not in told]
 
 
 def _html(row: Row) -> str:

@@ -70,3 +70,9 @@ def test_a_command_that_no_chapter_has_is_refused(tasks, command):
 def test_a_command_names_the_first_chapter_that_shows_it():
     assert sheet.first_chapter("corosync-quorumtool -s") == "02"
     assert sheet.first_chapter("stonith_admin --reboot NODE") == "07"
+
+
+def test_a_difference_that_no_chapter_tells_stands_below_the_table():
+    below = sheet.SHEET.read_text().partition("</table>")[2]
+    assert pcs.find("crm cluster init").note in below
+    assert "--future" not in below  # a fold of chapter 12 has that note
