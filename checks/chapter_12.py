@@ -110,6 +110,7 @@ def until_primary(lab: Lab) -> Node:
 
 def until_whole(lab: Lab) -> None:
     """Wait until all standbys stream, and the agent would promote each of them."""
+    _steps.say("waiting until all standbys stream from a primary")
     what = "a primary, and all other nodes stream from it"
     eventually(lambda: missing(lab), lambda seen: not seen, within="election", every=0.5, what=what)
     server = primary(lab)

@@ -93,7 +93,7 @@ def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
     except DeadlinePassed as passed:
         ways = [f'halab.reset("{chapter}") in a cell (it keeps your cluster for `halab restore`)']
         seen = describe(passed.seen)
-        if number == 1:
+        if number == 1 and any(node.state is not NodeState.ABSENT for node in lab):
             ways.insert(0, "`halab up` in a terminal (it powers on the nodes that are off)")
         if _clusters.in_practice(lab):
             ways.insert(0, "halab.incident.leave()")

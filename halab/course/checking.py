@@ -128,6 +128,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     known = runner.chapters()
     if chapter not in known:
         raise unknown("chapter", chapter, known)
+    _steps.tell(_steps.Step("now", "starting the checks"))  # slow on a busy machine
     if exercise:
         path = _own_report(f"{chapter}-{exercise.name}")
         report = client.grade([chapter], path, only=exercise.checks)
@@ -141,7 +142,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     if graded.exit_code == 3:
         raise LabError(
             f"the lab failed, so the checks of {chapter} have no verdict; it is not your fault",
-            fix="halab status",
+            fix="run this cell again; if the lab fails again, halab status",
         )
     return graded
 

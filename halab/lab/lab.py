@@ -106,7 +106,7 @@ class Lab:
         if self.settings.capabilities.makes_nodes:
             if _saved.stopped(self.settings.paths).exists():  # or it would make new disks
                 Client(self.settings.paths.broker).ask("resume_cluster", dict)
-            line("network")
+            line("setting up the network")
             self.network.up()
             self.keys.user  # noqa: B018  (made here once, before the threads)
         self.keys.known_hosts(self.settings.identities)

@@ -6,6 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from halab.core import _steps
+from halab.core.errors import LabError
 from halab.course import checking, exercises
 from halab.course.checking import FellShort
 from halab.grading.report import Chapter, Check
@@ -98,3 +100,17 @@ def test_a_diagnosis_shows_no_points(kind: str, scored: bool, monkeypatch) -> No
     for table in (str(graded), graded._repr_html_()):
         assert ("points" in table, "2/2" in table) == (scored, scored)
     assert graded.model_dump() == Chapter(name=ONE, checks=[passed]).model_dump()
+
+
+def test_a_check_speaks_at_once_and_asks_for_another_try_if_the_lab_fails(monkeypatch):
+    blind = Check(id=f"{ONE}/names", title="names", verdict="error", points=0, max_points=1)
+    steps = []
+
+    def grade(*_):
+        assert steps == [_steps.Step("now", "starting the checks")]
+        return SimpleNamespace(chapter=lambda _: Chapter(name=ONE, checks=[blind]))
+
+    monkeypatch.setattr(checking.client, "grade", grade)
+    with _steps.listening(steps.append), pytest.raises(LabError) as caught:
+        GRADE(ONE)
+    assert caught.value.fix.startswith("run this cell again")

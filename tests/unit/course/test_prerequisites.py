@@ -7,12 +7,14 @@ from pathlib import Path
 import pytest
 
 from halab.access.addresses import Sight
+from halab.core.capabilities import NodeState
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.settings import Settings
 from halab.course import begin, chapters, prerequisites
 from halab.course.begin import NotThere
 from halab.course.prerequisites import Prerequisite
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 
 @pytest.fixture
@@ -81,6 +83,15 @@ def test_a_missing_result_is_named_with_the_ways_out(looked: list[int]) -> None:
     )
     assert 'halab.reset("05-apache")' in str(caught.value) and "chapter 03" in str(caught.value)
     assert caught.value.exit_code == 1
+
+
+@pytest.mark.parametrize("state", [NodeState.ABSENT, NodeState.PAUSED])
+def test_halab_up_is_offered_only_for_nodes_that_exist(looked, monkeypatch, state):
+    monkeypatch.setattr(prerequisites, "_result_of", lambda _: Prerequisite("nodes", lambda _: [1]))
+    monkeypatch.setattr(Node, "state", state)
+    with pytest.raises(NotThere) as caught:
+        begin.begin("05-apache")
+    assert ("halab up" in caught.value.fix) is (state is not NodeState.ABSENT)
 
 
 def test_the_results_up_to_the_first_missing_one_are_reached(
