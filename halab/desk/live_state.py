@@ -100,6 +100,7 @@ class Poller:
             if time.monotonic() - self._asked > OLD:
                 # Nobody looked at the picture, so an old view does not mean that a node is silent.
                 self._views = dict.fromkeys(self._views, NEVER)
+                self._polls = {name: poll for name, poll in self._polls.items() if not poll.done()}
             self._asked = time.monotonic()
             for node in self.lab:
                 if node.name not in self._polls:

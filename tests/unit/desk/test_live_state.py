@@ -2,6 +2,8 @@
 
 import random
 import threading
+import time
+from concurrent.futures import wait
 from dataclasses import replace
 from pathlib import Path
 
@@ -148,6 +150,21 @@ def test_a_node_is_not_silent_while_nobody_asks_it(
     monkeypatch.setattr(live_state, "observe", lambda _: NodeView(str(freed.wait(30))))
     assert {node["silent"] for node in poller.now()["nodes"]} == {None}
     freed.set()
+
+
+def test_an_answer_that_came_while_nobody_looked_is_not_taken_for_silence(lab, monkeypatch):
+    freed = threading.Event()
+    then = time.monotonic() - 20
+    monkeypatch.setattr(live_state, "observe", lambda _: NodeView(str(freed.wait(30)), at=then))
+    monkeypatch.setattr(live_state, "WAIT", 0)
+    poller = live_state.Poller(lab)
+    poller.now()
+    freed.set()
+    wait(poller._polls.values())
+    poller._asked = then
+    monkeypatch.setattr(live_state, "observe", lambda _: NodeView("shut off"))
+    monkeypatch.setattr(live_state, "WAIT", 30)
+    assert states(poller.now()) == ["off", "off", "off"]
 
 
 def test_it_shows_roles_and_further_addresses(lab):
