@@ -137,7 +137,8 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
         report = client.grade([chapter], path)
     graded = report.chapter(chapter)
     if exercise:
-        graded._scored = exercise.kind != "diagnose" and graded.max_points > 0
+        own = [check.max_points for check in graded.checks if check.id in exercise.checks]
+        graded._scored = exercise.kind != "diagnose" and any(own)
     display(graded)
     if graded.exit_code == 3:
         raise LabError(

@@ -114,3 +114,14 @@ def test_a_check_speaks_at_once_and_asks_for_another_try_if_the_lab_fails(monkey
     with _steps.listening(steps.append), pytest.raises(LabError) as caught:
         GRADE(ONE)
     assert caught.value.fix.startswith("run this cell again")
+
+
+@pytest.mark.parametrize(("points", "score"), [(0, "2 of 2 checks passed"), (1, "3 of 3 points")])
+def test_an_exercise_without_points_shows_none_of_the_checks_it_needs(monkeypatch, points, score):
+    checks = [
+        Check(id=f"{ONE}/{name}", title=name, verdict="passed", points=worth, max_points=worth)
+        for name, worth in {"addresses": 2, "names": points}.items()
+    ]
+    report = SimpleNamespace(chapter=lambda _: Chapter(name=ONE, checks=checks))
+    monkeypatch.setattr(checking.client, "grade", lambda *_, **__: report)
+    assert GRADE(ONE, replace(exercises.find("hosts"), checks=(f"{ONE}/names",))).score == score
