@@ -298,12 +298,14 @@ def _crash(victim: Node, patience: str | float) -> Rows:
         if not before:
             raise StudentError("the primary acknowledges rows before the fault", "it does not")
         try:
-            _steps.say(f"cutting the replication for {BEHIND} s, then the power of {victim.name}")
+            _steps.say("cutting the replication")
             with dropped(victim, replication):
                 cut = time.monotonic()
                 Event().wait(BEHIND)
+                _steps.say(f"cutting the power of {victim.name}")
                 victim.power_off()
             off = time.monotonic()
+            _steps.tell(_steps.Step("now", "waiting for the fencing, and for a promotion"))
             if later := _acknowledged(client, 50, since=off, within="failover"):
                 _steps.say(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
         finally:

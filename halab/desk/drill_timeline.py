@@ -112,7 +112,7 @@ def _draw(history: History, width: int) -> Figure:
     left = max(map(text_width, lanes), default=0) + 14
     inner = width - left - RIGHT
     end = max([history.end, *(at for at, _ in history.marks)]) or 1.0
-    marks = [mark for mark in _marks(history) if mark.at <= end]
+    marks = [_fitted(mark, inner - 8) for mark in _marks(history) if mark.at <= end]
     rows = stack([(mark.at * inner / end, text_width(mark.text) + 8) for mark in marks], inner)
     height = LANE * (len(lanes) + 0.4) + ROW * max(rows, default=0)
     figure, axes = plot_area(width, height, left, _key(history, terms))
@@ -240,6 +240,15 @@ def _marks(history: History) -> list[Mark]:
     marks = [Mark(at, text, INK, "--") for at, text in history.marks]
     marks += [Mark(first[kind], text, OFF, ":") for kind, text in EVENTS.items() if kind in first]
     return sorted(marks)
+
+
+def _fitted(mark: Mark, width: float) -> Mark:
+    """The mark with as many of its words as fit into `width` pixels."""
+    words, text = mark.text.split(), mark.text
+    while len(words) > 1 and text_width(text) > width:
+        words.pop()
+        text = f"{' '.join(words)} …"
+    return mark._replace(text=text)
 
 
 def stack(labels: list[tuple[float, float]], width: float) -> list[int]:

@@ -104,6 +104,13 @@ def test_no_label_covers_another(history: History, end: float) -> None:
         assert not faults(figure)
 
 
+def test_a_long_label_loses_its_end_and_stays_in_the_picture(history: History) -> None:
+    history.marks = [(0.5, "cutting the replication for 2 s, then the power of pacemaker02")]
+    picture = figures.timeline(history)
+    assert not faults(picture.narrow)
+    assert "pacemaker02" in next(one for one in words(picture.wide) if one.startswith("cutting"))
+
+
 def test_labels_stand_above_those_that_they_touch_on_their_right() -> None:
     assert drill_timeline.stack([], 100) == []
     assert drill_timeline.stack([(0, 30), (40, 30)], 100) == [1, 1]
