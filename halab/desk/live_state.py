@@ -5,8 +5,10 @@ cannot be observed is unknown, never none. A node that hangs does not delay the 
 """
 
 import time
+from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from ipaddress import ip_address
 from threading import Lock
 from typing import Any
@@ -51,10 +53,10 @@ class NodeView:
 NEVER = NodeView(at=float("-inf"))
 
 
-def observe(node: Node) -> NodeView:
+def observe(node: Node, heard: Callable[[], None] = lambda: None) -> NodeView:
     """Observe a node from outside, then ask the node itself.
 
-    A node that does not answer raises nothing.
+    A node that does not answer raises nothing. `heard` is called after each of its first answers.
     """
     try:
         power = node.state
@@ -68,8 +70,11 @@ def observe(node: Node) -> NodeView:
     configured: tuple[str, ...] = ()
     try:
         members = tuple(corosync.joined(node))
+        heard()
         quorate = corosync.quorate(node)
+        heard()
         status = pacemaker.status(node)
+        heard()
         if status.resources:
             configured = _configured(pacemaker.cib(node))
     except HalabError:  # no answer, or the cluster does not run there: what is missing stays None
@@ -91,6 +96,7 @@ class Poller:
         self._views = {node.name: NEVER for node in lab}
         self._polls: dict[str, Future[NodeView]] = {}
         self._asked = time.monotonic()
+        self._heard: dict[str, float] = {}
         self._pool = ThreadPoolExecutor(len(lab.nodes))
         self._lock = Lock()
 
@@ -104,15 +110,23 @@ class Poller:
             self._asked = time.monotonic()
             for node in self.lab:
                 if node.name not in self._polls:
-                    self._polls[node.name] = self._pool.submit(observe, node)
+                    heard = partial(self._hear, node.name)
+                    self._polls[node.name] = self._pool.submit(observe, node, heard)
             deadline = time.monotonic() + WAIT
             for name, poll in list(self._polls.items()):
                 try:
                     self._views[name] = poll.result(max(deadline - time.monotonic(), 0))
                 except TimeoutError:
+                    # On a busy machine a poll is long, but its node is not silent.
+                    if (view := self._views[name]) is not NEVER:
+                        at = max(view.at, self._heard.get(name, view.at))
+                        self._views[name] = replace(view, at=at)
                     continue
                 del self._polls[name]
             return picture(self.lab, dict(self._views), time.monotonic())
+
+    def _hear(self, name: str) -> None:
+        self._heard[name] = time.monotonic()
 
 
 def picture(lab: Lab, views: dict[str, NodeView], now: float) -> dict:

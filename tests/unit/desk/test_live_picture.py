@@ -38,7 +38,7 @@ def uds(tmp_path: Path) -> str:
 @pytest.fixture
 def page(lab: Lab, uds: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[httpx.Client]:
     """A client of the picture's server."""
-    monkeypatch.setattr(live_state, "observe", lambda node: NodeView("shut off", Sight.NOT_HELD))
+    monkeypatch.setattr(live_state, "observe", lambda *_: NodeView("shut off", Sight.NOT_HELD))
     with live_picture.PictureServer(uds, live_picture.PictureHandler) as server:
         server.poller = live_picture.Poller(lab)
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
