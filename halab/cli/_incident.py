@@ -12,6 +12,7 @@ import click
 
 from halab.cli import _reference_lab
 from halab.cli.lab_host_entry import _run_and_publish, only_run, printer, rerun_inside, started_host
+from halab.core import _messages, _steps
 from halab.core.errors import UsageError
 from halab.course import _clusters, _texts
 from halab.desk._narration import narrated
@@ -19,6 +20,10 @@ from halab.host import _saved
 from halab.host.broker import Client, read_answer
 from halab.lab import _incident_record as record
 from halab.lab.lab import Lab, current
+
+ADVICE = """Find the cause, and repair it. Then run `halab incident check`.
+
+If you are stuck, run `halab incident hint`."""
 
 stay = click.option("--stay", is_flag=True, help="keep the incident's cluster, not your own")
 
@@ -143,9 +148,8 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         except BaseException:
             line("the incident has not begun; `halab incident leave` brings your own cluster back")
             raise
-    _show(_texts.titled(text))
-    line("Find the cause, and repair it. Then run `halab incident check`.")
-    line("If you are stuck, run `halab incident hint`.")
+    advice = _messages.with_functions(ADVICE) if _texts.FOR_CELL in os.environ else ADVICE
+    _show(_texts.titled(f"{text}\n\n{advice}"))
     return 0
 
 
@@ -188,7 +192,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
             click.echo(f"Your last check said:\n{attempt.result.verdicts}\n")
             click.echo("getting the details; nodes crash only if halab sees a change since then")
         elif attempt:
-            click.echo("checking; if the service is back, nodes crash for about two minutes")
+            _steps.say("checking; if the service is back, nodes crash, which takes minutes")
         found = record.attempts(lab.settings.paths)
         if found and found[-1].state == "solved" and _clusters.in_practice(lab):
             click.echo(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")

@@ -73,4 +73,6 @@ def _run(*words: str) -> None:
     if status := _halab("incident", *words):
         kinds = {kind.exit_code: kind for kind in (StudentError, UsageError)}
         message = f"`halab incident {words[0]}` did not succeed; the lines above say why"
+        if words[0] == "check" and status == StudentError.exit_code:
+            message = "the incident stays open; the lines above say what the check has seen"
         raise kinds.get(status, LabError)(message)
