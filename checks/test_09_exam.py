@@ -42,7 +42,7 @@ def item(number: int, points: int, *needs: str) -> pytest.MarkDecorator:
     return pytest.mark.check(
         points=points,
         needs=needs,
-        hint=f"read item {number} of your specification again",
+        hint=f"compare your cluster with each sentence of item {number}",
         more="an exam has no further hints",
         read="your specification",
     )

@@ -29,7 +29,7 @@ from halab.core.command import python
 from halab.core.errors import UsageError
 from halab.core.files import full_path, write_text
 from halab.core.locks import only_one
-from halab.course import _clusters
+from halab.course import _clusters, _texts
 from halab.desk._narration import narrated
 from halab.host import student_side
 from halab.lab.lab import current
@@ -384,7 +384,8 @@ def restore(number: int | None) -> int:
 
 def _mention_kernels(lab: Lab) -> None:
     if jupyterlab_open(lab):
-        screen.print("restart the kernels of your open notebooks: they still know the old nodes")
+        which = "other" if _texts.FOR_CELL in os.environ else "open"
+        screen.print(f"restart the kernels of your {which} notebooks: they know the old nodes")
 
 
 @click.command()

@@ -156,7 +156,8 @@ def _key(history: History, terms: dict[str, float]) -> dict[str, Artist | tuple[
     page = Line2D([], [], color=TEXT if history.watched else SERIES[0], marker="|", ls="")
     key[f"a {history.answer}"] = (holds, page) if history.watched else page
     if history.outages:
-        key[f"no {history.answer} for {history.longest:.1f} s"] = Patch(**GONE)
+        most = "up to " if len(history.outages) > 1 else ""
+        key[f"no {history.answer} for {most}{history.longest:.1f} s"] = Patch(**GONE)
     if history.watched and history.doubles:
         key[f"two holders for {history.double_seconds:.1f} s"] = Patch(color=BAD)
     if any(one.unknown for one in history.observations):
