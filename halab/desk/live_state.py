@@ -117,13 +117,18 @@ class Poller:
                 try:
                     self._views[name] = poll.result(max(deadline - time.monotonic(), 0))
                 except TimeoutError:
-                    # On a busy machine a poll is long, but its node is not silent.
-                    if (view := self._views[name]) is not NEVER:
-                        at = max(view.at, self._heard.get(name, view.at))
-                        self._views[name] = replace(view, at=at)
                     continue
                 del self._polls[name]
-            return picture(self.lab, dict(self._views), time.monotonic())
+            now = time.monotonic()
+            return picture(self.lab, {name: self._view(name, now) for name in self._views}, now)
+
+    def _view(self, name: str, now: float) -> NodeView:
+        """A node whose long poll gets answers is not silent. But its addresses may have moved."""
+        view = self._views[name]
+        if view is NEVER or now - view.at <= OLD:
+            return view
+        at = max(view.at, self._heard.get(name, view.at))
+        return replace(view, at=at, sight=Sight.UNKNOWN, further=())
 
     def _hear(self, name: str) -> None:
         self._heard[name] = time.monotonic()

@@ -14,7 +14,6 @@ import threading
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
-from itertools import count
 
 from halab.core import _steps
 from halab.core.errors import HalabError, LabError
@@ -66,14 +65,12 @@ def main() -> None:
 
 
 def _serve(answer: Callable[[], Answer], *, of_checks: bool = False) -> None:
-    """Send the steps of some work, then its answer. Without `of_checks`, only count checks."""
-    write, done = _steps.writer(sys.stdout), count(1)
+    """Send the steps of some work, then its answer. `of_checks`: also the steps of checks."""
+    write = _steps.writer(sys.stdout)
 
     def relay(step: _steps.Step) -> None:
         if of_checks or not step.of_check:
             write(step)
-        elif step.kind == "verdict":
-            write(_steps.Step("now", f"running the checks: {next(done)} done"))
 
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a caller may ignore it (nohup(1))
     threading.Thread(target=_interrupt_without_client, daemon=True).start()

@@ -184,7 +184,9 @@ def test_a_slow_node_is_not_silent_while_it_answers(lab, monkeypatch):
     monkeypatch.setattr(live_state, "WAIT", 0)
     poller.now()
     assert answered.wait(30)
-    assert [node["silent"] is None for node in poller.now()["nodes"]] == [True, False, False]
+    shown = poller.now()
+    assert [node["silent"] is None for node in shown["nodes"]] == [True, False, False]
+    assert "pacemaker01" in shown["unobserved"]
     freed.set()
 
 

@@ -75,18 +75,17 @@ def test_held_back_check_tells_no_more_than_the_report(
 
 
 @pytest.mark.parametrize(
-    ("options", "last"),
-    [("", "running the checks: 1 done"), ("of_checks=True", "failed: the cause")],
+    ("options", "kinds"), [("", ["step"]), ("of_checks=True", ["step", "verdict"])]
 )
 def test_service_relays_steps_of_checks_only_if_asked(
-    options: str, last: str, heard: list[Step]
+    options: str, kinds: list[str], heard: list[Step]
 ) -> None:
     argv = [sys.executable, "-c", SERVICE.format(options=options)]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as service:
         assert service.stdout
         assert read_answer(service.stdout, "incident") == "done"
         service.wait()
-    assert [step.text for step in heard] == ["crashing pacemaker01", last]
+    assert [step.kind for step in heard] == kinds
 
 
 def test_any_text_arrives_and_half_a_line_is_dropped(heard: list[Step]) -> None:
