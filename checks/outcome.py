@@ -8,10 +8,11 @@ import hashlib
 import os
 import re
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
+from itertools import count
 from typing import NamedTuple
 
 import story
@@ -336,9 +337,25 @@ def _quiet_checks(after: str) -> list[Check]:
             whole.append(record.name)
         else:
             some += [f"{record.name}/{name}" for name in record.incident.checks]
-    with ThreadPoolExecutor(1) as beside:  # they only read, and often wait for a node
+    with _counted(), ThreadPoolExecutor(1) as beside:  # they only read, and often wait for a node
         others = beside.submit(_run_only, some)
         return _run(whole) + others.result()
+
+
+@contextmanager
+def _counted() -> Iterator[None]:
+    """Say how many checks are done. Their titles and verdicts could give the cause away."""
+    done = count(1)
+
+    def tell(step: _steps.Step) -> None:
+        if step.kind == "verdict":
+            _steps.tell(_steps.Step("now", f"running the checks: {next(done)} done"))
+
+    try:
+        with _steps.listening(tell):
+            yield
+    finally:
+        _steps.tell(_steps.Step("now", "working"))
 
 
 def _run_only(ids: list[str]) -> list[Check]:

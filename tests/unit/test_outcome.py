@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from halab.cluster.pacemaker import Status
-from halab.core import _course
+from halab.core import _course, _steps
 from halab.core.command import quote
 from halab.core.errors import HalabError, LabError
 from halab.core.paths import CHECKS
@@ -474,3 +474,17 @@ def test_a_long_line_keeps_its_start_and_the_match(lab):
     (line,) = outcome.logged(lab, "ne+dle")
     assert line.startswith("start") and "needle" in line and len(line) < 300
     assert set(line.split()) == {"start", "before", "needle", "after", "…"}
+
+
+def test_the_quiet_checks_are_counted_but_not_named(monkeypatch):
+    def run(names, only=()):
+        _steps.tell(_steps.Step("verdict", "failed: the cause", of_check=True))
+        return []
+
+    monkeypatch.setattr(outcome, "_run", run)
+    heard = []
+    with _steps.listening(heard.append):
+        outcome._quiet_checks(BASIC)
+    *counts, last = [step.text for step in heard if step.kind == "now"]
+    assert sorted(counts) == ["running the checks: 1 done", "running the checks: 2 done"]
+    assert last == "working"
