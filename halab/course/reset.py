@@ -77,10 +77,14 @@ def _note_cell(chapter: str, done: int, cells: int) -> None:
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
     """Restore the disks that were kept at the end of `chapter`. False if they are of no use."""
     line(f"the end of {chapter}, from kept disks …")
-    try:
-        checkpoints.restore(lab, chapters.up_to(chapter), line)
-    except HalabError as error:
-        line(f"the kept disks failed, so the chapters run again: {error.one_line}")
-        lab.down()
-        return False
-    return True
+    # On a busy machine one boot may go wrong. A second one costs far less than the chapters.
+    for _ in range(2):
+        try:
+            checkpoints.restore(lab, chapters.up_to(chapter), line)
+            return True
+        except HalabError as error:
+            reason = error.one_line
+            _steps.say(f"this boot failed: {reason}")  # an incident's start shows only steps
+            lab.down()
+    line(f"the kept disks failed twice, so the chapters run again: {reason}")
+    return False

@@ -8,8 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from halab.cli import _incident, course_commands
-from halab.core import _course
+from halab.core import _course, _steps
 from halab.core.command import Result
+from halab.core.errors import LabError
 from halab.core.locks import only_one
 from halab.core.paths import CHECKS
 from halab.course import _resume, begin, chain, checkpoints, incident, prerequisites, reset
@@ -315,3 +316,20 @@ def test_halabs_clusters_give_way_when_the_copies_get_too_large(engine, monkeypa
     work(engine, "too much")
     assert halab("run").exit_code == 3
     assert (disks(engine), kept(engine)) == (["too much"] * 3, ["mine", "more"])
+
+
+@pytest.mark.parametrize(("failures", "restored"), [(0, True), (1, True), (2, False)])
+def test_kept_disks_boot_a_second_time_before_the_chapters_run(monkeypatch, failures, restored):
+    boots, ended, heard = [], [], []
+
+    def boot(*_):
+        boots.append(len(ended))
+        if len(boots) <= failures:
+            raise LabError("a node is late")
+
+    monkeypatch.setattr(checkpoints, "restore", boot)
+    lab = SimpleNamespace(down=lambda: ended.append(True))
+    with _steps.listening(heard.append):
+        assert reset._restore(lab, "07-fencing", lambda text: None) == restored
+    assert boots == [0, 1][: failures + 1]
+    assert ["a node is late" in step.text for step in heard] == [True] * failures
