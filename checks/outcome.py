@@ -69,6 +69,7 @@ def prepare(lab: Lab, after: str, active: Node) -> None:
         resource = _course.with_service().service[-1]
         active.check_output(MOVE, resource, active.name, resource)
         until.held(lab, by=active)
+    active.run("stonith_admin --cleanup --history '*'")  # a slow boot may have cost a fence
     lab.each(lambda node: node.check_output(f"{NO_CORES}; {EMPTY_LOGS}"))
 
 
@@ -330,7 +331,7 @@ def _findings(after: str) -> str:
 
 def _quiet_checks(after: str) -> list[Check]:
     """Run the checks that change nothing, of all chapters that lead to this one."""
-    _steps.say("running the checks of the chapters that break nothing")
+    _steps.say("running the earlier chapters' checks, without their drills")
     whole, some = [], []
     for record in chapters._way_to(after):
         if record.incident.checks == "all":

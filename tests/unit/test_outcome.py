@@ -438,6 +438,7 @@ def test_an_incident_begins_on_the_drawn_node_with_empty_logs(
     monkeypatch.setattr(outcome.until, "held", lambda lab, by=None: lab.holds)
     outcome.prepare(lab, after, lab[number])
     assert any("--move" in command for command in lab[number].commands) == moves
+    assert "stonith_admin --cleanup --history '*'" in lab[number].commands
     for node in lab:
         assert "--vacuum-time" in node.commands[-1]
         subprocess.run(["bash", "-n"], input="\n".join(node.commands), text=True, check=True)
