@@ -185,7 +185,7 @@ def hint(lab: Lab) -> None:
 @stay
 @inside
 def check(lab: Lab, explain: bool, stay: bool) -> None:
-    """Test your repair. This crashes each node once, and takes a minute or two."""
+    """Test your repair. This crashes each node once, and takes a few minutes."""
     with _alone(lab):
         attempt = record.current(lab.settings.paths)
         if attempt and attempt.result and explain:
