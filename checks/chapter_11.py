@@ -114,7 +114,7 @@ def restart_each(
     with Probe(lab, timeout=PATIENCE) as probe:
         probe.mark("first stop")
         for node in lab:
-            _steps.say(f"restarting Apache on {node.name}, while a client sends requests")
+            _steps.say(f"{node.name} restarts Apache, while a client sends requests")
             with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
                 if not happens(partial(_is_closed, node), "resource", every=OFTEN):
                     expected = f"after a ban, the cluster stops Apache on {node.name}"

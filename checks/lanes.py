@@ -8,7 +8,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
 from halab.core.errors import StudentError
-from halab.desk.colours import INK, SERIES
+from halab.desk.colours import BAD, INK, SERIES
 from halab.desk.picture import Picture, plot_area
 
 #: The height of a lane with its title, in pixels.
@@ -43,7 +43,10 @@ def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) ->
     figure, axes = plot_area(width, HEIGHT * len(lanes), 10, key)
     for row, lane in enumerate(lanes):
         for start, end, state in stretches(lane.events):
-            axes.barh(row + 0.65, end - start, 0.45, start, color=colours[state], lw=0)
+            colour = colours[state]
+            (bar,) = axes.barh(row + 0.65, end - start, 0.45, start, color=colour, lw=0)
+            if colour == BAD:  # one failed request is thinner than a pixel
+                bar.set(edgecolor=BAD, linewidth=0.75, zorder=1.5)
         axes.plot([0, 0], [row + 0.38, row + 0.92], color=INK, lw=1.5)
         axes.text(0, row + 0.33, lane.title, transform=axes.get_yaxis_transform())
     axes.set(ylim=(len(lanes), 0), yticks=[], xlabel=f"seconds since {fault}")

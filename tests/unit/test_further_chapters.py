@@ -4,7 +4,9 @@ import random
 from itertools import pairwise
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
+from matplotlib.backends.backend_agg import FigureCanvasAgg
 
 from halab.core import _course
 from halab.core.errors import HostDown, UsageError
@@ -97,3 +99,14 @@ def test_any_one_standby_may_confirm(setting):
 @pytest.mark.parametrize("setting", ["", "a", "2 (*)", "ANY 2 (a, b)", "FIRST 1 (a, c)"])
 def test_a_setting_without_a_standby_or_without_a_spare_one_has_a_flaw(setting):
     assert database.flaw_of(setting, ["a", "b"])
+
+
+def test_one_failed_request_among_many_shows_in_red():
+    events = [(k / 20, "failed" if k == 400 else "a page") for k in range(900)]
+    colours = {"a page": lanes.WELL, "failed": lanes.BAD}
+    figure = lanes.picture("", [lanes.Lane("", events)], colours, "").narrow
+    canvas = FigureCanvasAgg(figure)
+    canvas.draw()
+    x, y = figure.axes[0].transData.transform((20, 0.65))
+    row = np.asarray(canvas.buffer_rgba())[-round(y), round(x) - 2 : round(x) + 3]
+    assert any(red > 150 > blue for red, _, blue, _ in row)
