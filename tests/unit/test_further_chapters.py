@@ -4,7 +4,6 @@ import random
 from itertools import pairwise
 from types import SimpleNamespace
 
-import numpy as np
 import pytest
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 
@@ -108,5 +107,5 @@ def test_one_failed_request_among_many_shows_in_red():
     canvas = FigureCanvasAgg(figure)
     canvas.draw()
     x, y = figure.axes[0].transData.transform((20, 0.65))
-    row = np.asarray(canvas.buffer_rgba())[-round(y), round(x) - 2 : round(x) + 3]
+    row = canvas.buffer_rgba().tolist()[-round(y)][round(x) - 2 : round(x) + 3]
     assert any(red > 150 > blue for red, _, blue, _ in row)

@@ -78,7 +78,8 @@ def test_machines_of_an_inventory_lose_their_cluster_and_are_not_made_anew(lab: 
 def test_the_chapters_run_again_if_the_kept_disks_fail(lab: Any) -> None:
     lab.there, lab.damaged = 2, True
     reset.reset_to(lab, "03", print)
-    assert lab.done == ["down", "restore 02-corosync", "down", "run 01-environment 02-corosync"]
+    boots = ["restore 02-corosync", "down"] * 2
+    assert lab.done == ["down", *boots, "run 01-environment 02-corosync"]
 
 
 def test_a_replay_that_falls_short_is_a_lab_error(lab: Any) -> None:
