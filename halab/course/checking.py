@@ -138,7 +138,9 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     graded = report.chapter(chapter)
     if exercise:
         own = [check.max_points for check in graded.checks if check.id in exercise.checks]
-        graded._scored = exercise.kind != "diagnose" and any(own)
+        # An optional exercise borrows the checks of others. Only an incident has points of its own.
+        practice = exercise.optional and exercise.kind != "incident"
+        graded._scored = any(own) and not practice and exercise.kind != "diagnose"
     display(graded)
     if graded.exit_code == 3:
         raise LabError(

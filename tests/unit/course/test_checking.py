@@ -125,3 +125,16 @@ def test_an_exercise_without_points_shows_none_of_the_checks_it_needs(monkeypatc
     report = SimpleNamespace(chapter=lambda _: Chapter(name=ONE, checks=checks))
     monkeypatch.setattr(checking.client, "grade", lambda *_, **__: report)
     assert GRADE(ONE, replace(exercises.find("hosts"), checks=(f"{ONE}/names",))).score == score
+
+
+@pytest.mark.parametrize("name", [one.name for one in exercises.known().values() if one.optional])
+def test_of_the_optional_exercises_only_incidents_show_points(monkeypatch, name):
+    exercise = exercises.find(name)
+    checks = [
+        Check(id=one, title=one, verdict="passed", points=2, max_points=2)
+        for one in exercise.checks
+    ]
+    graded = Chapter(name=exercise.chapter, checks=checks)
+    report = SimpleNamespace(chapter=lambda _: graded)
+    monkeypatch.setattr(checking.client, "grade", lambda *_, **__: report)
+    assert ("points" in GRADE(exercise.chapter, exercise).score) == (exercise.kind == "incident")
