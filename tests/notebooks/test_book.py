@@ -178,6 +178,23 @@ def test_each_answer_is_folded_with_its_output_and_its_tabs(site):
         assert "pcs resource create ClusterIP" in fold.inner_text()
 
 
+@pytest.mark.parametrize(
+    ("name", "answer"),
+    [
+        ("02-corosync", "crypto_cipher: aes256"),
+        ("05-apache", "primitive WebSite apache"),
+        ("10-operations", "not_defined pingd or pingd lt 1"),
+    ],
+)
+def test_a_later_listing_does_not_show_an_answer(site, name, answer):
+    with chromium() as browser:
+        page = browser.new_page()
+        page.goto(f"file://{site}/notebooks/{name}.html")
+        outputs = page.locator("div.cell_output", has_text=answer)
+        assert outputs.count()
+        assert not any(outputs.evaluate_all("all => all.map(one => one.checkVisibility())"))
+
+
 def test_the_solutions_of_the_exam_and_of_the_drawn_incidents_are_left_out(site, pages):
     for exercise in exercises.known().values():
         if exercise.kind in ("exam", "incident"):
