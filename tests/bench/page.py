@@ -56,8 +56,6 @@ exercise's cell, as if the student had left it blank. *Right* is the check after
 
 {verdicts}
 
-A chapter that the table lacks has not been measured.
-
 In chapter 08, these checks only read the result of an incident's own check. In chapter 09, they
 cover the items that need no drill.
 
