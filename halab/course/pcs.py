@@ -84,9 +84,10 @@ def find(command: str) -> Pair:
     raise LookupError(f"no chapter's record has a form for `{command}`")
 
 
-def _vagueness(pair: Pair) -> int:
-    """How many placeholders of a form stand for any word."""
-    return sum(place.strip("…") not in _names() for place in PLACE.findall(pair.crm))
+def _vagueness(pair: Pair) -> tuple[int, int]:
+    """How many placeholders of a form stand for any word; then, how little else the form has."""
+    free = sum(place.strip("…") not in _names() for place in PLACE.findall(pair.crm))
+    return free, -len(PLACE.sub("", pair.crm))
 
 
 def commands(source: str) -> list[str]:
