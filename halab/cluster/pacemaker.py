@@ -8,6 +8,7 @@ outside.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -247,11 +248,25 @@ def controller(node: Shell, seen: Status | None = None) -> str:
     """
     if seen is None:
         seen = status(node)
-    answer = node.run("crmadmin --output-as=xml --status %s", seen.dc or "", timeout=20)
+    state = _controller_of(node, seen.dc or "")
+    # After a partition, the old DC may write its id into the CIB later than the new one does.
+    if state == "S_NOT_DC" and (dc := _elected(node)):
+        return _controller_of(node, dc)
+    return state
+
+
+def _controller_of(node: Shell, name: str) -> str:
+    answer = node.run("crmadmin --output-as=xml --status %s", name, timeout=20)
     found = result(answer.stdout).find("crmd")
-    if found is None:
-        return ""
-    return found.get("state", "")
+    return "" if found is None else found.get("state", "")
+
+
+def _elected(node: Shell) -> str:
+    """The DC that the controllers know; empty during an election, when nobody answers."""
+    with suppress(StudentError):
+        answer = node.run("timeout 5 crmadmin --output-as=xml --dc_lookup", timeout=20)
+        return "".join(_values(result(answer.stdout), "dc/@node_name"))
+    return ""
 
 
 def idle(node: Shell) -> bool:

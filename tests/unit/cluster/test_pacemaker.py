@@ -280,7 +280,7 @@ class Controller:
             self.name,
             command,
             0,
-            self.answer if command.startswith("crmadmin") else self.status,
+            self.answer if "crmadmin" in command else self.status,
             "",
         )
 
@@ -314,6 +314,25 @@ def test_the_cluster_is_idle_when_the_dcs_controller_is_and_only_then(captured: 
         False,
     ]
     assert [node.asked for node in nodes] == [["pacemaker01"]] * len(states)
+
+
+#: What crmadmin of pacemaker 3.0.0 has printed.
+ELECTED = """<pacemaker-result api-version="2.38" request="crmadmin --output-as=xml --dc_lookup">
+  <dc node_name="pacemaker02"/>
+  <status code="0" message="OK"/>
+</pacemaker-result>"""
+
+
+@pytest.mark.parametrize(("lookup", "state"), [(ELECTED, "S_IDLE"), ("", "S_NOT_DC")])
+def test_the_elected_dc_counts_if_the_cib_still_names_the_old_one(captured, lookup, state):
+    class AfterAPartition(Controller):
+        def run(self, command, *args, timeout):
+            self.answer = controller("S_IDLE" if args == ("pacemaker02",) else "S_NOT_DC")
+            if "--dc_lookup" in command:
+                self.answer = lookup
+            return super().run(command, *args, timeout=timeout)
+
+    assert pacemaker.controller(AfterAPartition(captured("crm_mon.xml"), "")) == state
 
 
 def test_an_answer_without_a_controller_is_not_idle(captured: Read) -> None:
