@@ -46,7 +46,8 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
     """
     graded = _grade(chapter, exercise)
     name = exercise.name
-    other = _cause(exercise, graded)
+    # The fault of a diagnosis may fail the check of any earlier exercise, whose cell is right.
+    other = None if exercise.kind == "diagnose" else _cause(exercise, graded)
     if other and not _is_later(other, exercise):
         raise FellShort(
             f'the exercise "{name}" cannot be checked before "{other.name}" is right',

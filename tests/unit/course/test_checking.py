@@ -44,6 +44,15 @@ def test_an_exercise_that_depends_on_a_broken_one_names_it(verdicts: dict[str, s
     assert "halab.solution" not in str(caught.value) and not tried("hosts")
 
 
+def test_a_diagnosis_does_not_blame_the_exercise_that_its_fault_has_broken(verdicts, monkeypatch):
+    diagnosis = replace(exercises.find("hosts"), kind="diagnose")
+    monkeypatch.setattr(exercises, "find", lambda name: diagnosis)
+    verdicts |= {"addresses": "failed", "names": "skipped"}
+    with pytest.raises(FellShort, match='"hosts" is not right yet') as caught:
+        checking.check(ONE, only="hosts")
+    assert "interfaces" not in str(caught.value) and tried("hosts")
+
+
 def test_an_exercise_on_which_the_broken_one_depends_may_be_wrong_itself(
     verdicts: dict[str, str],
 ) -> None:
