@@ -15,6 +15,9 @@ cibadmin --delete-all --force --xpath %s > /dev/null; timeout 20 %s"""
 WITHOUT_QUORUM = """CIB=$(mktemp); trap 'rm -f $CIB*' EXIT
 cibadmin --query | sed 's/have-quorum="[^"]*"/have-quorum="0"/' > $CIB
 CIB_file=$CIB timeout 20 %s"""
+#: The same for a whole copy, in a network namespace in which no daemon answers. Takes the program.
+WITHOUT_DAEMONS = """CIB=$(mktemp); trap 'rm -f $CIB*' EXIT; cibadmin --query > $CIB
+CIB_file=$CIB unshare --net timeout 20 %s"""
 PLUGINS = "Monitoring Plugins Development Guidelines, Plugin Return Codes; crm_mon(8)"
 
 
@@ -35,6 +38,12 @@ def require_quorum_alarm(node: Node, program: str) -> None:
         return  # it may ask the running cluster, which has quorum
     done = node.run(WITHOUT_QUORUM, program)
     require_answer(program, (done.status, done.stdout), 2, "without quorum")
+
+
+def require_corosync_alarm(node: Node, program: str) -> None:
+    """Raise Mismatch unless a program raises the alarm when corosync does not answer."""
+    done = node.run(WITHOUT_DAEMONS, program)
+    require_answer(program, (done.status, done.stdout), 2, "when corosync does not answer")
 
 
 def require_answer(program: str, answer: tuple[int, str], want: int, case: str) -> None:

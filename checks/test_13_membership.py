@@ -340,3 +340,4 @@ def test_link_alarm(lab: Lab, alarmed: list[tuple[int, str]]) -> None:
         first, program, 2, "when Apache is stopped", "//lrm_resource[@id='WebSite']"
     )
     daily_work.require_quorum_alarm(first, program)
+    daily_work.require_corosync_alarm(first, program)

@@ -308,3 +308,10 @@ def an_alarm_that_ignores_quorum(lab):
     """The program for the monitoring is content with any status."""
     with edited([lab[1]], chapter().CHECK_CLUSTER, 's/with_quorum="true"/with_quorum=/'):
         yield
+
+
+@mutant("", warns="13/link_alarm")
+def an_alarm_that_takes_silence_for_health(lab):
+    """The program for the monitoring says OK when `corosync-cfgtool` fails."""
+    with edited([lab[1]], chapter().CHECK_CLUSTER, "/^links=/s/ ||.*//"):
+        yield
