@@ -32,7 +32,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
 	$(COURSE) lab $(if $(PORT),--port $(PORT))
 
-run: $(SETUP) ## run and grade chapters 01 to 07 without a person (TO=05: up to chapter 05; TO=13: the later ones too; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
+run: $(SETUP) ## run and grade chapters 01 to 07 without a person (TO=05: up to chapter 05; TO=14: the later ones too; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
 	$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
 
 check: ## grade the lab as it is now
@@ -142,7 +142,7 @@ incidents: setup ## prove each incident: its symptom shows, its check fails, and
 exam: setup ## grade solutions of the exam with crm and with pcs on three draws, and solutions for other tasks
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_exam.py -m slow
 
-further: setup ## grade our answers to chapters 10 to 13 as hand-ins, with crm and with pcs
+further: setup ## grade our answers to chapters 10 to 14 as hand-ins, with crm and with pcs
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_further.py -m slow
 
 real-servers: setup ## type what each chapter says under "On real servers" over plain SSH, and grade the result (CHAPTER=12: only this one)
@@ -185,7 +185,7 @@ bench-profile: ## show which programs use the processors while halab works (take
 lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
 	$(PY) .ci/lock.py $(OPTIONS)
 
-record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=13: the later ones too)
+record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=14: the later ones too)
 	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m tools.record_outputs
 

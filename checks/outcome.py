@@ -294,7 +294,7 @@ def _sacrificed_on(node: Node, demands: AfterIncident, resources: list[str]) -> 
     device = cib.find(".//primitive[@class='stonith']")
     names = [one.get("id") for one in cib.iterfind("./configuration//primitive")]
     votes = corosync.needed(node)
-    majority = len(node.lab.nodes) // 2 + 1
+    majority = 1 if demands.two_node else len(node.lab.nodes) // 2 + 1
     signs = {
         "fencing is off": demands.fencing and fencing.lower() in NO,
         "no fence device is left": demands.fencing and device is None,

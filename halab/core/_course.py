@@ -37,6 +37,10 @@ class Form(BaseModel):
     note: str = ""
 
 
+#: A teacher's first chapter starts from this one by default, whichever chapters we add.
+_BEFORE_A_TEACHERS = "13-membership"
+
+
 class AfterIncident(BaseModel):
     """What must hold when an incident is solved. docs/incidents.md explains each field."""
 
@@ -47,6 +51,7 @@ class AfterIncident(BaseModel):
     resources: tuple[Word, ...] = ()
     units: tuple[Word, ...] = ()
     fencing: bool = False
+    two_node: bool = False
 
 
 class Record(BaseModel):
@@ -124,7 +129,10 @@ def read(*folders: Path) -> dict[str, Record]:
             raise UsageError(message, fix="give your chapter a free number, such as 50")
         path = notebook.with_suffix(".toml")
         text = path.read_bytes() if path.exists() else b""
-        record = _parse(path, text, previous, optional=notebook.parent != folders[0])
+        own = notebook.parent != folders[0]
+        if own and previous and found[previous].folder == folders[0]:
+            previous = min(previous, _BEFORE_A_TEACHERS)
+        record = _parse(path, text, previous, optional=own)
         if record.after and record.after not in found:
             message = f"{path}: after: {record.after} is no earlier chapter"
             raise UsageError(message, fix=f"name one of {', '.join(found)}")

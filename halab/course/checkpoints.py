@@ -164,7 +164,8 @@ def _renew(lab: Lab, path: str) -> bytes:
     length = lab.nodes[0].run("stat --format=%%s %s", path).stdout
     key = secrets.token_bytes(int(length or 0))
     if key:
-        lab.each(lambda node: node.check_output("cat > %s", path, input=key))
+        write = "if test -e %s; then cat > %s; else cat > /dev/null; fi"  # not all are members
+        lab.each(lambda node: node.check_output(write, path, path, input=key))
     return key
 
 

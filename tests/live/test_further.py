@@ -1,4 +1,4 @@
-"""`make further`: `halab grade` gives chapters 10 to 13 full points, with crm and with pcs."""
+"""`make further`: `halab grade` gives chapters 10 to 14 full points, with crm and with pcs."""
 
 import json
 import os
@@ -12,7 +12,7 @@ from halab.course.variant import Variant
 from tests.incidents.__main__ import expect, halab
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]
-NAMES = [name for name in chapters.names() if "10" <= name < "14"]
+NAMES = [name for name in chapters.names() if "10" <= name < "15"]
 #: Stands for crm's `--wait`, which not every pcs command has.
 WAIT = "\ncrm_resource --wait"
 
@@ -40,8 +40,11 @@ def hand_in(name, tool):
     return notebook
 
 
-@pytest.mark.parametrize("tool", ["crm", "pcs"])
-@pytest.mark.parametrize("name", NAMES)
+#: Chapter 14 has only pcs.
+CASES = [(name, tool) for name in NAMES for tool in ("crm", "pcs") if name < "14" or tool == "pcs"]
+
+
+@pytest.mark.parametrize(("name", "tool"), CASES)
 def test_our_answers_get_full_points(name, tool, tmp_path):
     (tmp_path / "in" / "ada").mkdir(parents=True)
     nbformat.write(hand_in(name, tool), tmp_path / "in" / "ada" / f"{name}.ipynb")

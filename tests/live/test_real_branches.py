@@ -1,6 +1,6 @@
-"""`make real-servers`: chapters 10 to 13 over plain SSH, as their last sections tell the reader.
+"""`make real-servers`: chapters 10 to 14 over plain SSH, as their last sections tell the reader.
 
-Each test starts from the end of chapter 07, on nodes whose installations start their services.
+Each test starts where its chapter does, on nodes whose installations start their services.
 """
 
 import pytest
@@ -133,3 +133,14 @@ until crm_mon -1 | grep node1; do sleep 1; done
 def test_13_membership_adds_a_server_that_runs_debians_example_cluster(servers):
     servers.follow(Section("13"), before={"13-19": lambda: servers.run("pacemaker03", NEW_SERVER)})
     assert servers.failed_checks("13") == {}
+
+
+def test_14_two_nodes_replaces_debians_example_cluster(new_lab):
+    servers = Servers(new_lab().after("01"))
+    live = servers.live
+
+    def fence_device():
+        live.within(lambda: halab.tools("14-two-nodes").start_fence_device(live.lab))
+
+    servers.follow(Section("14"), before={"14-19": fence_device})
+    assert servers.failed_checks("14") == {}

@@ -38,8 +38,9 @@ def test_it_has_every_form_of_crm_and_every_tool_of_the_cluster():
     assert tools - {command.split()[0] for command in shown()} == set()
 
 
-def test_each_pcs_command_comes_from_a_record():
+def test_each_pcs_command_comes_from_a_record_or_from_the_chapter_on_pcs():
     records = "\n".join(f"{pair.pcs}\n{pair.note}" for pair in pcs.pairs())
+    records += sheet.texts()["14"]  # this chapter has only pcs
     twins = [command for command in shown() if command.startswith("pcs ")]
     assert twins
     assert [command for command in twins if command not in records] == []

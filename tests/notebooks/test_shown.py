@@ -21,7 +21,10 @@ ONLY_IN_THE_LAB = """
     tools.needed tools.no_pings tools.page_goes tools.partition tools.power_cut
     tools.restart_each tools.split tools.status_complains tools.until_back tools.until_balanced
     tools.until_one_is_fenced tools.until_primary
+    tools.death tools.power_back tools.power_failure tools.race tools.require_empty_nodes
+    tools.start_fence_device
 """.split()
+ON_PCS = "14-two-nodes"
 
 
 @pytest.fixture(params=NUMBERS)
@@ -69,7 +72,16 @@ def test_each_pcs_form_of_the_table_and_of_the_text_is_run():
     assert {pair.pcs for pair in pcs.pairs() if pair.pcs} - run == set()
 
     texts = [pair.note for pair in pcs.pairs()]
-    for name in chapters.names():
+    for name in set(chapters.names()) - {ON_PCS}:
         texts += [cell.source for cell in nbformat.read(chapters.path(name), as_version=4).cells]
     named = set(re.findall(r"`(pcs [^`]+)`", "\n".join(texts)))
     assert named and [one for one in named if not any(form.startswith(one) for form in run)] == []
+
+
+def test_the_chapter_on_pcs_runs_each_command_that_its_text_names():
+    cells = nbformat.read(chapters.path(ON_PCS), as_version=4).cells
+    code = "\n".join(cell.source for cell in cells if cell.cell_type == "code")
+    code = code.replace("$new ", "pcs ")
+    text = "\n".join(cell.source for cell in cells if cell.cell_type == "markdown")
+    named = set(re.findall(r"`(pcs [a-z -]*?)(?: --help| [A-Z][^`]*)?`", text))
+    assert len(named) > 10 and [one for one in named if one not in code] == []

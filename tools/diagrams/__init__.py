@@ -23,4 +23,5 @@ DIAGRAMS: dict[str, Callable[[], Canvas]] = {
     "links": membership.links,
     "qdevice": membership.qdevice,
     "tie": membership.tie,
+    "race": membership.race,
 }

@@ -165,3 +165,31 @@ def _two_and_a_device(canvas: Canvas) -> None:
         canvas.node(x, 130, 180, 106, f"*node {letter}:* 1 vote")
         canvas.box(x + 90, 176, 156, "corosync-qdevice", "corosync")
         canvas.box(x + 90, 212, 156, "corosync", "corosync", filled=True)
+
+
+def race() -> Canvas:
+    """Source: Pacemaker Explained, cluster options, `priority-fencing-delay`."""
+    canvas = Canvas(
+        236,
+        "Two timelines after a cut link. Node A serves, and node B is spare. Both notice the loss "
+        "at the same time. A asks the device at once, and its request takes a while. B must first "
+        "wait for the priority delay. A's request cuts the power of B before that delay ends, so B "
+        "never asks, and A serves throughout.",
+    )
+    canvas.text(130, 18, "the link is cut", "bad")
+    canvas.line((130, 30), (130, 190), colour="bad", dashed=True)
+    canvas.text(250, 18, "both notice it", "corosync")
+    canvas.line((250, 30), (250, 190), colour="corosync", dashed=True)
+    canvas.node(8, 46, 96, 48, "*node A*\nserves")
+    canvas.node(8, 136, 96, 48, "*node B*\nspare")
+    canvas.arrow((108, 70), (588, 70), colour="resource")
+    canvas.text(480, 54, "serves throughout", "resource")
+    canvas.arrow((250, 70), (392, 150), colour="fencing")
+    canvas.text(352, 104, "A asks the device at once", "fencing", "start")
+    canvas.line((108, 160), (400, 160))
+    canvas.line((400, 160), (588, 160), colour="off", dashed=True)
+    canvas.cross(400, 160)
+    canvas.text(470, 144, "B is fenced", "fencing")
+    canvas.arrow((250, 196), (540, 196), colour="fencing", dashed=True)
+    canvas.text(395, 216, "B would ask only after the *priority delay*", "fencing")
+    return canvas

@@ -34,6 +34,12 @@ def test_a_teachers_chapter_builds_on_the_one_it_names_and_runs_only_if_asked_fo
     assert chapters.pick("50", None) == ["50-toy"] == chapters.pick(None, "50")[-1:]
 
 
+def test_a_chapter_that_we_add_does_not_change_where_a_teachers_chapters_start(add):
+    add("")
+    add("", "51-next")
+    assert [path.stem[:2] for path in chapters.up_to("51")][-4:] == ["07", "13", "50", "51"]
+
+
 def test_its_record_reaches_every_table(add, settings):
     plain = Image(settings).script
     add('nodes = 5\nbreaks = true\npackages = ["haproxy"]\ncapabilities = ["has_screen"]')

@@ -1,12 +1,14 @@
 """What the first cell of each chapter says when the lab's cluster is down, or is another one."""
 
 import subprocess
+from contextlib import nullcontext
 
 import pytest
 
 from halab.core import _course
 from halab.core.capabilities import NodeState
 from halab.core.command import Result, quote
+from halab.core.errors import StudentError
 from halab.course import begin, prerequisites
 from halab.course.begin import NotThere
 from halab.lab.lab import Lab
@@ -15,6 +17,8 @@ from halab.lab.node import Node
 #: Chapter 01 makes its nodes, and each incident of chapter 08 builds its cluster.
 CHAPTERS = [name for name in _course.records() if name[:2] not in ("01", "08")]
 PART_TWO = [one.name for one in _course.records().values() if one.rebuilds]
+#: The chapters that go on with the site of chapter 05, and that the exam's cluster does not fit.
+ON_THE_SITE = [one for one in CHAPTERS if one > "05" and one[:2] not in ("09", "14")]
 CIB = "var/lib/pacemaker/cib/cib.xml"
 
 
@@ -26,7 +30,7 @@ def disk(settings, monkeypatch, tmp_path):
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / path).write_text(text)
 
-    def run(node, command, *args):
+    def run(node, command, *args, **_):
         line = quote(command, *args).replace(" /", " ./")
         script = f"systemctl() {{ test -e active; }}\n{line}"
         status = subprocess.run(["sh", "-c", script], cwd=tmp_path, check=False).returncode
@@ -78,13 +82,33 @@ def test_a_node_that_is_off_is_powered_on_first(disk, capsys, monkeypatch):
     assert "`halab up`" in said("12-database", capsys)
 
 
-@pytest.mark.parametrize("chapter", [one for one in CHAPTERS if one > "05" and one != "09-exam"])
+@pytest.mark.parametrize("chapter", ON_THE_SITE)
 def test_after_the_exam_no_chapter_sends_a_student_back(disk, capsys, chapter):
     disk("root/fence_xvm.key")
     disk("active")
     text = said(chapter, capsys)
     assert "has the cluster of chapter 09-exam" in text and f'halab.reset("{chapter}")' in text
     assert "go back" not in text
+
+
+@pytest.mark.parametrize(
+    ("conf", "begun", "refused"),
+    [
+        ("cluster_name: debian\nring0_addr: 127.0.0.1\n", False, False),
+        ("cluster_name: pair\ncluster_uuid: 1\n" + "ring0_addr: a\n" * 2, True, False),
+        ("cluster_name: typo\ncluster_uuid: 1\n" + "ring0_addr: a\n" * 2, True, False),
+        ("cluster_name: exam\ncluster_uuid: 1\n" + "ring0_addr: a\n" * 3, True, True),
+        ("cluster_name: web\ncluster_uuid: 1\n" + "ring0_addr: a\n" * 2, False, True),
+    ],
+    ids=["example", "own", "own with a wrong name", "the exam with pcs", "chapter 13 with pcs"],
+)
+def test_chapter_14_refuses_the_nodes_of_another_cluster(disk, settings, conf, begun, refused):
+    disk("etc/corosync/corosync.conf", conf)
+    if begun:
+        disk("var/lib/halab-two-nodes")
+    expectation = pytest.raises(StudentError, match="reset") if refused else nullcontext()
+    with expectation:
+        _course.code(_course.records()["14-two-nodes"].code).require_empty_nodes(Lab(settings))
 
 
 def test_a_student_who_has_skipped_a_chapter_is_sent_back(disk, capsys):
