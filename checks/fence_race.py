@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from statistics import fmean
 
 import exam_timing
@@ -74,7 +74,16 @@ def race(lab: Lab, handicap: bool = True) -> Race:
     losers = [node.name for node in fenced()]
     _steps.say("the link is back; waiting for both members")
     _bring_back(lab)
-    return Race(server.name, losers, loop, probe.history)
+    return Race(server.name, losers, loop, _of_members(lab, probe.history))
+
+
+def _of_members(lab: Lab, history: History) -> History:
+    """Further nodes would be empty rows of the timeline."""
+    observations = []
+    for one in history.observations:
+        seen = {node.name: one.seen[node.name] for node in pair.members(lab)}
+        observations.append(replace(one, seen=seen))
+    return replace(history, observations=observations)
 
 
 def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
@@ -132,7 +141,7 @@ def _death(server: Node) -> tuple[History, float]:
         happens(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=OFTEN)
     _steps.say(f"waiting for {server.name}")
     _bring_back(lab)
-    return probe.history, fmean(loads)
+    return _of_members(lab, probe.history), fmean(loads)
 
 
 # -- for the checks --------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 import copy
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from ipaddress import IPv4Address
@@ -17,7 +17,7 @@ from halab.cluster import fencing, pacemaker
 from halab.core import answers
 from halab.core.errors import HalabError
 from halab.core.timeouts import full_waits
-from halab.grading.expect import hinted, require, require_soon
+from halab.grading.expect import hinted, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -110,6 +110,24 @@ def require_healthy(*members: Node) -> None:
         expected="fencing is on",
         observed="the cluster would not fence a lost node",
         command="crm configure show type:property",
+    )
+
+
+def require_no_problem(
+    nodes: Iterable[Node],
+    problem: Callable[[Node], object],
+    expected: str,
+    command: str,
+    within: str = "fact",
+) -> None:
+    """Ask these nodes, until none of them has such a problem."""
+    require_on_every_node(
+        only(*nodes),
+        lambda node: problem(node) or "",
+        "",
+        within=within,
+        expected=expected,
+        command=command,
     )
 
 

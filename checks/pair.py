@@ -122,7 +122,7 @@ def device_delays(node: Node, cib: Element) -> tuple[int, int]:
 def head_start_problem(server: Node, cib: Element) -> str:
     """Why luck would decide a race while this node serves; empty if it would not.
 
-    Without a priority delay, only a drill can tell whom a fixed delay protects.
+    Fixed delays are left to the drill, which lets each node serve.
     """
     spare, delay = other(server), priority_delay(server, cib)
     least, most = device_delays(server, cib)

@@ -1,7 +1,5 @@
 """Chapter 13: two links, a new member, a retired one, and a quorum device."""
 
-from collections.abc import Callable
-
 import chapter_13
 import daily_work
 import either_member
@@ -16,6 +14,7 @@ from further import (
     require_healthy,
     require_invariant,
     require_invariants,
+    require_no_problem,
 )
 from quorum_device import CERTIFICATE, CLIENT, SERVER
 from test_05_apache import test_every_node_could_serve as could_serve
@@ -23,7 +22,7 @@ from test_05_apache import test_every_node_could_serve as could_serve
 import invariants
 from facts import boot_problem, service_state, starts_at_boot
 from halab.cluster import corosync, pacemaker
-from halab.grading.expect import all_equal, hinted, require, require_on_every_node, require_soon
+from halab.grading.expect import all_equal, hinted, require, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -36,20 +35,6 @@ STARTS_THE_CLUSTER = (
     r"^ExecStart=\S*/(corosync|pacemakerd)(\s|$)|crm cluster start"
     r"|systemctl .*start .*\b(corosync|pacemaker)(?![-\w])"
 )
-
-
-def _require_on_members(
-    lab: Lab, problem: Callable[[Node], object], expected: str, command: str, within: str = "fact"
-) -> None:
-    """Ask the nodes that stay members, until none of them has such a problem."""
-    require_on_every_node(
-        only(*members(lab)),
-        lambda node: problem(node) or "",
-        "",
-        within=within,
-        expected=expected,
-        command=command,
-    )
 
 
 @HEALTHY
@@ -79,7 +64,7 @@ def test_links(lab: Lab) -> None:
         return f"connected links: {count}" if count < 2 else ""
 
     expected = "2 connected links to each other member, one of them over the new addresses"
-    _require_on_members(lab, problem, expected, "corosync-cfgtool -s", "membership")
+    require_no_problem(members(lab), problem, expected, "corosync-cfgtool -s", "membership")
 
 
 @check(
@@ -141,7 +126,7 @@ def test_retired(lab: Lab) -> None:
             observed=found,
             command="systemctl status corosync; systemctl list-dependencies --reverse corosync",
         )
-    _require_on_members(lab, remembered, f"no trace of {old.name}", "crm_node -l")
+    require_no_problem(members(lab), remembered, f"no trace of {old.name}", "crm_node -l")
 
 
 def _pulled_in(node: Node) -> str:
@@ -176,8 +161,8 @@ def test_arbiter(lab: Lab) -> None:
             expected=f"{server.name} runs {SERVER}, and starts it at boot",
             command=f"systemctl status {SERVER}",
         )
-    _require_on_members(
-        lab,
+    require_no_problem(
+        members(lab),
         lambda node: quorum_device.certificate_problem(node, server),
         "the client, and a certificate from this server for the cluster's name in corosync.conf",
         CERTIFICATE % quorum_device.DATABASES[CLIENT],
@@ -196,7 +181,7 @@ def test_vote(lab: Lab) -> None:
     """Each member counts the vote of the device"""
     expected = f"{chapter_13.all_votes(lab)} votes, 1 from the device on {lab[2].name}"
     command = "corosync-quorumtool -s; corosync-qdevice-tool -s"
-    _require_on_members(lab, chapter_13.vote_problem, expected, command, "membership")
+    require_no_problem(members(lab), chapter_13.vote_problem, expected, command, "membership")
 
 
 @check(
@@ -217,7 +202,7 @@ def test_tls(lab: Lab) -> None:
         return f"the running client has TLS: {running}, and corosync.conf has {in_file} for `tls`"
 
     expected = "TLS: Required, now and after the next start"
-    _require_on_members(lab, problem, expected, "corosync-qdevice-tool -sv")
+    require_no_problem(members(lab), problem, expected, "corosync-qdevice-tool -sv")
 
 
 @pytest.fixture(scope="module")
@@ -259,7 +244,7 @@ def split(lab: Lab) -> Split:
     expected = "each member could fence the other one, and then serve the page"
     command = "fence_xvm -o status -H NAME; crm configure show"
     with hinted(lambda: "on that member, look at the fence device, its key, and the constraints"):
-        _require_on_members(lab, problem, expected, command, "membership")
+        require_no_problem(members(lab), problem, expected, command, "membership")
     require_invariant(could_serve, only(*members(lab)))
     return drilled(chapter_13.lose_each_other, lab, Split)
 

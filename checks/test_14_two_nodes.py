@@ -1,13 +1,11 @@
 """Chapter 14: a cluster of two nodes, made with pcs, in which the serving node wins a race."""
 
-from collections.abc import Callable
-
 import either_member
 import fence_race
 import pair
 import pytest
 from fence_race import Races
-from further import check, drilled, only, require_healthy, require_invariants
+from further import check, drilled, only, require_healthy, require_invariants, require_no_problem
 from pair import ADDRESS, WEB, members
 
 from facts import boot_problem, only_root_reads, service_state, watched
@@ -26,20 +24,6 @@ NAME, TOKEN = "pair", "2000"
 APACHE = (":apache", ":apache2", ":apache2.service")
 
 
-def _require_on_both(
-    lab: Lab, problem: Callable[[Node], object], expected: str, command: str, within: str = "fact"
-) -> None:
-    """Ask both members, until neither has such a problem."""
-    require_on_every_node(
-        only(*members(lab)),
-        lambda node: problem(node) or "",
-        "",
-        within=within,
-        expected=expected,
-        command=command,
-    )
-
-
 @check(
     2,
     "pcsd must run on both nodes before you log in, and `hacluster` needs its password on both",
@@ -54,7 +38,9 @@ def test_login(lab: Lab) -> None:
             return f"pcsd is {state}"
         return boot_problem(node, "pcsd.service")
 
-    _require_on_both(lab, problem, "pcsd runs, and starts at boot", "systemctl status pcsd")
+    require_no_problem(
+        members(lab), problem, "pcsd runs, and starts at boot", "systemctl status pcsd"
+    )
     names = " ".join(node.name for node in members(lab))
     require_soon(
         lambda: sorted(lab[1].run(f"pcs pcsd status {names}").stdout.split()),
@@ -112,7 +98,7 @@ def test_started(lab: Lab) -> None:
         return boot_problem(node, "pacemaker.service")
 
     expected = "both nodes are ready, and start pacemaker at boot"
-    _require_on_both(lab, problem, expected, "pcs status", "election")
+    require_no_problem(members(lab), problem, expected, "pcs status", "election")
     with hinted(lambda: "without `two_node: 1`, the loss of either node stops the other one"):
         require_on_every_node(
             only(*members(lab)),
@@ -142,7 +128,7 @@ def test_fencing(lab: Lab) -> None:
         return f"no monitor for {', '.join(unwatched)}" if unwatched else ""
 
     expected = "a monitored device that can fence the other node"
-    _require_on_both(lab, problem, expected, "pcs stonith config", "membership")
+    require_no_problem(members(lab), problem, expected, "pcs stonith config", "membership")
 
 
 @check(
@@ -226,7 +212,9 @@ def test_group(lab: Lab, cib: Element) -> None:
         return ""
 
     expected = "the cluster monitors both resources, and only the cluster starts Apache"
-    _require_on_both(lab, problem, expected, "pcs resource config; systemctl is-enabled apache2")
+    require_no_problem(
+        members(lab), problem, expected, "pcs resource config; systemctl is-enabled apache2"
+    )
 
 
 @check(
@@ -273,8 +261,8 @@ def test_healthy(lab: Lab) -> None:
 def races(lab: Lab) -> Races:
     """A drill sees only one outcome of a gamble. So first rule out that luck decides."""
     with hinted(lambda: "a node's priority is the sum of those of all resources that it runs"):
-        _require_on_both(
-            lab,
+        require_no_problem(
+            members(lab),
             lambda node: pair.head_start_problem(node, pacemaker.cib(node)),
             "the serving node always has the head start",
             "pcs property config; pcs resource config; pcs stonith config",
