@@ -25,7 +25,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean drills soak pictures
 
 ##@ Take the course
 
@@ -113,9 +113,14 @@ test-class: ## grade twenty hand-ins: right and wrong ones, of several editors, 
 	@sh .ci/setup node-configurable-http-proxy
 	$(PY) -m pytest $(SLOWEST) tests/live/test_class.py tests/live/test_term.py tests/live/test_hub.py -m slow
 
-test-vm: ## check that emulated machines give the same verdicts as containers (about an hour: every instruction is emulated)
+test-vm: ## check that emulated machines give the same verdicts as containers, and test chapter 15 (some hours: every instruction is emulated)
 	@HALAB_ENGINE=vm HALAB_BRIDGE=openvswitch sh .ci/setup
 	$(PY) -m pytest tests/vm
+
+STORAGE := HALAB_ENGINE=vm HALAB_NODES=2 HALAB_DISKS=true
+mutants-vm: ## try the mutants of chapter 15, on virtual machines (about two hours without KVM)
+	@$(STORAGE) sh .ci/setup
+	$(STORAGE) $(PY) -m tests.mutants.matrix --labs 1 --stage 15
 
 soak: setup ## test a lab with random commands, crashes and damaged files for an hour (DURATION=10: ten minutes; SEED=7: repeat the run with seed 7)
 	$(PY) -m tests.soak --minutes $(or $(DURATION),60) $(if $(SEED),--seed $(SEED)) --record

@@ -1,4 +1,4 @@
-"""What pacemaker's scheduler would do with Db and its address if the roles changed."""
+"""What pacemaker's scheduler would do with a promotable clone if the roles changed."""
 
 import copy
 
@@ -34,35 +34,36 @@ def flaw_of_switch(node: Node, cib: Element, heir: str) -> str:
         return "the address would go to a standby"
     if not all_done(graph, ("Db", "promote"), ("DbIP", "stop"), ("DbIP", "start")):
         return "the orders form a circle, so the switch would never end"
-    if not _waits(graph, steps["DbIP", "start"], steps["Db", "promote"]):
+    if not waits(graph, steps["DbIP", "start"], steps["Db", "promote"]):
         return "it could start before the promotion"
-    if not _waits(graph, steps["DbIP", "stop"], steps["Db", "demote"]):
+    if not waits(graph, steps["DbIP", "stop"], steps["Db", "demote"]):
         return "it could stop before the demotion"
     return ""
 
 
-def unwatched(node: Node, cib: Element) -> dict[str, bool | str]:
+def unwatched(node: Node, cib: Element, resource: str = "Db") -> dict[str, bool | str]:
     """role -> why the cluster would not notice that a server in this role dies."""
     free = scheduler.all_restarted(managed(cib))
     for constraint in free.findall("./configuration/constraints/*"):
         scheduler.remove(constraint)
-    graph = scheduler.graph(node, with_another_primary(free, node.name))
+    graph = scheduler.graph(node, with_another_primary(free, node.name, resource))
     found = {}
     for role, promoted in (("Promoted", True), ("Unpromoted", False)):
         part = copy.deepcopy(graph)
         for action in part.findall("./synapse/action_set/rsc_op"):
             if (action.get("on_node") == node.name) != promoted:
                 scheduler.remove(action)
-        server = effective.parse_resources(part).get("Db")
+        server = effective.parse_resources(part).get(resource)
         if server and watched(server) is not True:
             found[role] = watched(server)
     return found
 
 
-def with_another_primary(cib: Element, heir: str | None) -> Element:
+def with_another_primary(cib: Element, heir: str | None, resource: str = "Db") -> Element:
     """A copy of the CIB in which the agent prefers this node, and refuses all others."""
     changed = copy.deepcopy(cib)
-    for score in changed.findall(".//nvpair[@name='master-Db']"):
+    attribute = f"master-{resource}"
+    for score in changed.findall(f".//nvpair[@name='{attribute}']"):
         scheduler.remove(score)
     for node in changed.iterfind("./configuration/nodes/node"):
         name, value = (
@@ -70,7 +71,7 @@ def with_another_primary(cib: Element, heir: str | None) -> Element:
             "1001" if node.get("uname") == heir else "-INFINITY",
         )
         scores = etree.SubElement(node, "instance_attributes", id=name)
-        etree.SubElement(scores, "nvpair", id=f"{name}-score", name="master-Db", value=value)
+        etree.SubElement(scores, "nvpair", id=f"{name}-score", name=attribute, value=value)
     return changed
 
 
@@ -86,10 +87,10 @@ def steps_of(graph: Element) -> dict[tuple[str, str], Element]:
 def all_done(graph: Element, *wanted: tuple[str, str]) -> bool:
     """Whether a graph has these steps, and none of them waits for itself."""
     steps = steps_of(graph)
-    return all(one in steps and not _waits(graph, steps[one], steps[one]) for one in wanted)
+    return all(one in steps and not waits(graph, steps[one], steps[one]) for one in wanted)
 
 
-def _waits(graph: Element, later: Element, earlier: Element) -> bool:
+def waits(graph: Element, later: Element, earlier: Element) -> bool:
     """Whether one action waits for another, directly or through others."""
     inputs = {}
     for synapse in graph.iterfind("synapse"):

@@ -25,7 +25,9 @@ from halab.core.errors import HalabError, HostDown, UsageError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.course import _clusters, chain, chapters
+from halab.lab.images.accelerator import SLOWNESS
 from halab.lab.lab import current
+from tests.sampling import ON_CONTAINERS
 
 ROOT = Path(__file__).parents[1]
 RULES = Path(__file__).with_suffix(".cfg")
@@ -67,12 +69,17 @@ class Chapters:
         return KernelManager(transport="ipc", connection_file=next(self.files), **options)
 
 
-def require_recorded_settings() -> None:
+def require_recorded_settings(notebooks: Sequence[str] = ()) -> None:
     """Raise UsageError when this lab would print other outputs than the committed ones.
 
     Raises HostDown outside of a lab host.
     """
-    lab, usual = current(), Settings.model_construct()
+    lab, demanded = current(), {}
+    for name in {Path(one).stem for one in notebooks} & set(chapters.names()):
+        demanded |= chapters._demanded(name)
+    usual = Settings.model_construct(**demanded)
+    if usual.capabilities.boots_kernel:
+        usual = usual.slowed(SLOWNESS["tcg"])
     if not lab.host.inside:
         raise HostDown("nbval runs only in the lab host", fix="make nbval")
     for name in RECORDED_WITH:
@@ -105,9 +112,9 @@ def compare(notebooks: Sequence[str]) -> int:
 
 
 def main(*notebooks: str) -> int:
-    """Compare these notebooks, or all chapters, on this lab. Raises HostDown, UsageError."""
-    require_recorded_settings()
-    return compare(notebooks or [str(chapters.path(name)) for name in chapters.names()])
+    """Compare these notebooks, or all chapters for containers. Raises HostDown, UsageError."""
+    require_recorded_settings(notebooks)
+    return compare(notebooks or [str(chapters.path(name)) for name in ON_CONTAINERS])
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ def table() -> str:
     ]
     for record in records:
         title = chapters.facts(record.name, nbformat.read(record.notebook, as_version=4)).title
-        needs = [f"`{key} = {value}`" for key, value in record.settings.items()]
+        needs = [f"`{key} = {str(value).lower()}`" for key, value in record.settings.items()]
         if record.optional and record.packages:
             needs.append(f"a download of {', '.join(record.packages)}")
         cells = [f"[{title}](../notebooks/{record.name}.ipynb)", f"{record.hours:g}"]

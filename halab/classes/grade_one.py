@@ -36,6 +36,7 @@ from halab.host import cgroups
 from halab.host.lab_host import Host
 from halab.lab import _other_labs
 from halab.lab.images import _chapter_packages
+from halab.lab.images.accelerator import SLOWNESS
 
 #: Seconds that the notebook of a chapter may take. Then it is interrupted, and graded as it is.
 NOTEBOOK = 900
@@ -52,6 +53,7 @@ tar --create --gzip --ignore-failed-read --exclude=authkey --exclude=*.key run/j
 EXECUTED, HELD_BACK, SCRATCH = "executed", "checks", "scratch"
 #: The check that the nodes have started. In this chapter, the student's notebook starts them.
 RUNNING = "01-environment/running"
+_NOT_COMPARED = "halab cannot look for changed programs on virtual machines"
 #: So much of an output counts, in bytes.
 MOST = 50_000_000
 
@@ -67,7 +69,7 @@ def grade(folder: Path) -> Outcome:
     outcome = Outcome(student=job.student, digest=job.digest, notes=job.notes)
     try:
         _grade_chapters(lab, job, outcome)
-        nodes = Settings(**job.variant.model_dump()).identities
+        nodes = Settings(**job.variant.model_dump()).identities[: lab.host.settings.nodes]
         lab.keep_files([node.name for node in nodes])
         _rule_out_the_machine(lab, outcome)
     finally:
@@ -95,7 +97,9 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
         except StudentError as error:
             outcome.notes.append(f"{chapter} has no points: {error}")
             continue
-        if changed := lab.changed_programs():
+        if lab.host.settings.capabilities.boots_kernel:
+            outcome.notes.append(f"{chapter}: {_NOT_COMPARED}")
+        elif changed := lab.changed_programs():
             outcome.error = f"{chapter}: the student changed Debian's {', '.join(changed[:5])}"
             outcome.report = None
             return
@@ -118,7 +122,9 @@ def _begin_in_new_lab(lab: Commands, chapter: str) -> None:
     In the old lab, a program that the student left behind could read them. Raises LabError.
     """
     limit = COMMAND * len(chapters.up_to(chapter))
-    if lab.run("down") or lab.run("reset", chapter, limit=limit):
+    failed = lab.run("down")
+    lab._fit(chapter)
+    if failed or lab.run("reset", chapter, limit=limit):
         raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
     cgroups.limit(lab.name, memory=MEMORY, processes=PROCESSES)
     sandbox.confine(lab.host)
@@ -160,8 +166,14 @@ class Commands:
 
     def __init__(self, settings: dict[str, str], folder: Path) -> None:
         self.name, self.folder = settings["HALAB_NAME"], folder
-        self.env = {**os.environ, **settings}
+        self.env = self._usual = {**os.environ, **settings}
         self.host = Host(load().model_copy(update={"name": self.name}))
+
+    def _fit(self, chapter: str) -> None:
+        """Give the next lab the settings that a chapter demands."""
+        other = chapters._lacking(chapter, load())
+        self.env = self._usual | chapters._environment(other)
+        self.host = Host(load().model_copy(update={"name": self.name, **other}))
 
     def run(
         self, *argv: str, limit: float = COMMAND, confined: bool = False, inside: bool = False
@@ -212,7 +224,9 @@ class Commands:
         path = self.folder / f"{chapter}.json"
         options = ["--evidence", str(self.folder / f"{chapter}.answers")]
         options += ["--checks", str(more)] if more else []
-        status = self.run("check", chapter, "--json", str(path), *options, inside=True)
+        may_be_emulated = self.host.settings.capabilities.boots_kernel
+        limit = COMMAND * SLOWNESS["tcg"] if may_be_emulated else COMMAND
+        status = self.run("check", chapter, "--json", str(path), *options, limit=limit, inside=True)
         if status in (0, 1) and path.exists():
             return Report.load(path)
         if status == StudentError.exit_code:

@@ -92,7 +92,7 @@ def _possible(lab: Lab, asked: list[str]) -> list[str]:
     """The chapters that run. Only a command on the machine can start a lab with other settings."""
     settings, other = lab.settings, []
     if not lab.host.inside and settings.capabilities.private_host:
-        other = [name for name in asked if _branches.lacking(name, settings)]
+        other = [name for name in asked if chapters._lacking(name, settings)]
     fitting = chapters.possible([name for name in asked if name not in other], settings)
     return sorted([*fitting, *other])
 

@@ -22,7 +22,6 @@ from halab.cli.lab_host_entry import as_owner
 from halab.core.command import python
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.files import make_folder, remove_tree
-from halab.core.settings import PREFIX
 from halab.core.timeouts import eventually
 from halab.course import _clusters, chapters
 from halab.grading.report import Chapter, Report, lab_facts
@@ -145,12 +144,11 @@ class SideBySide:
         with as_owner():
             make_folder(folder)
         stack.callback(self._take_results, branch, name, folder)
-        other = "".join(f", with {key}={value}" for key, value in branch.settings.items())
+        other = f", with {chapters._as_text(branch.settings)}" if branch.settings else ""
         line(f"in a lab of its own{other}")
         # `bridge` may be the shorthand for a type of bridge, which would win.
         bridge = self._host.settings.model_dump(include={"bridge", "bridge_type"})
-        settings = {"name": name, **bridge, **branch.settings}
-        env = {f"{PREFIX}{key.upper()}": value for key, value in settings.items()}
+        env = chapters._environment({"name": name, **bridge, **branch.settings})
         command = self._part(branch, folder, reset=True, beside=self._host.settings.name)
         return stack.enter_context(_other_labs.running(command, line, env=env))
 

@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from halab.cli import _jobs, _preview, _submit
+from halab.cli import _jobs, _preview, _submit, doctor
 from halab.cli.class_progress import Display
 from halab.cli.lab_host_entry import as_owner, as_root, screen
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.locks import only_one
 from halab.core.paths import IN_CHECKOUT
+from halab.core.settings import load
 from halab.host import student_mounts
 
 if TYPE_CHECKING:
@@ -258,10 +259,15 @@ def _grade(
     `scheduler` and `labs` are the options of `halab grade`.
     """
     from halab.classes import pool
+    from halab.course import chapters
 
     with Display(screen, as_json=as_json) as display:
         teams = _jobs.by_upload(jobs)
         display.expect(len(jobs))
+        names = {name for job in jobs for name in job.notebooks}
+        for name in filter(chapters._on_machines, () if scheduler else names):
+            doctor.require(load(**chapters._demanded(name)))  # or a student's other chapters fail
+            labs = labs or 1  # emulated machines miss their deadlines beside other work
         try:
             with _labs(scheduler, labs, display) as submit:
                 graded = pool.grade_all([team[0] for team in teams.values()], submit)

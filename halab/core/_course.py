@@ -5,6 +5,7 @@ needs code of its own, `chapter_NN.py`. Ours lie in `notebooks/` and `checks/`. 
 together in the folder that the setting `course` names.
 """
 
+import json
 import sys
 from dataclasses import fields
 from functools import lru_cache
@@ -19,11 +20,13 @@ from halab.core import _toml
 from halab.core.capabilities import Capabilities
 from halab.core.errors import UsageError
 from halab.core.paths import CHECKS, NOTEBOOKS
-from halab.core.settings import load
+from halab.core.settings import Settings, load
 from halab.core.validation import first_problem
 
 #: A package, a unit or a resource. Shell commands get these words as they are.
 Word = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9+._-]*$")]
+#: The value of a setting.
+Value = str | bool | int
 NodePath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9+._/-]+$")]
 
 
@@ -73,7 +76,7 @@ class Record(BaseModel):
     breaks: bool = False
     fresh: bool = False
     rebuilds: bool = False
-    settings: dict[Literal["engine", "release", "bridge_type"], str] = {}
+    settings: dict[Literal["engine", "release", "bridge_type", "nodes", "disks"], Value] = {}
     minutes: int = Field(0, ge=0, le=120)
     hours: float = Field(0, ge=0, le=100)
     evidence: tuple[NodePath, ...] = ()
@@ -91,6 +94,16 @@ class Record(BaseModel):
             if name not in known:
                 raise ValueError(f"{name} is none of {', '.join(known)}")
         return names
+
+    @field_validator("settings")
+    @classmethod
+    def _typed(cls, given: dict[str, Value]) -> dict[str, Value]:
+        """No lab has nodes = "2", so none could run the chapter."""
+        for key, value in given.items():
+            default = Settings.model_fields[key].default
+            if type(value) is not type(default):
+                raise ValueError(f"{key} needs a value such as {json.dumps(default)}")
+        return given
 
     @property
     def notebook(self) -> Path:

@@ -143,6 +143,11 @@ class Settings(BaseSettings):
     )
     vcpus: int = Field(1, ge=1, le=16, description="With engine vm: virtual CPUs of a node.")
     memory: int = Field(1024, ge=512, le=65536, description="Memory of a node, in MiB.")
+    disks: bool = Field(
+        False,
+        description="With engine vm: whether each node has an empty disk of its own, "
+        "and one that all nodes share.",
+    )
     mirror: str | None = Field(
         None,
         pattern=r"^[a-z+]+:[^\x00-\x20]+$",

@@ -6,6 +6,7 @@ the one before it.
 
 from dataclasses import dataclass, field
 
+from halab.core._course import Value
 from halab.core.settings import Settings, load
 from halab.course import chapters
 
@@ -16,26 +17,18 @@ class Branch:
 
     names: list[str]
     #: The settings that its chapters demand, and that the user's lab lacks.
-    settings: dict[str, str] = field(default_factory=dict)
+    settings: dict[str, Value] = field(default_factory=dict)
     #: The chapters of earlier branches that must have passed.
     needs: set[str] = field(default_factory=set)
     #: Emulated machines miss their deadlines beside other work.
     alone: bool = False
 
 
-def lacking(name: str, settings: Settings) -> dict[str, str]:
-    """The settings that a chapter and those before it demand, and that this lab does not have."""
-    demanded: dict[str, str] = {}
-    for record in chapters._way_to(name):
-        demanded.update(record.settings.items())
-    return {key: value for key, value in demanded.items() if getattr(settings, key) != value}
-
-
 def split(names: list[str], settings: Settings, accel: str = "") -> list[Branch]:
     """The branches of a run. `accel` is the accelerator of the user's lab, if it has one."""
     found: list[Branch] = []
     for name in names:
-        other = lacking(name, settings)
+        other = chapters._lacking(name, settings)
         if found and found[-1].settings == other and chapters._goes_on(name, found[-1].names[-1]):
             found[-1].names.append(name)
             continue

@@ -50,6 +50,8 @@ def begin(
     if own.optional:
         chapters.possible([own.name], lab.settings)
     _clusters.take_over(lab)
+    if own.optional and not before:  # no chapter has made its nodes
+        lab.up()
     if _clusters.in_practice(lab):
         _messages.tell(PRACTICE)
     if own.rebuilds and _packages.begun(lab, own):

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.core import _course
-from halab.core._course import Record
+from halab.core._course import Record, Value
 from halab.core.errors import UsageError, unknown
 from halab.core.files import refuse_untrusted
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, ROOT
+from halab.core.settings import PREFIX
 
 if TYPE_CHECKING:
     from nbformat import NotebookNode
@@ -180,11 +182,10 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
         lacking += lacks
         if not lacks and not _other_settings(name, settings):
             left.append(name)
-    if chosen and not left and not lacking:
-        raise UsageError(
-            f"this lab cannot run {chosen[0]}: it needs {_other_settings(chosen[0], settings)}",
-            fix="start another lab with that setting, or leave this chapter out",
-        )
+    other = chosen and not left and _other_settings(chosen[0], settings)
+    if other and (capabilities.private_host or not lacking):
+        message = f"this lab cannot run {chosen[0]}: it needs {other}"
+        raise UsageError(message, fix=_second_lab(chosen[0], settings))
     if chosen and not left:
         if capabilities.private_host:
             missing = f"{', '.join(lacking)}, which the engine {settings.engine} lacks"
@@ -201,10 +202,50 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
 
 def _other_settings(name: str, settings: Settings) -> str:
     """The settings that a chapter needs and this lab lacks, as text."""
-    needs = _records()[name].settings if name in _records() else {}
-    return ", ".join(
-        f"{key}={value}" for key, value in needs.items() if getattr(settings, key) != value
-    )
+    return _as_text(_lacking(name, settings)) if name in _records() else ""
+
+
+def _lacking(name: str, settings: Settings) -> dict[str, Value]:
+    """The settings that a chapter and those before it demand, and that this lab does not have."""
+    return {key: value for key, value in _demanded(name).items() if getattr(settings, key) != value}
+
+
+def _demanded(name: str) -> dict[str, Value]:
+    """The settings that a chapter and those before it demand."""
+    demanded: dict[str, Value] = {}
+    for record in _way_to(name):
+        demanded.update(record.settings.items())
+    return demanded
+
+
+def _on_machines(name: str) -> bool:
+    """True if a chapter demands virtual machines."""
+    return _demanded(name).get("engine") == "vm"
+
+
+def _as_text(settings: Mapping[str, Value]) -> str:
+    return ", ".join(f"{key}={str(value).lower()}" for key, value in settings.items())
+
+
+def _environment(settings: Mapping[str, Value]) -> dict[str, str]:
+    """The variables that give a lab these settings."""
+    return {f"{PREFIX}{key.upper()}": str(value).lower() for key, value in settings.items()}
+
+
+def _lab_for(name: str) -> str:
+    """The name of a student's second lab, for a chapter that the first one cannot run."""
+    return f"chapter-{name[:2]}"
+
+
+def _second_lab(name: str, settings: Settings) -> str:
+    """How a student opens a chapter that demands other settings, and what that takes."""
+    variables = _environment({"name": _lab_for(name), **_lacking(name, settings)})
+    words = [f"{key}={value}" for key, value in variables.items()]
+    command = " ".join([*words, "make lab" if IN_CHECKOUT else "halab lab"])
+    text = f"close JupyterLab, and open it in a second lab; your own cluster stays: `{command}`"
+    if _on_machines(name):
+        text += ". That lab needs QEMU and a further image. Without KVM it is many times slower"
+    return text
 
 
 def require_nodes(chosen: list[str], nodes: int) -> None:

@@ -51,6 +51,11 @@ class Overview:
             part = "two" if records[name].optional else "one"
             part = part if records[name].folder == NOTEBOOKS else "own"
             self.rows[name] = Row(facts, part, chapters._points(name))
+        self._lab = settings.name
+        #: The chapters that need a second lab. Their copies say how to open it.
+        self.elsewhere = [
+            name for name in records if name not in self.rows and chapters._on_machines(name)
+        ]
 
     def text(self) -> str:
         """The overview as it is now, in Markdown."""
@@ -63,13 +68,16 @@ class Overview:
         with suppress(LabError):
             attempts = _incident_record.attempts(self.paths)
         rows = list(self.rows.values())
-        return render("overview.md.j2", rows=rows, next=self._next(), attempts=attempts)
+        values = {"rows": rows, "attempts": attempts, "elsewhere": self.elsewhere}
+        return render("overview.md.j2", next=self._next(), **values)
 
     def _next(self) -> Row | None:
         """The first unfinished chapter from the last check on, or that of a later reset."""
         names = list(self.rows)
         last, begin = 0.0, 0
         for number, name in enumerate(names):
+            if self._lab == chapters._lab_for(name):
+                return self.rows[name]
             for report in self.grades.glob(f"{name}*.json"):  # also those of its exercises
                 with suppress(OSError):
                     last, begin = max((last, begin), (report.stat().st_mtime, number))

@@ -127,7 +127,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
     `base` is the address of the server in the browser, `edition` one of EDITIONS.
     """
     overview, notes = Overview(settings, folder), []
-    for name in overview.rows:
+    for name in [*overview.rows, *overview.elsewhere]:
         if note := _copies.provide(folder, name, settings.node_name, edition):
             notes.append(note)
             print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names

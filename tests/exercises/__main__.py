@@ -33,6 +33,7 @@ from halab.course import _clusters, chain, chapters, exercises, reset, student_e
 from halab.course.exercises import Exercise
 from halab.grading import runner
 from halab.lab.lab import Lab, current
+from tests.sampling import ON_CONTAINERS
 
 #: Factor for the timeouts of the checks. A blank exercise stays blank, so half the time is enough.
 TIMEOUT_FACTOR = 0.5
@@ -147,11 +148,12 @@ def main() -> int:
     """Try the exercises that the command line asks for. Returns the exit status."""
     parser = argparse.ArgumentParser()
     parser.add_argument("names", nargs="*", choices=[[], *exercises.known()])
-    names = parser.parse_args().names or list(exercises.known())
+    usual = [one.name for one in exercises.known().values() if one.chapter in ON_CONTAINERS]
+    names = parser.parse_args().names or usual
     lab, good = current(), True
 
-    if len(names) == len(exercises.known()):
-        for previous, chapter in pairwise([None, *chapters.names()]):
+    if names == usual:
+        for previous, chapter in pairwise([None, *ON_CONTAINERS]):
             if previous and not chapters._goes_on(chapter, previous):
                 reset.reset_to(lab, chapter, lambda text: None)
             with ExitStack() as kernels:

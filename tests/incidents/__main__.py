@@ -22,13 +22,13 @@ from threading import Lock
 from halab.core.command import python
 from halab.core.settings import load
 from halab.course._incident_files import catalogue, filled, find
-from tests.sampling import sample
+from tests.sampling import ON_CONTAINERS, sample
 
 RESULT = Path(__file__).parent / "RESULT.json"
 _writing = Lock()
 
 
-def halab(lab, *words):
+def halab(lab, *words, timeout=3000):
     """Run a command on a lab. Both streams of its output are in `stdout`."""
     return subprocess.run(
         python("halab", *words),
@@ -37,7 +37,7 @@ def halab(lab, *words):
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        timeout=3000,
+        timeout=timeout,
     )
 
 
@@ -103,7 +103,7 @@ def main():
     parser.add_argument("--seed", type=int, default=random.randrange(10_000))
     parser.add_argument("--sample", action="store_true", help="one, chosen by the last commit")
     asked = parser.parse_args()
-    names = asked.names or list(catalogue())
+    names = asked.names or [name for name in catalogue() if find(name).after in ON_CONTAINERS]
     if asked.sample:
         names = sample([name for name in names if find(name).after == "07-fencing"], 1)
     labs = [f"incidents-{os.getpid()}-{k}" for k in range(min(asked.labs, len(names)))]

@@ -4,12 +4,12 @@ import sys
 
 import pytest
 
-from halab.course import chapters
+from tests.sampling import ON_CONTAINERS
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("chapter", chapters.names())
+@pytest.mark.parametrize("chapter", ON_CONTAINERS)
 def test_every_cell_works_again_and_the_chapter_gets_full_points(chapter, new_lab):
     live = new_lab().up("--empty")
     reset = live.halab("reset", chapter, timeout=1800)

@@ -210,4 +210,4 @@ def edited(nodes, path, script, then="true"):
 from tests.mutants import environment, corosync, pacemaker, virtual_ip, apache  # noqa: E402, F401, I001
 from tests.mutants import boot, spares, operations, reported, drills, fencing  # noqa: E402, F401
 from tests.mutants import incidents, exam  # noqa: E402, F401
-from tests.mutants import upkeep, balancing, database, membership, two_nodes  # noqa: E402, F401
+from tests.mutants import upkeep, balancing, database, membership, two_nodes, storage  # noqa: E402, F401

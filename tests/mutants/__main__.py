@@ -40,6 +40,7 @@ TIMEOUT_FACTOR = dict.fromkeys(stages(), 1.0) | {FIRST: 0.5}
 #: What differs from run to run in a message, and the word that stands for it in a golden file.
 #: Times that follow HALAB_TIMEOUT_SCALE are among the numbers.
 PLACEHOLDERS = {
+    r"\b\d+ of \d+(?= acknowledged orders)": "SOME",
     r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ": "TIME",
     r"\b\d+\.\d s\b": "SECONDS",
     r"\b[0-9a-f]{12}\b": "DIGEST",

@@ -25,6 +25,7 @@ from halab.course import chain, chapters
 from halab.grading.report import LabFacts, Report
 from tests import listing
 from tests.mutants import ALTERNATIVES, MUTANTS, affected, at_stage, graded_at, results, stages
+from tests.sampling import ON_CONTAINERS
 
 TABLE = Path(__file__).parent / "MATRIX.md"
 #: Stage -> how often the healthy cluster is graded. No check may change its verdict.
@@ -172,8 +173,8 @@ def arguments() -> argparse.Namespace:
         "--stage",
         nargs="+",
         choices=stages(),
-        default=stages(),
-        help="only the mutants of these stages",
+        default=[stage for stage in stages() if chapters.named(stage) in ON_CONTAINERS],
+        help="only the mutants of these stages; by default, of all that run on containers",
     )
     parser.add_argument(
         "--labs", type=int, default=2, help="labs side by side; each needs about half a core"

@@ -23,8 +23,9 @@ ONLY_IN_THE_LAB = """
     tools.until_one_is_fenced tools.until_primary
     tools.death tools.power_back tools.power_failure tools.race tools.require_empty_nodes
     tools.start_fence_device
+    tools.connected tools.hang tools.ready_pair tools.stale_copy_could_win tools.trial
 """.split()
-ON_PCS = "14-two-nodes"
+ON_PCS = ("14-two-nodes", "15-storage")
 
 
 @pytest.fixture(params=NUMBERS)
@@ -72,14 +73,14 @@ def test_each_pcs_form_of_the_table_and_of_the_text_is_run():
     assert {pair.pcs for pair in pcs.pairs() if pair.pcs} - run == set()
 
     texts = [pair.note for pair in pcs.pairs()]
-    for name in set(chapters.names()) - {ON_PCS}:
+    for name in set(chapters.names()) - set(ON_PCS):
         texts += [cell.source for cell in nbformat.read(chapters.path(name), as_version=4).cells]
     named = set(re.findall(r"`(pcs [^`]+)`", "\n".join(texts)))
     assert named and [one for one in named if not any(form.startswith(one) for form in run)] == []
 
 
-def test_the_chapter_on_pcs_runs_each_command_that_its_text_names():
-    cells = nbformat.read(chapters.path(ON_PCS), as_version=4).cells
+def test_the_chapters_with_pcs_run_each_command_that_their_text_names():
+    cells = [cell for name in ON_PCS for cell in nbformat.read(chapters.path(name), 4).cells]
     code = "\n".join(cell.source for cell in cells if cell.cell_type == "code")
     code = code.replace("$new ", "pcs ")
     text = "\n".join(cell.source for cell in cells if cell.cell_type == "markdown")

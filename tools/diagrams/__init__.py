@@ -6,7 +6,7 @@ Nodes have letters, because each edition of the course has other names and addre
 
 from collections.abc import Callable
 
-from . import database, membership, pacemaker, web
+from . import database, membership, pacemaker, storage, web
 from .canvas import Canvas
 
 #: Name -> the function that draws the diagram.
@@ -24,4 +24,6 @@ DIAGRAMS: dict[str, Callable[[], Canvas]] = {
     "qdevice": membership.qdevice,
     "tie": membership.tie,
     "race": membership.race,
+    "sbd": storage.sbd,
+    "drbd": storage.drbd,
 }

@@ -49,6 +49,8 @@ ANSWER_TIMEOUT = 5
 POLL_TIMEOUT = 1
 #: Seconds that copying all disks may take.
 COPYING = 600
+#: The sizes of the empty disks (setting `disks`): each node's own, and the one that all share.
+_DATA, _SHARED = "64M", "8M"
 #: A machine in one of these states runs no kernel.
 OFF = (NodeState.SHUT_OFF, NodeState.ABSENT)
 #: Exit statuses of `qemu-img check`; leaked clusters do no harm. Status 1 says only that the check
@@ -131,20 +133,27 @@ class Vm(Engine):
     def disk(self, node: Identity) -> dict[str, str]:
         """Return the files of the disk: backing image, overlay, and archive of the node's files."""
         folder = self.disks / node.name
-        return {
+        files = {
             "backing": f"{self.host.record.machine_image}/disk.qcow2",
             "overlay": f"{folder}/disk.qcow2",
             "identity": f"{folder}/identity.tar",
         }
+        if self.host.settings.disks:
+            files |= {"data": f"{folder}/data.raw", "shared": str(self._shared)}
+        return files
+
+    @property
+    def _shared(self) -> PurePosixPath:
+        return self.disks / "shared.raw"
 
     def write_disk(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Make the overlay, and a second disk with an archive of the files.
 
         The machine unpacks the archive at its first boot. QEMU's user gets the files but not their
         folder, so it cannot put links in their place."""
-        self.remove_disk(node)
         disk = self.disk(node)
         folder = self.disks / node.name
+        self.host.run("rm -rf %s", folder)
         uid, gid = self.user
         command = """set -e; mkdir -p %s; umask 077; cat > %s
             qemu-img create -q -f qcow2 -F qcow2 -b %s %s
@@ -160,13 +169,21 @@ class Vm(Engine):
             folder,
             input=archive(files),
         )
+        if result.ok and "data" in disk:  # truncate(1) keeps what other nodes have written
+            result = self.host.run(
+                "set -e; umask 077; truncate -s %s %s; truncate -s %s %s; chown %s %s %s",
+                *(_DATA, disk["data"], _SHARED, disk["shared"]),
+                *(f"{uid}:{gid}", disk["data"], disk["shared"]),
+            )
         if not result.ok:
             why = result.stderr.strip()
             raise LabError(f"could not make the disk of {node.name}: {why}", fix="halab doctor")
 
     def remove_disk(self, node: Identity) -> None:
-        """Remove overlay and archive; safe when there are none."""
+        """Remove the node's disks, and with the last node the shared one; safe without any."""
         self.host.run("rm -rf %s", self.disks / node.name)
+        if self.host.settings.disks:
+            self.host.run("ls -d %s/*/ || rm -f %s", self.disks, self._shared)
 
     def attach_disk(self, node: Identity) -> None:
         """Check the archive and the overlay."""

@@ -207,3 +207,24 @@ def test_a_notebook_that_a_cell_has_overwritten_counts_as_begun(tmp_path: Path, 
 def test_what_a_student_prints_does_not_look_like_a_command(tmp_path: Path) -> None:
     (tmp_path / "log").write_text("$ halab run\nlast words $ halab ")
     assert grade_one.Commands({"HALAB_NAME": "x"}, tmp_path).said == ""
+
+
+def test_a_chapter_gets_the_lab_that_it_demands_and_the_next_one_the_usual_lab(tmp_path):
+    lab = grade_one.Commands({"HALAB_NAME": "grade-1", "HALAB_NODE_NAME": "vega"}, tmp_path)
+    lab._fit("15-storage")
+    wanted = {"ENGINE": "vm", "NODES": "2", "DISKS": "true", "NODE_NAME": "vega"}
+    assert {key: lab.env[f"HALAB_{key}"] for key in wanted} == wanted
+    assert (lab.host.settings.name, lab.host.settings.disks) == ("grade-1", True)
+    lab._fit(TWO)
+    assert "HALAB_ENGINE" not in lab.env and lab.host.settings.nodes == 3
+
+
+def test_the_notes_say_that_the_programs_of_virtual_machines_were_not_compared(
+    tmp_path, lab, monkeypatch
+):
+    monkeypatch.setattr(grade_one, "_fetch_packages", lambda lab, chapter: None)
+    lab({ONE: True, "15-storage": True})
+    outcome = grade_one.grade(tmp_path)
+    assert points(outcome) == {ONE: 1, "15-storage": 1}
+    assert outcome.notes == [f"15-storage: {grade_one._NOT_COMPARED}"]
+    assert commands(tmp_path).count("halab.classes.changed_files") == 1

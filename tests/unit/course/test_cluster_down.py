@@ -14,8 +14,8 @@ from halab.course.begin import NotThere
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-#: Chapter 01 makes its nodes, and each incident of chapter 08 builds its cluster.
-CHAPTERS = [name for name in _course.records() if name[:2] not in ("01", "08")]
+#: Chapters 01 and 15 make their nodes, and each incident of chapter 08 builds its cluster.
+CHAPTERS = [name for name in _course.records() if name[:2] not in ("01", "08", "15")]
 PART_TWO = [one.name for one in _course.records().values() if one.rebuilds]
 #: The chapters that go on with the site of chapter 05, and that the exam's cluster does not fit.
 ON_THE_SITE = [one for one in CHAPTERS if one > "05" and one[:2] not in ("09", "14")]

@@ -83,7 +83,7 @@ def test_chapters_are_copied_once_and_a_students_work_stays(
 def test_the_first_page_has_a_row_for_every_chapter(tmp_path: Path, settings: Settings) -> None:
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
     page = (tmp_path / jupyterlab.WELCOME).read_text()
-    for name in chapters.names():
+    for name in chapters.possible(chapters.names(), settings):
         facts = chapters.facts(name, nbformat.read(chapters.path(name), as_version=4))
         assert facts.title and facts.goal and facts.needs
         time = f"{facts.minutes / 60:g}&nbsp;h" if facts.minutes >= 60 else f"{facts.minutes}&nbsp;"

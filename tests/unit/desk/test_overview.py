@@ -60,12 +60,20 @@ def test_a_new_student_sees_the_parts_with_their_times_and_points(overview):
     assert "**Begin with [1. The environment](01-environment.ipynb)**" in overview.text()
     assert "**0 of 361 points**. Solved incidents: none yet." in overview.text()
     for title, optional, points in (("Part one", False, 180), ("Part two", True, 181)):
-        hours = sum(one.hours for one in chapters._records().values() if one.optional == optional)
+        records = [chapters._records()[name] for name in chapters.pick("01", "14")]
+        hours = sum(one.hours for one in records if one.optional == optional)
         assert line(overview, title).endswith(f"| {hours:g}&nbsp;h | 0 of {points} points |")
     assert line(overview, "| [3. ").endswith("| 45&nbsp;min | – of 14 |")
     assert line(overview, "| [9. ").endswith("| 2.5&nbsp;h | – of 40 |")
     assert overview.text().index("[7. ") < overview.text().index("Part two")
     assert "teacher" not in overview.text()
+    assert "needs a second lab" in line(overview, "(15-storage.ipynb)")
+
+
+def test_the_second_lab_leads_to_its_chapter(overview, settings, tmp_path):
+    second = settings.model_copy(update={"name": "chapter-15", **chapters._demanded("15-storage")})
+    text = Overview(second, tmp_path).text()
+    assert "with [15. Storage" in text and "second lab" not in text
 
 
 def test_it_leads_on_from_the_chapter_that_was_checked_last(overview):

@@ -267,3 +267,20 @@ def test_a_file_of_another_format_is_damaged(host, node, machine, part):
     machine[part].write_bytes(b"x" * 2048)
     with pytest.raises(LabError, match="is damaged"):
         Vm(host).attach_disk(node)
+
+
+def test_the_shared_disk_outlasts_a_new_node_and_goes_with_the_last_one(host):
+    host.settings = host.settings.model_copy(update={"engine": "vm", "disks": True})
+    host.replace("qemu-img", "true")
+    engine, (first, second, _) = Vm(host), host.settings.identities
+    for node in (first, second):
+        engine.write_disk(node, {})
+    shared, data = (Path(engine.disk(first)[name]) for name in ("shared", "data"))
+    for disk in (shared, data):
+        disk.write_text("written")
+    engine.write_disk(first, {})
+    assert shared.read_bytes().startswith(b"written") and not any(data.read_bytes()[:512])
+    engine.remove_disk(first)
+    assert shared.exists()
+    engine.remove_disk(second)
+    assert list(host.settings.paths.nodes.iterdir()) == []

@@ -317,3 +317,10 @@ def test_another_processor_is_refused_before_the_machine_image_is_built(
         vm(FakeHost(settings)).prepare(Image(settings), lambda _: pytest.fail("built"))
     with pytest.raises(MachineLacks, match=arch):
         domain("tcg")
+
+
+def test_further_disks_come_only_with_their_setting_and_only_one_is_shared():
+    assert [disk.findtext("serial") for disk in domain("tcg").iter("disk")] == [None, "identity"]
+    *_, data, shared = domain("tcg", disks=True).iter("disk")
+    assert (data.findtext("serial"), data.find("shareable")) == ("data", None)
+    assert shared.findtext("serial") == "shared" and shared.find("shareable") is not None

@@ -1,0 +1,77 @@
+"""What DRBD says on a node, about the resource of chapter 15."""
+
+import re
+from dataclasses import dataclass
+
+from halab.lab.node import Node
+
+NAME, PORT, FOLDER = "data", 7790, "/srv/data"
+DEVICE, DISK = "/dev/drbd0", "/dev/disk/by-id/virtio-data"
+
+
+@dataclass(frozen=True)
+class State:
+    """The resource on one node. Each field is empty where DRBD does not name it."""
+
+    role: str = ""
+    connection: str = ""
+    disk: str = ""
+    peer_disk: str = ""
+
+    @property
+    def problem(self) -> str:
+        """Why this node's copy is not one of two equal ones; empty if it is."""
+        if not self.role:
+            return f"DRBD has no resource {NAME}"
+        if self.connection != "Connected":
+            return f"the connection is {self.connection or 'StandAlone'}"
+        if {self.disk, self.peer_disk} != {"UpToDate"}:
+            return f"its disk is {self.disk}, and that of its peer is {self.peer_disk}"
+        return ""
+
+
+def parse_state(text: str) -> State:
+    """Read the output of `drbdsetup events2 --now` (drbdsetup(8))."""
+    found = {}
+    for kind, fields in re.findall(r"(?m)^exists (\S+) (.*)", text):
+        for field in fields.split():
+            key, _, value = field.partition(":")
+            found[kind, key] = value
+    return State(
+        role=found.get(("resource", "role"), ""),
+        connection=found.get(("connection", "connection"), ""),
+        disk=found.get(("device", "disk"), ""),
+        peer_disk=found.get(("peer-device", "peer-disk"), ""),
+    )
+
+
+def state(node: Node) -> State:
+    return parse_state(node.run("drbdsetup events2 --now %s", NAME).stdout)
+
+
+def parse_options(text: str) -> dict[str, str]:
+    """Option -> value, from the output of `drbdsetup show`. It has one volume."""
+    return dict(re.findall(r'(?m)^\s*([a-z][\w-]*)\s+"?([^\s";{}]+)"?;', text))
+
+
+def options(node: Node) -> dict[str, str]:
+    """The options in force."""
+    return parse_options(node.run("drbdsetup show --show-defaults %s", NAME).stdout)
+
+
+def not_in_force(node: Node) -> str:
+    """The first thing that would be different if DRBD read its files now; empty if nothing."""
+    answer = node.run("drbdadm --dry-run adjust %s", NAME)
+    said = answer.stdout if answer.ok else answer.stderr
+    return said.strip().partition("\n")[0]
+
+
+def mounts(node: Node) -> list[str]:
+    """The sources of all mounts of the replicated data, also past DRBD."""
+    disk = node.run("realpath %s", DISK).stdout.strip()
+    found = []
+    for line in node.check_output("cat /proc/mounts").splitlines():
+        source, folder = line.split()[:2]
+        if source in (DEVICE, disk) or folder == FOLDER:
+            found.append(source)
+    return found

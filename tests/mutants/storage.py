@@ -1,0 +1,148 @@
+"""Chapter 15: mistakes with sbd, with DRBD, and with the resources on top of it."""
+
+from contextlib import contextmanager
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+from tests.mutants import alternative, edited, mutant
+from tests.mutants.two_nodes import configured
+
+STAGE = "15"
+AFTER_LINK = "15/no_loss 15/returns"
+DRILLS = f"15/stale_copy 15/forgiven {AFTER_LINK}"
+AFTER_MANAGED = f"15/together 15/healthy {DRILLS}"
+AFTER_MOUNTED = f"15/switched 15/reunited 15/managed {AFTER_MANAGED}"
+FILE, SBD = "/etc/drbd.d/data.res", "/etc/default/sbd"
+ADJUST = "drbdadm adjust data"
+COLOCATION = "colocation-Shop-Disk-clone-INFINITY"
+ORDER = "order-Disk-clone-Shop-mandatory"
+MONITOR = "Disk-monitor-interval-29s"
+
+
+def serving(lab):
+    return _course.code(CHECKS / "shop.py").serving(lab)
+
+
+@contextmanager
+def moved_away(lab, name):
+    server = serving(lab)
+    server.check_output("mv /srv/data/%s /root/moved", name)
+    yield
+    server.check_output("scp /root/moved %s:/srv/data/%s", serving(lab).name, name)
+
+
+@mutant("15/sbd", f"15/fencing 15/healthy {DRILLS}")
+def sbd_without_a_delay_on_one_node(lab):
+    """Only the first node waits after its boot."""
+    with edited([lab[2]], SBD, "s/^SBD_DELAY_START=.*/SBD_DELAY_START=no/"):
+        yield
+
+
+@mutant("15/fencing", f"15/healthy {DRILLS}")
+def a_pill_for_one_of_two(lab):
+    """The device can fence only the second node."""
+    with configured(lab, f"pcs stonith update Pill pcmk_host_list={lab[2].name}"):
+        yield
+
+
+@mutant("15/copies", f"15/mounted {AFTER_MOUNTED}")
+def protocol_a_after_the_next_boot(lab):
+    """One node's file has protocol A, and nobody has put it into force."""
+    with edited([lab[2]], FILE, "s/protocol C/protocol A/"):
+        yield
+
+
+@mutant("15/mounted", AFTER_MOUNTED)
+def something_else_on_the_mount_point(lab):
+    """The secondary has another file system on /srv/data."""
+    spare = next(node for node in lab if node is not serving(lab))
+    spare.check_output("mount -t tmpfs none /srv/data")
+    yield
+    spare.run("umount --types tmpfs /srv/data")
+
+
+@mutant("15/switched")
+def a_greeting_below_the_mount(lab):
+    """The second node wrote its file while nothing was mounted."""
+    with moved_away(lab, f"hello-{lab[2].name}"):
+        yield
+
+
+@mutant("15/reunited")
+def given_way_too_early(lab):
+    """Nobody saved the order of the node that gave way."""
+    with moved_away(lab, f"order-{lab[1].name}"):
+        yield
+
+
+@mutant("15/managed", AFTER_MANAGED)
+def an_unwatched_primary(lab):
+    """Only the secondary has a monitor."""
+    with configured(lab, f"pcs resource op remove {MONITOR}"):
+        yield
+
+
+@mutant("15/together", DRILLS)
+def a_colocation_without_a_role(lab):
+    """The group may run on each node that has a copy."""
+    xpath = f"//rsc_colocation[@id='{COLOCATION}']"
+    rule = f'<rsc_colocation id="{COLOCATION}" rsc="Shop" with-rsc="Disk-clone" score="INFINITY"/>'
+    with configured(lab, f"cibadmin --replace --xpath \"{xpath}\" --xml-text '{rule}'"):
+        yield
+
+
+@mutant("15/together", DRILLS)
+def a_mount_after_the_start(lab):
+    """The order names the start of the clone, not its promotion."""
+    rule = f'<rsc_order id="{ORDER}" first-action="start"/>'
+    with configured(lab, f"cibadmin --modify --xml-text '{rule}'"):
+        yield
+
+
+@mutant("15/healthy", DRILLS)
+def a_disk_without_fencing(lab):
+    """Somebody switched fencing off."""
+    with configured(lab, "pcs property set stonith-enabled=false"):
+        yield
+
+
+@mutant("15/stale_copy", f"15/forgiven {AFTER_LINK}")
+def writes_while_the_handler_waits(lab):
+    """The policy is resource-only."""
+    with edited(lab.nodes, FILE, "s/resource-and-stonith/resource-only/", ADJUST):
+        yield
+    serving(lab)
+
+
+@mutant("15/forgiven", AFTER_LINK)
+def a_constraint_for_ever(lab):
+    """No handler removes the constraint."""
+    with edited(lab.nodes, FILE, "s|/usr/lib/drbd/crm-unfence-peer.sh|/bin/true|"):
+        yield
+    lab[1].check_output("pcs constraint delete drbd-fence-by-handler-data-Disk-clone")
+
+
+@mutant("15/no_loss", "15/returns")
+def a_clean_start_of_the_shop(lab):
+    """The unit empties the file of orders before each start."""
+    script = "$a ExecStartPre=/usr/bin/truncate --size 0 /srv/data/orders"
+    with edited(lab.nodes, "/etc/systemd/system/orders.service", script, "systemctl daemon-reload"):
+        yield
+
+
+@mutant("15/returns")
+def a_backup_mount_below_drbd(lab):
+    """At boot, a node mounts the disk below DRBD, for a backup."""
+    server = serving(lab)
+    line = "/dev/disk/by-id/virtio-data /mnt ext4 ro,noload,nofail 0 0"
+    server.check_output("echo %s >> /etc/fstab; sync", line)
+    yield
+    server.check_output("sed -i /virtio-data/d /etc/fstab; umount /mnt; pcs resource cleanup")
+    serving(lab)
+
+
+@alternative
+def a_delay_in_seconds(lab):
+    """sbd waits for a number of seconds after a boot."""
+    with edited(lab.nodes, SBD, "s/^SBD_DELAY_START=.*/SBD_DELAY_START=25/", "sync"):
+        yield

@@ -1,0 +1,76 @@
+"""Chapter 15, as far as it needs no lab."""
+
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+
+from halab.core import _course
+from halab.core.errors import UsageError
+from halab.core.paths import CHECKS, NOTEBOOKS
+from halab.core.settings import Settings, load
+from halab.course import _branches, chapters
+from tests.damage import PROPERTY, damaged
+
+drbd, shop, tools = (_course.code(CHECKS / f"{name}.py") for name in ("drbd", "shop", "chapter_15"))
+NAME = "15-storage"
+EVENTS, ALONE, SHOW = (
+    (Path(__file__).parent / "captured" / "trixie" / f"drbd-{name}.txt").read_text()
+    for name in ("events", "events-alone", "show")
+)
+
+
+def test_the_state_of_drbd_names_this_node_and_not_its_peer():
+    assert drbd.parse_state(EVENTS) == drbd.State("Secondary", "Connected", "UpToDate", "UpToDate")
+    assert drbd.parse_state(EVENTS).problem == ""
+    assert drbd.parse_state(ALONE).problem == "the connection is Connecting"
+    assert drbd.parse_state("exists -\n").problem == "DRBD has no resource data"
+    syncing = EVENTS.replace("peer-disk:UpToDate", "peer-disk:Inconsistent")
+    assert drbd.parse_state(syncing).problem.endswith("its peer is Inconsistent")
+
+
+def test_the_options_in_force_include_the_defaults():
+    options = drbd.parse_options(SHOW)
+    wanted = {"protocol": "C", "allow-two-primaries": "no", "ping-timeout": "30", "disk": drbd.DISK}
+    assert {name: options[name] for name in wanted} == wanted
+
+
+@PROPERTY
+@given(damaged(ALONE), damaged(SHOW))
+def test_damaged_answers_prove_no_equal_copy_and_invent_no_option(events, show):
+    assert drbd.parse_state(events).problem or "Connected" in events
+    assert all(name in show and value in show for name, value in drbd.parse_options(show).items())
+
+
+def test_the_command_for_the_second_lab_gives_one_that_can_run_the_chapter(monkeypatch):
+    with pytest.raises(UsageError, match="it needs engine=vm, nodes=2, disks=true") as refused:
+        chapters.possible([NAME], Settings())
+    assert "QEMU" in refused.value.fix and "Without KVM" in refused.value.fix
+    *variables, _, command = shlex.split(re.search("`(.*)`", refused.value.fix)[1])
+    for variable in variables:
+        monkeypatch.setenv(*variable.split("="))
+    assert command == "lab" and load().name != Settings.model_fields["name"].default
+    assert chapters.possible([NAME], load()) == [NAME]
+
+
+def test_a_run_gives_it_a_lab_of_its_own_and_runs_nothing_beside_it():
+    _, branch = _branches.split(chapters.pick("14", "15"), Settings())
+    assert (branch.settings, branch.alone) == ({"engine": "vm", "nodes": 2, "disks": True}, True)
+    assert chapters.up_to(NAME) == [chapters.path(NAME)]
+
+
+@pytest.mark.parametrize("wrong", ['nodes = "2"', "nodes = true", "disks = 1", "engine = 1"])
+def test_a_record_may_not_demand_a_value_that_no_lab_has(wrong, tmp_path):
+    (tmp_path / "50-mine.ipynb").touch()
+    (tmp_path / "50-mine.toml").write_text(f"settings = {{ {wrong} }}")
+    with pytest.raises(UsageError, match=f"{wrong.split()[0]} needs a value such as"):
+        _course.read(NOTEBOOKS, tmp_path)
+
+
+def test_the_picture_counts_the_lost_orders_of_each_client():
+    synced = shop.Orders(shop.SAFE, "C", {1: 1.0, 2: 2.0}, cut=3)
+    cached = shop.Orders(shop.FAST, "C", {1: 1.0, 2: 2.0, 4: 2.5}, {2, 4}, cut=3)
+    said = repr(tools.draw(synced, cached))
+    assert "with fsync: 0 of 2 acknowledged" in said and "without fsync: 2 of 3" in said
