@@ -32,6 +32,7 @@ from halab.core.command import python
 from halab.core.timeouts import seconds
 from halab.course import chain, chapters, student_edition
 from halab.lab.lab import current
+from tests.sampling import ON_CONTAINERS
 
 TIMES = Path(__file__).with_suffix(".json")
 #: Nobody interrupts a cell that is quicker (s). Such a cell only runs twice.
@@ -201,7 +202,7 @@ def main() -> int:
     if asked.measure:
         measure(asked.measure)
         return 0
-    names = [chapters.named(name) for name in asked.chapters] or chapters.names()
+    names = [chapters.named(name) for name in asked.chapters] or ON_CONTAINERS
     wrong, ready = [], asked.no_reset
     for name, following in zip(names, [*names[1:], None], strict=True):
         print(f"== {name}", flush=True)

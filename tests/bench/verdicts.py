@@ -17,6 +17,7 @@ from tests.bench import page, verdict_table
 from tests.bench.__main__ import end_lab
 from tests.bench.measuring import conditions, halab
 from tests.bench.verdict_table import Run, Wait
+from tests.sampling import ON_CONTAINERS
 
 #: Seconds that a chapter may take, and so may the way to its start.
 DEADLINE = 3600
@@ -39,7 +40,7 @@ def main() -> int:
     parser.add_argument("--record", action="store_true", help="write the result and its page")
     chosen = parser.parse_args()
     try:
-        names = [chapters.named(one) for one in chosen.chapters] or chapters.names()
+        names = [chapters.named(one) for one in chosen.chapters] or ON_CONTAINERS
     except UsageError as error:
         parser.error(error.one_line)
     if os.geteuid():
