@@ -118,7 +118,7 @@ test-vm: ## check that emulated machines give the same verdicts as containers, a
 	$(PY) -m pytest tests/vm
 
 STORAGE := HALAB_ENGINE=vm HALAB_NODES=2 HALAB_DISKS=true
-mutants-vm: ## try the mutants of chapter 15, on virtual machines (about two hours without KVM)
+mutants-vm: ## try the mutants of chapter 15, on virtual machines (slow without KVM)
 	@$(STORAGE) sh .ci/setup
 	$(STORAGE) $(PY) -m tests.mutants.matrix --labs 1 --stage 15
 

@@ -1,4 +1,4 @@
-"""Chapter 15, in the lab that its record demands. Each test runs the whole chapter."""
+"""Chapter 15, in the lab that its record demands."""
 
 import json
 import sys
