@@ -1,6 +1,6 @@
-"""`make run` as an ordinary user with sudo, on a stock Debian 13 in an emulated machine.
+"""halab as an ordinary user with sudo, on a stock Debian 13 in an emulated machine.
 
-Unlike a container, this machine has Debian's own kernel, systemd, cgroup v2 and AppArmor.
+Unlike a container, this machine has Debian's own kernel, systemd, cgroup v2, AppArmor and KVM.
 `make setup` runs in a chroot at full speed; only the lab is emulated. The machine has no network.
 """
 
@@ -18,6 +18,7 @@ import pytest
 
 from halab.core.files import remove_tree
 from halab.core.settings import Settings
+from halab.lab.images.machine_disk import MachineImage
 from halab.lab.images.root_file_system import Image
 from tests.install.debian import bootstrap
 
@@ -31,7 +32,8 @@ echo 'student ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/student
 echo laptop > /etc/hostname
 echo '127.0.0.1 localhost laptop' >> /etc/hosts
 chown -R student: /srv/project.git
-runuser -l student -c 'git clone /srv/project.git ha-workbook && make -C ha-workbook setup'
+runuser -l student -c 'git clone /srv/project.git ha-workbook'
+runuser -l student -c 'HALAB_ENGINE={engine} make -C ha-workbook setup'
 """
 #: What the user types. It ends at the first command that fails.
 SESSION = """\
@@ -46,6 +48,18 @@ cp runs/latest/report.json ..
 find . ! -user student > ../foreign
 ps -e -o comm= > ../processes
 """
+#: With `accel = kvm`, `up` fails unless its probe has booted a kernel under KVM.
+KVM_SESSION = """\
+cd ha-workbook
+printf 'engine = "vm"\\naccel = "kvm"\\nnodes = 2\\ntimeout_scale = 60\\n' > halab.toml
+.venv/bin/halab up --empty
+cp /var/cache/halab/accelerator.json ..
+timeout 1800 .venv/bin/halab exec --root -- .venv/bin/python -m tests.install.first_words |
+    tee ../first-words
+.venv/bin/halab down --yes
+"""
+#: QEMU emulates AMD's extensions for virtual machines, and not Intel's.
+WITH_SVM = "Nehalem,vendor=AuthenticAMD,+svm,+npt"
 UNIT = """\
 [Unit]
 Requires=multi-user.target
@@ -76,28 +90,31 @@ def folder() -> Iterator[Path]:
     remove_tree(made)
 
 
-def install(project: Path, root: Path) -> None:
-    """Make the machine's file system, with the user's checkout and the image of the nodes."""
+def install(project: Path, root: Path, session: str = SESSION, engine: str = "lxc") -> None:
+    """Make the machine's file system, with the user's checkout and the images of the nodes."""
+    prepare = PREPARE.format(engine=engine)
     hooks = (
         "upload /etc/hosts /etc/hosts",  # it may name this machine's mirror
         f"copy-in {shlex.quote(str(project))} /srv",
-        f'chroot "$1" sh -ec {shlex.quote(PREPARE)}',
+        f'chroot "$1" sh -ec {shlex.quote(prepare)}',
     )
     bootstrap("trixie", root, PACKAGES, *hooks)
-    (root / "srv/session").write_text(SESSION)
+    (root / "srv/session").write_text(session)
     (root / "etc/systemd/system/session.service").write_text(UNIT)
     image = Image(Settings())
-    image.build()
+    images = [image, MachineImage(image)] if engine == "vm" else [image]
     cache = root / "var/cache/halab"
     cache.mkdir(exist_ok=True)
-    subprocess.run(["cp", "--archive", image.folder, cache], check=True)
+    for one in images:
+        one.build()
+        subprocess.run(["cp", "--archive", one.folder, cache], check=True)
 
 
-def boot(root: Path, disk: Path, console: Path) -> None:
+def boot(root: Path, disk: Path, console: Path, cpu: str = "Nehalem") -> None:
     """Copy a file system to a disk, and run a machine on it until it powers off."""
     subprocess.run(["mkfs.ext4", "-q", "-d", root, disk, "30G"], check=True)
     # NumPy does not start on QEMU's default processor.
-    argv = [QEMU, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "Nehalem"]
+    argv = [QEMU, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu]
     argv += ["-m", "4096", "-smp", "2", "-nic", "none", "-display", "none", "-no-reboot"]
     argv += ["-serial", f"file:{console}", "-drive", f"file={disk},if=virtio,format=raw"]
     argv += ["-kernel", f"{root}/vmlinuz", "-initrd", f"{root}/initrd.img"]
@@ -123,3 +140,15 @@ def test_a_user_with_sudo_runs_two_chapters(project: Path, folder: Path, tmp_pat
     assert {check["verdict"] for chapter in chapters for check in chapter["checks"]} == {"passed"}
     assert not processes & {"libvirt_lxc", "corosync"}
     assert read(disk, "foreign") == ""
+
+
+@pytest.mark.slow
+def test_kvm_passes_the_probe_and_starts_the_kernel_of_a_node(project, folder, tmp_path):
+    root, disk, console = folder / "root", folder / "disk", tmp_path / "console"
+    install(project, root, KVM_SESSION, "vm")
+    boot(root, disk, console, WITH_SVM)
+
+    said = read(disk, "first-words")
+    assert "as init process" in said, console.read_text(errors="replace")[-6000:]
+    assert "<domain type='kvm'" in said and "Hypervisor detected: KVM" in said
+    assert json.loads(read(disk, "accelerator.json"))["accel"] == "kvm"
