@@ -17,7 +17,7 @@ from crash_test import happens
 from further import dropped
 
 from halab.access import _guard
-from halab.cluster import pacemaker, scheduler
+from halab.cluster import fencing, pacemaker, scheduler
 from halab.core import _steps
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually, seconds
@@ -31,6 +31,8 @@ SAFE, FAST = "orders", "fast"
 EVERY = 1
 #: Seconds that a step may take: DRBD's fence handler waits for up to 90 s by default.
 STEP = 150
+#: Seconds in which an emulated node usually takes over, before they are scaled.
+USUAL = 30
 #: Lets replication leave a node late. The queue is in that node, and so it dies with it (tc(8)).
 DELAY = f"""set -e; tc qdisc replace dev eth0 root handle 1: prio bands 4
 tc qdisc replace dev eth0 parent 1:4 netem delay %sms
@@ -133,6 +135,7 @@ def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -
     lab, heir = server.lab, pair.other(server)
     clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
     server.check_output("sync")  # the cut must not take the student's last changes
+    since = fencing.clock(heir)
     _steps.say(f"placing orders on {server.name}")
     with ExitStack() as stack:
         if delay:
@@ -146,13 +149,30 @@ def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -
         _steps.say(f"cutting the power of {server.name}")
         server.power_off()
         cut = time.monotonic()
-    if not happens(lambda: pair.page(lab) == heir.name, STEP, patience=STEP, every=EVERY):
-        raise StudentError(f"{heir.name} takes over", "it does not serve", "pcs status")
+    _until_it_serves(heir, since)
     story.after(cut, f"{heir.name} serves")
     for client in clients:
         client.cut = cut
         client.compare_with(heir)
     return clients
+
+
+def _until_it_serves(heir: Node, since: float) -> None:
+    """Raises StudentError. A cluster that cannot fence never settles: it tries again and again."""
+
+    def serves() -> bool:
+        return pair.page(heir.lab) == heir.name
+
+    def cannot_fence() -> bool:
+        return sum(event.status == "failed" for event in fencing.history(heir, since)) > 2
+
+    # At first, only the client asks: a command on an emulated node would slow its takeover down.
+    if happens(serves, USUAL, patience=STEP, every=EVERY):
+        return
+    happens(lambda: serves() or cannot_fence(), STEP, every=EVERY)
+    if not happens(serves, "now"):
+        seen = "its fencing fails again and again" if cannot_fence() else "it does not serve"
+        raise StudentError(f"{heir.name} takes over", seen, "pcs status")
 
 
 def _without_delay(server: Node) -> None:

@@ -4,9 +4,11 @@ import drbd
 import pair
 import promotions
 import pytest
+import sbd
 import shop
 from further import check, drilled, only, require_healthy, require_invariants, require_no_problem
 from pair import members
+from sbd import SHARED
 from shop import ADDRESS, DISK, FILES, SERVICE, Verdicts
 
 from facts import boot_problem, service_state, watched
@@ -19,25 +21,6 @@ from halab.lab.node import Node
 #: The fixtures that break the cluster.
 FAULTS = ("partition", "power_cut")
 GUIDE, SBD = "The DRBD 8.4 User's Guide", "sbd(8)"
-SHARED = "/dev/disk/by-id/virtio-shared"
-NO = ("", "no", "n", "0", "false", "off")
-
-
-def _sbd_problem(node: Node) -> str:
-    """What is wrong with the running sbd, or would be with the next one; empty if nothing."""
-    lines = node.run("set -a; . /etc/default/sbd; env").stdout.splitlines()
-    values = dict(line.partition("=")[::2] for line in lines)
-    disk = values.get("SBD_DEVICE", "").strip(";")
-    if not node.run("test %s -ef %s", disk, SHARED).ok:
-        return f"/etc/default/sbd has SBD_DEVICE={disk}"
-    if values.get("SBD_WATCHDOG_DEV") == "/dev/null":
-        return "/etc/default/sbd switches the watchdog off"
-    if values.get("SBD_DELAY_START", "").lower() in NO:
-        return "/etc/default/sbd does not let it wait after a boot"
-    for device, name in ((SHARED, "the shared disk"), ("/dev/watchdog*", "the watchdog")):
-        if "sbd" not in node.run(f"fuser --verbose {device}").stderr:
-            return f"the running sbd does not use {name}"
-    return ""
 
 
 @check(
@@ -53,7 +36,7 @@ def test_sbd(lab: Lab) -> None:
         if (state := service_state(node, "sbd")) != "active":
             return f"sbd is {state}"
         return (
-            _sbd_problem(node)
+            sbd.problem(node)
             or boot_problem(node, "pacemaker.service")
             or boot_problem(node, "sbd.service")
         )

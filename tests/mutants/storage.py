@@ -12,6 +12,8 @@ AFTER_LINK = "15/no_loss 15/returns"
 DRILLS = f"15/stale_copy 15/forgiven {AFTER_LINK}"
 AFTER_MANAGED = f"15/together 15/healthy {DRILLS}"
 AFTER_MOUNTED = f"15/switched 15/reunited 15/managed {AFTER_MANAGED}"
+AFTER_SBD = f"15/fencing 15/healthy {DRILLS}"
+SHARED = "/dev/disk/by-id/virtio-shared"
 FILE, SBD = "/etc/drbd.d/data.res", "/etc/default/sbd"
 ADJUST = "drbdadm adjust data"
 COLOCATION = "colocation-Shop-Disk-clone-INFINITY"
@@ -31,7 +33,37 @@ def moved_away(lab, name):
     server.check_output("scp /root/moved %s:/srv/data/%s", serving(lab).name, name)
 
 
-@mutant("15/sbd", f"15/fencing 15/healthy {DRILLS}")
+def with_timeouts(lab, watchdog, msgwait):
+    """sbd reads the header only at its start."""
+    lab.each(lambda node: node.check_output("systemctl stop corosync", timeout=120))
+    lab[1].check_output(f"sbd -d {SHARED} -1 {watchdog} -4 {msgwait} create")
+    lab.each(lambda node: node.check_output("systemctl start pacemaker", timeout=120))
+    serving(lab)
+
+
+@mutant("15/sbd", AFTER_SBD)
+def a_pill_that_is_faster_than_the_watchdog(lab):
+    """msgwait is 5 seconds, and the watchdog takes 10."""
+    with_timeouts(lab, 10, 5)
+    yield
+    with_timeouts(lab, 10, 20)
+
+
+@mutant("15/sbd", AFTER_SBD)
+def a_watchdog_until_the_reboot(lab):
+    """Nothing loads the second node's driver early at boot."""
+    with edited([lab[2]], "/etc/modules-load.d/watchdog.conf", "s/^/#/"):
+        yield
+
+
+@mutant("15/sbd", AFTER_SBD)
+def a_delay_that_outlasts_systemd(lab):
+    """sbd waits longer than systemd lets it start (github.com/ClusterLabs/crmsh/pull/1932)."""
+    with edited([lab[2]], SBD, "s/^SBD_DELAY_START=.*/SBD_DELAY_START=2h/"):
+        yield
+
+
+@mutant("15/sbd", AFTER_SBD)
 def sbd_without_a_delay_on_one_node(lab):
     """Only the first node waits after its boot."""
     with edited([lab[2]], SBD, "s/^SBD_DELAY_START=.*/SBD_DELAY_START=no/"):
@@ -130,6 +162,14 @@ def a_clean_start_of_the_shop(lab):
         yield
 
 
+@mutant("15/no_loss", "15/returns")
+def a_fencing_that_ends_before_msgwait(lab):
+    """The agent gives up before msgwait (github.com/ClusterLabs/fence-agents/pull/621)."""
+    with configured(lab, "pcs stonith update Pill power_timeout=5"):
+        yield
+    lab[1].check_output("pcs stonith history cleanup")
+
+
 @mutant("15/returns")
 def a_backup_mount_below_drbd(lab):
     """At boot, a node mounts the disk below DRBD, for a backup."""
@@ -145,4 +185,23 @@ def a_backup_mount_below_drbd(lab):
 def a_delay_in_seconds(lab):
     """sbd waits for a number of seconds after a boot."""
     with edited(lab.nodes, SBD, "s/^SBD_DELAY_START=.*/SBD_DELAY_START=25/", "sync"):
+        yield
+
+
+@alternative
+def no_group_and_the_newer_handler(lab):
+    """Constraints stand for the group, and the event unfence-peer for after-resync-target."""
+    new = "pcs -f /root/new.xml"
+    steps = [
+        "pcs cluster cib /root/new.xml",
+        f"{new} constraint delete {COLOCATION} {ORDER}",
+        f"{new} resource ungroup Shop",
+        f"{new} constraint colocation add Files with Promoted Disk-clone",
+        f"{new} constraint colocation set Files ClusterIP Orders",
+        f"{new} constraint order promote Disk-clone then start Files",
+        f"{new} constraint order set Files ClusterIP Orders",
+        "pcs cluster cib-push /root/new.xml --config",
+    ]
+    handler = edited(lab.nodes, FILE, "s/after-resync-target/unfence-peer/", "sync")
+    with configured(lab, *steps), handler:
         yield

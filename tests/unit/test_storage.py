@@ -15,10 +15,11 @@ from halab.course import _branches, chapters
 from tests.damage import PROPERTY, damaged
 
 drbd, shop, tools = (_course.code(CHECKS / f"{name}.py") for name in ("drbd", "shop", "chapter_15"))
+sbd = _course.code(CHECKS / "sbd.py")
 NAME = "15-storage"
-EVENTS, ALONE, SHOW = (
-    (Path(__file__).parent / "captured" / "trixie" / f"drbd-{name}.txt").read_text()
-    for name in ("events", "events-alone", "show")
+EVENTS, ALONE, SHOW, DUMP = (
+    (Path(__file__).parent / "captured" / "trixie" / f"{name}.txt").read_text()
+    for name in ("drbd-events", "drbd-events-alone", "drbd-show", "sbd-dump")
 )
 
 
@@ -42,6 +43,34 @@ def test_the_options_in_force_include_the_defaults():
 def test_damaged_answers_prove_no_equal_copy_and_invent_no_option(events, show):
     assert drbd.parse_state(events).problem or "Connected" in events
     assert all(name in show and value in show for name, value in drbd.parse_options(show).items())
+
+
+@pytest.mark.parametrize(
+    ("delay", "said"),
+    [
+        *((right, "") for right in ("yes", "True", "1", "20", "25s", "1min")),
+        *((none, "does not let it wait") for none in ("", "no", "0", "maybe")),
+        ("2", "a fencing takes 20 s"),
+        ("90", "systemd gives up after 90 s"),
+    ],
+)
+def test_sbd_must_wait_for_a_fencing_but_not_longer_than_systemd(delay, said):
+    problem = sbd.timing_problem(sbd.parse_timeouts(DUMP), delay, 90)
+    assert said in problem and bool(problem) == bool(said)
+
+
+def test_a_node_may_count_as_off_only_after_its_watchdog_has_fired():
+    assert "watchdog takes 10 s" in sbd.timing_problem({"watchdog": 10, "msgwait": 10}, "yes", 90)
+    assert sbd.timing_problem({"watchdog": 10, "msgwait": 15}, "yes", 90) == ""
+    assert "no header" in sbd.timing_problem(sbd.parse_timeouts(""), "yes", 90)
+
+
+@PROPERTY
+@given(damaged(DUMP))
+def test_a_damaged_header_invents_no_timeout(dump):
+    assert all(
+        f"({name})" in dump and str(n) in dump for name, n in sbd.parse_timeouts(dump).items()
+    )
 
 
 def test_the_command_for_the_second_lab_gives_one_that_can_run_the_chapter(monkeypatch):

@@ -1,0 +1,63 @@
+"""What would keep sbd from fencing safely, on a node of chapter 15."""
+
+import re
+
+from halab.cluster import pacemaker
+from halab.lab.node import Node
+
+SHARED = "/dev/disk/by-id/virtio-shared"
+#: The words that let sbd wait for msgwait. It takes any other value for a time (sbd.sysconfig).
+YES = ("yes", "y", "true", "on", "1")
+#: Prints the microseconds that systemd gives sbd for its start, as `t NUMBER`.
+START_LIMIT = (
+    "busctl get-property org.freedesktop.systemd1 /org/freedesktop/systemd1/unit/sbd_2eservice "
+    "org.freedesktop.systemd1.Service TimeoutStartUSec"
+)
+#: Succeeds if a watchdog's driver is loaded before sbd starts. udev would load it too late.
+DRIVER = (
+    "{ systemd-analyze cat-config modules-load.d; systemctl cat sbd; }"
+    " | grep -E '^[^#;]*(i6300esb|softdog)'"
+)
+
+
+def parse_timeouts(text: str) -> dict[str, int]:
+    """Name -> seconds, from the output of `sbd dump`."""
+    return {name: int(n) for name, n in re.findall(r"(?m)^Timeout \((\w+)\) *: ([0-9]+)$", text)}
+
+
+def timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: float) -> str:
+    """Why these times do not fit together; empty if they do. `start_limit` is in seconds."""
+    if "watchdog" not in timeouts or "msgwait" not in timeouts:
+        return "the shared disk has no header of sbd"
+    watchdog, msgwait = timeouts["watchdog"], timeouts["msgwait"]
+    if msgwait <= watchdog:
+        return f"a node counts as off after {msgwait} s, but its watchdog takes {watchdog} s"
+    delay = msgwait if delay_start.lower() in YES else pacemaker.milliseconds(delay_start) // 1000
+    if not delay:
+        return "/etc/default/sbd does not let it wait after a boot"
+    if delay < msgwait:
+        return f"it waits for {delay} s after a boot, but a fencing takes {msgwait} s"
+    if delay >= start_limit:
+        return f"it waits for {delay} s after a boot, but systemd gives up after {start_limit:g} s"
+    return ""
+
+
+def problem(node: Node) -> str:
+    """What is wrong with the running sbd, or would be with the next one; empty if nothing."""
+    lines = node.run("set -a; . /etc/default/sbd; env").stdout.splitlines()
+    values = dict(line.partition("=")[::2] for line in lines)
+    disk = values.get("SBD_DEVICE", "").strip(";")
+    if not node.run("test %s -ef %s", disk, SHARED).ok:
+        return f"/etc/default/sbd has SBD_DEVICE={disk}"
+    if values.get("SBD_WATCHDOG_DEV") == "/dev/null":
+        return "/etc/default/sbd switches the watchdog off"
+    timeouts = parse_timeouts(node.run("sbd -d %s dump", SHARED).stdout)
+    start_limit = int(node.check_output(START_LIMIT).split()[-1]) / 1e6
+    if wrong := timing_problem(timeouts, values.get("SBD_DELAY_START", ""), start_limit):
+        return wrong
+    for device, name in ((SHARED, "the shared disk"), ("/dev/watchdog*", "the watchdog")):
+        if "sbd" not in node.run(f"fuser --verbose {device}").stderr:
+            return f"the running sbd does not use {name}"
+    if not node.run(DRIVER).ok:
+        return "no file in /etc/modules-load.d names the watchdog's driver, i6300esb"
+    return ""
