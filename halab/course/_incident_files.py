@@ -45,8 +45,8 @@ class Incident(BaseModel):
     def drawn(self, seed: int, settings: Settings) -> dict[str, str]:
         """Variable -> value. The seed chooses the roles of three nodes, and each of `values`."""
         draw = random.Random(f"{self.name} {seed}")  # not for secrets
-        nodes = draw.sample([node.name for node in settings.identities], 3)
-        found = settings.names | dict(zip(("ACTIVE", "SPARE", "THIRD"), nodes, strict=True))
+        nodes = draw.sample([node.name for node in settings.identities], min(settings.nodes, 3))
+        found = settings.names | {"ACTIVE": nodes[0], "SPARE": nodes[1], "THIRD": nodes[-1]}
         found |= {name: draw.choice(choices) for name, choices in self.values.items()}
         return {name: str(value) for name, value in found.items()}
 

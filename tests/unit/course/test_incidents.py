@@ -63,6 +63,11 @@ def test_a_seed_repeats_its_draw_and_others_vary_it():
     assert len({(draw["SPARE"], draw["LINE"]) for draw in draws}) == 9
 
 
+def test_a_lab_of_two_has_every_role():
+    draw = ALL["trieste"].drawn(1, Settings(nodes=2))
+    assert draw["ACTIVE"] != draw["SPARE"] == draw["THIRD"]
+
+
 def test_only_known_variables_are_filled_in():
     text = "kill $$; echo $NODE ${NODE}x $node $(date) ${SUBNET#*/}"
     assert files.filled(text, {"NODE": "a"}) == "kill $$; echo a ax $node $(date) ${SUBNET#*/}"
