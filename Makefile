@@ -25,7 +25,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean proof drills soak pictures
 
 ##@ Take the course
 
@@ -118,6 +118,10 @@ test-vm: ## check that emulated machines give the same verdicts as containers, a
 	$(PY) -m pytest tests/vm
 
 STORAGE := HALAB_ENGINE=vm HALAB_NODES=2 HALAB_DISKS=true
+incidents-vm: ## prove the incident of chapter 15, on virtual machines (slow without KVM)
+	@$(STORAGE) sh .ci/setup
+	$(STORAGE) $(PY) -m tests.incidents trieste
+
 mutants-vm: ## try the mutants of chapter 15, on virtual machines (slow without KVM)
 	@$(STORAGE) sh .ci/setup
 	$(STORAGE) $(PY) -m tests.mutants.matrix --labs 1 --stage 15
@@ -162,6 +166,9 @@ upstream: setup ## run the cluster tests of crmsh and pacemaker themselves again
 		$(HALAB) exec --root -- $(PY) -m tests.upstream --record; code=$$?; $(HALAB) down; exit $$code
 
 ##@ Measure
+
+proof: setup ## list each recorded result, and fail if its inputs have changed since; needs no lab
+	@$(PY) -m tests.proof
 
 drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption
 	$(PY) -m tools.campaign

@@ -37,7 +37,7 @@ from halab.drills.heal import heal
 from halab.drills.measure import Measurement
 from halab.lab.lab import Lab, current
 
-from . import results
+from . import inputs, results
 
 KEPT = ROOT / "build" / "drills"
 #: Describes the labs of the campaign, in the same folder.
@@ -115,6 +115,7 @@ def work(lab: Lab, jobs: Sequence[Job], path: Path) -> int:
 def conditions(lab: Lab) -> dict:
     """What the measured times depend on."""
     return {
+        "commit": inputs.commit(),
         "date": str(date.today()),
         "engine": lab.settings.engine,
         "release": lab.settings.release,

@@ -5,7 +5,6 @@ programs that they run in the lab host produce figures. `Figures` collects them 
 """
 
 import os
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
@@ -15,6 +14,7 @@ import psutil
 
 from halab.core.command import python, run_here
 from halab.core.errors import LabError
+from tools import inputs
 
 #: Name of the figure -> the value of each run.
 Figures = dict[str, list[float]]
@@ -27,9 +27,8 @@ DEADLINE = 600
 
 def conditions() -> dict[str, object]:
     """Describe the code and the machine."""
-    commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], text=True).strip()
     return {
-        "commit": commit,
+        "commit": inputs.commit(),
         "date": str(date.today()),
         "cores": os.cpu_count(),
         "memory": round(psutil.virtual_memory().total / 1e9),

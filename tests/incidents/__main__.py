@@ -23,6 +23,7 @@ from halab.core.command import python
 from halab.core.settings import load
 from halab.course._incident_files import catalogue, filled, find
 from tests.sampling import ON_CONTAINERS, sample
+from tools import inputs
 
 RESULT = Path(__file__).parent / "RESULT.json"
 _writing = Lock()
@@ -58,7 +59,7 @@ def expect(status, done):
 
 def prove(lab, name, seed):
     """Return what was measured. Raises AssertionError."""
-    began = time.monotonic()
+    commit, began = inputs.commit(), time.monotonic()
     expect(0, halab(lab, "incident", "start", name, f"--seed={seed}"))
     start = time.monotonic() - began
     before = expect(1, halab(lab, "incident", "check"))
@@ -68,7 +69,12 @@ def prove(lab, name, seed):
     debriefing = expect(0, halab(lab, "incident", "debrief"))
     assert "pointed to it:\n  none" not in debriefing, debriefing
     seen = [line.partition("seen: ")[2] for line in before.splitlines() if "seen: " in line]
-    return {"seed": seed, "start_seconds": round(start, 1), "before_repair": seen[0]}
+    return {
+        "seed": seed,
+        "start_seconds": round(start, 1),
+        "before_repair": seen[0],
+        "commit": commit,
+    }
 
 
 def work(lab, names, seed):

@@ -14,7 +14,7 @@ import argparse
 import os
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -48,6 +48,11 @@ def codes(stage: str) -> dict[str, str]:
 def stale(codes: dict[str, str], kept: dict[str, dict[str, str]]) -> list[str]:
     """Return what has no result with its present code."""
     return [name for name, code in codes.items() if kept.get(name, {}).get("code") != code]
+
+
+def commits(names: Iterable[str], kept: dict[str, dict[str, str]]) -> str:
+    """Return the commits of these results, as text."""
+    return ", ".join(sorted({kept.get(name, {}).get("commit", "") for name in names} - {""}))
 
 
 def _halab_on(lab: str) -> Callable[..., int]:
@@ -139,8 +144,8 @@ def table(lab: LabFacts, checks: list[str]) -> str:
         "Another correct way leads to the same state: every check passed. Where the healthy",
         "cluster was graded several times, every check passed each time.",
         "",
-        "| chapters | mutants | other correct ways | healthy, graded | last tried |",
-        "|---|---|---|---|---|",
+        "| chapters | mutants | other correct ways | healthy, graded | last tried | commits |",
+        "|---|---|---|---|---|---|",
     ]
     for stage in stages():
         names = at_stage(stage)
@@ -151,7 +156,7 @@ def table(lab: LabFacts, checks: list[str]) -> str:
         healthy = f"{HEALTHY[stage]} times" if f"healthy-{stage}" in kept else "not yet"
         lines.append(
             f"| {chapters} | {len(names) - others} | {others} | {healthy} | "
-            f"{max(days, default='never')} |"
+            f"{max(days, default='never')} | {commits(codes(stage), kept)} |"
         )
     if missing:
         lines += ["", f"Not tried since their last change: {', '.join(missing)}."]

@@ -9,7 +9,6 @@ they also depend on the speed of the machine.
 """
 
 import argparse
-import subprocess
 import sys
 import time
 import traceback
@@ -21,6 +20,7 @@ from tempfile import TemporaryDirectory
 from tests.live.livelab import Live
 from tests.soak import invariants
 from tests.soak.operations import OPERATIONS, World
+from tools import inputs
 
 RESULT = Path(__file__).parent / "RESULT.md"
 #: The share of operations after which the lab is ended, and of those after which it must work.
@@ -116,10 +116,8 @@ def step(world: World, name: str, before: set[str]) -> bool:
 
 def page(times: Counter[str], violations: int, minutes: float, seed: int) -> str:
     """The page with the result: how often each operation was done, and how many failed."""
-    command = ["git", "-C", str(RESULT.parent), "rev-parse", "--short", "HEAD"]
-    commit = subprocess.check_output(command, text=True)
     return TEXT.format(
-        commit=commit.strip(),
+        commit=inputs.commit(),
         date=time.strftime("%Y-%m-%d"),
         minutes=minutes,
         seed=seed,

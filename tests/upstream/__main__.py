@@ -10,7 +10,6 @@ Exit status: 1 when a test ended differently than expected, or a check did not p
 """
 
 import argparse
-import subprocess
 import sys
 import tempfile
 import time
@@ -27,6 +26,7 @@ from halab.grading import runner
 from halab.lab.lab import Lab, current
 from tests.mutants import affected
 from tests.upstream import crash_test, cts
+from tools import inputs
 
 RESULT = Path(__file__).with_name("RESULT.md")
 #: Every test: those of crmsh by the names of their faults, then those of pacemaker.
@@ -101,16 +101,13 @@ def main() -> int:
 
 def table(lab: Lab, rows: list[Row], lost: list[str]) -> str:
     """Return the results as Markdown."""
-    commit = subprocess.run(
-        ["git", "describe", "--always", "--dirty"], capture_output=True, text=True, check=False
-    ).stdout.strip()
     versions = lab.nodes[0].check_output(
         "dpkg-query --show --showformat '${Package} ${Version}, ' crmsh pacemaker-cts corosync"
     )
     lines = [
         "# The cluster tests of crmsh and pacemaker",
         "",
-        f"{date.today()}, commit {commit}; {versions.rstrip(', ')}.",
+        f"{date.today()}, commit {inputs.commit()}; {versions.rstrip(', ')}.",
         "`make upstream` makes this page.",
         "",
         "Each test ran on the cluster of chapter 07, with fencing. While crmsh injected faults,",

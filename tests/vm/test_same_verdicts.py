@@ -5,7 +5,6 @@ cannot do. The latest results are in `RESULT.md`, which this test writes.
 """
 
 import json
-import subprocess
 import time
 from collections.abc import Iterator
 from datetime import date
@@ -15,8 +14,9 @@ import psutil
 import pytest
 
 from halab.grading.report import Report
-from tests.live.livelab import REPOSITORY, Live, labs
+from tests.live.livelab import Live, labs
 from tests.live.test_journey import newest
+from tools import inputs
 
 RESULT = Path(__file__).with_name("RESULT.md")
 LAST = "05"
@@ -106,12 +106,8 @@ def table() -> Iterator[None]:
 
 def write() -> None:
     """Write RESULT.md: how long each column took, and the verdict of each check."""
-    command = ["git", "describe", "--always", "--dirty"]
-    tree = subprocess.run(
-        command, cwd=REPOSITORY, check=False, capture_output=True, text=True
-    ).stdout
     where = "Debian 13 and the kernel's bridge, unless the column says otherwise"
-    about = [f"{date.today()}, {psutil.cpu_count()} cores, commit {tree.strip()}; {where}.", ""]
+    about = [f"{date.today()}, {psutil.cpu_count()} cores, commit {inputs.commit()}; {where}.", ""]
     took = [f"- {column}: {seconds:.0f} s" for column, (_, seconds) in SEEN.items()]
     names = sorted({name for found, _ in SEEN.values() for name in found})
     rows = [["check", *SEEN], ["---"] * (len(SEEN) + 1)]

@@ -1,0 +1,161 @@
+"""`make proof`: does each record still describe this code? Needs no lab.
+
+Exit status: 1 if a record is stale.
+"""
+
+import json
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from halab.core.paths import ROOT
+from halab.core.settings import Settings
+from halab.course._incident_files import catalogue
+from tests.mutants import matrix, results, stages
+from tests.sampling import ON_CONTAINERS
+from tools import inputs
+from tools.inputs import of_chapters, of_checks, of_incident, of_packages
+
+#: What makes the nodes, and what lets a check observe the cluster.
+LAB = of_packages("access", "host", "lab", "templates/lxc.xml.j2")
+VERDICTS = of_packages("cluster", "grading", "core/timeouts.py")
+#: What a run of chapters passes through, so that it counts for the time.
+RUN = LAB | VERDICTS | of_packages("cli", "core", "course", "desk", "drills")
+
+
+@dataclass(frozen=True)
+class Row:
+    """One record. `why` it is stale is empty if it is not. `renew` is the command for that."""
+
+    name: str
+    commit: str
+    why: str
+    renew: str
+
+
+def compared(name: str, commit: str, files: set[str], renew: str, root=ROOT) -> Row:
+    """The row of a record that holds as long as these files and folders do the same."""
+    if not commit:
+        why = "it names no commit"
+    elif commit.endswith(inputs.DIRTY):
+        why = "it was made with uncommitted changes"
+    else:
+        try:
+            why = _named(inputs.changed(commit, files, root), "changed")
+        except subprocess.CalledProcessError:
+            why = "this clone lacks that commit; try `git fetch --unshallow`"
+    return Row(name, commit, why, renew)
+
+
+def _named(names: list[str], state: str) -> str:
+    more = f" and {len(names) - 1} more" if names[1:] else ""
+    return f"{state}: {names[0]}{more}" if names else ""
+
+
+def _data(path: str):
+    return json.loads((ROOT / path).read_text())
+
+
+def _commit_on(page: str) -> str:
+    found = re.search(rf"[Cc]ommit ([0-9a-f]{{7,}}({inputs.DIRTY})?)", (ROOT / page).read_text())
+    return found[1] if found else ""
+
+
+def mutants() -> Iterator[Row]:
+    """Each result has a digest of the very functions that decide it (`tests.mutants.affected`)."""
+    kept = results.load(Settings().release)
+    for stage in stages():
+        codes = matrix.codes(stage)
+        on_containers = any(name.startswith(stage) for name in ON_CONTAINERS)
+        yield Row(
+            f"mutants after {stage}",
+            matrix.commits(codes, kept),
+            _named(matrix.stale(codes, kept), "without a valid result"),
+            f"make mutants STAGE={stage}" if on_containers else "make mutants-vm",
+        )
+
+
+def incidents() -> Iterator[Row]:
+    proved = _data("tests/incidents/RESULT.json")
+    for name, incident in catalogue().items():
+        on_containers = incident.after in ON_CONTAINERS
+        yield compared(
+            f"incident {name}",
+            proved.get(name, {}).get("commit", ""),
+            of_incident(name) | VERDICTS,
+            f"make incidents NAMES={name}" if on_containers else "make incidents-vm",
+        )
+
+
+def long_runs() -> Iterator[Row]:
+    yield compared(
+        "suites of crmsh and pacemaker",
+        _commit_on("tests/upstream/RESULT.md"),
+        of_chapters("07", checks=False) | of_packages("lab", "host"),
+        "make upstream",
+    )
+    yield compared(
+        "virtual machines",
+        _commit_on("tests/vm/RESULT.md"),
+        of_chapters("07") | LAB | VERDICTS | of_packages("templates/vm.xml.j2"),
+        "make test-vm",
+    )
+    yield compared(
+        "soak",
+        _commit_on("tests/soak/RESULT.md"),
+        LAB | of_packages("classes", "cli", "core", "course"),
+        "make soak",
+    )
+    yield compared(
+        "drills",
+        _data("notebooks/measured.json")["about"].get("commit", ""),
+        of_chapters("05", checks=False) | of_checks("fencing_setup") | LAB | of_packages("drills"),
+        "rm -rf build/drills; make drills",
+    )
+
+
+def speed() -> Iterator[Row]:
+    for name, file, last, renew in (
+        ("speed", "RESULT", "07", "make bench"),
+        ("profile", "PROFILE", "05", "make bench-profile"),
+    ):
+        commit = _data(f"tests/bench/{file}.json")["about"]["commit"]
+        yield compared(name, commit, of_chapters(last) | RUN, renew)
+    verdicts = _data("tests/bench/VERDICTS.json")
+    for name in ON_CONTAINERS:
+        yield compared(
+            f"verdict times of {name[:2]}",
+            verdicts.get(name, {}).get("about", {}).get("commit", ""),
+            of_chapters(name) | VERDICTS,
+            f".venv/bin/python -m tests.bench.verdicts --record {name[:2]}",
+        )
+    for run in _data("tests/bench/CLASSES.json"):
+        options = f"--labs {run['labs']} --students {run['students']}" + " --dask" * run["dask"]
+        yield compared(
+            f"class of {run['students']} in {run['labs']} labs",
+            run["about"]["commit"],
+            of_chapters("05") | RUN | of_packages("classes"),
+            f".venv/bin/python -m tests.bench.classes {options}",
+        )
+
+
+def report(rows: list[Row]) -> str:
+    lines = []
+    for row in rows:
+        word = "STALE" if row.why else "ok"
+        lines.append(f"{word:6}{row.name:31}{row.commit or '-':9}{row.why}".rstrip())
+    if commands := dict.fromkeys(row.renew for row in rows if row.why):
+        lines += ["", "These commands renew the stale records:", *(f"    {c}" for c in commands)]
+    return "\n".join(lines)
+
+
+def main() -> int:
+    rows = [*mutants(), *incidents(), *long_runs(), *speed()]
+    print(report(rows))
+    return int(any(row.why for row in rows))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,122 @@
+"""`make proof` calls a record stale if, and only if, something that decides it has changed."""
+
+import json
+import subprocess
+
+import pytest
+
+from halab.core.paths import ROOT
+from tests import proof
+from tools import inputs
+
+CHECK = '''"""A module."""
+@pytest.mark.check(points=1, hint="look", more="here", read="ip(8)")
+def test_one():
+    """A title"""
+    assert 1  # why
+@check(2, "first hint", "second hint", "a manual", "one")
+def test_two(): ...
+'''
+CELLS = [
+    {"cell_type": "markdown", "source": ["Some prose."]},
+    {"cell_type": "code", "source": ["crm status"], "outputs": ["Online"]},
+]
+FILES = {
+    "checks/test.py": CHECK,
+    "notebooks/01.ipynb": json.dumps({"cells": CELLS}),
+    "notebooks/a.toml": 'ticket = "It is down."\nfault = "reboot"\n',
+    "notebooks/map.md": "A map.",
+    "halab/script.sh": "exit 0",
+    "pyproject.toml": 'version = "0.3.0"',
+}
+
+
+def git(root, *words):
+    name = ["-c", "user.name=test", "-c", "user.email=test@example.org"]
+    subprocess.run(["git", *name, *words], cwd=root, check=True, capture_output=True)
+
+
+@pytest.fixture
+def root(tmp_path):
+    for name, text in FILES.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    git(tmp_path, "init")
+    git(tmp_path, "add", ".")
+    git(tmp_path, "commit", "-m", "first")
+    return tmp_path
+
+
+def why(root, commit):
+    return proof.compared("a record", commit, set(inputs.PRODUCT), "make it", root).why
+
+
+def replace(root, old, new):
+    (name,) = [name for name, text in FILES.items() if old in text]
+    (root / name).write_text(FILES[name].replace(old, new))
+    return name
+
+
+@pytest.mark.parametrize(
+    "old",
+    ["A module", "look", "A title", "why", "second hint", "prose", "Online", "down", "map", "0.3"],
+)
+def test_prose_outputs_and_the_version_stale_nothing(root, old):
+    commit = inputs.commit(root)
+    replace(root, old, "other")
+    assert why(root, commit) == "" and inputs.commit(root) == commit
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("assert 1", "assert 0"),
+        ("points=1", "points=2"),
+        ('"one"', '"three"'),
+        ("def test_two", "def ("),
+        ("crm status", "pcs status"),
+        ("reboot", "halt"),
+        ("exit 0", "exit 1"),
+    ],
+)
+def test_a_change_of_code_stales_a_record_before_and_after_its_commit(root, old, new):
+    commit = inputs.commit(root)
+    name = replace(root, old, new)
+    assert why(root, commit) == f"changed: {name}"
+    assert "uncommitted" in why(root, inputs.commit(root))
+    git(root, "commit", "-am", "second")
+    assert (why(root, commit), why(root, inputs.commit(root))) == (f"changed: {name}", "")
+
+
+def test_a_new_or_lost_file_stales_only_the_records_that_name_its_folder(root):
+    commit = inputs.commit(root)
+    (root / "halab/script.sh").rename(root / "halab/new.sh")
+    assert why(root, commit) == "changed: halab/new.sh and 1 more"
+    assert inputs.changed(commit, ["checks"], root) == []
+
+
+def test_a_record_without_a_known_commit_is_stale(root):
+    assert "no commit" in why(root, "") and "lacks" in why(root, "1234567")
+
+
+def test_the_inputs_of_a_chapter_are_those_on_its_way():
+    found = inputs.of_chapters("14")
+    assert {"notebooks/01-environment.ipynb", "checks/pair.py", "checks/further.py"} <= found
+    assert not {"notebooks/07-fencing.ipynb", "checks/drbd.py"} & found
+
+
+def test_each_declared_input_exists_and_each_command_is_known(monkeypatch):
+    declared = set()
+    monkeypatch.setattr(inputs, "changed", lambda since, files, root: declared.update(files) or [])
+    rows = [*proof.mutants(), *proof.incidents(), *proof.long_runs(), *proof.speed()]
+    assert declared and [name for name in declared if not (ROOT / name).exists()] == []
+    targets = {row.renew.partition("make ")[2].partition(" ")[0] for row in rows} - {""}
+    assert [one for one in targets if f"\n{one}:" not in (ROOT / "Makefile").read_text()] == []
+
+
+def test_the_report_names_the_command_only_for_a_stale_record():
+    rows = [
+        proof.Row("soak", "abc", "", "make soak"),
+        proof.Row("drills", "", "old", "make drills"),
+    ]
+    assert "make drills" in proof.report(rows) and "make soak" not in proof.report(rows)

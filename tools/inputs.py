@@ -1,0 +1,133 @@
+"""The files that decide a recorded result, and whether they have changed since a commit.
+
+Only what can change a result counts: no comment, docstring, hint, text cell or recorded output.
+"""
+
+import ast
+import json
+import subprocess
+import tomllib
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
+
+from halab.core.paths import ROOT
+from halab.course import chapters
+from halab.course._incident_files import find
+
+#: Is added to a commit if the product differed from it.
+DIRTY = "-dirty"
+PRODUCT = ("halab", "checks", "notebooks")
+#: The fields of a chapter's record and of an incident that are only text.
+PROSE = ("hours", "minutes", "result", "pcs", "pcs_names", "ticket", "hints", "debriefing")
+#: Pages, and a record that lies among the chapters.
+NO_INPUTS = (".md", ".md.j2", ".html.j2", "/measured.json")
+
+
+def _git(root: Path, *words: str) -> bytes:
+    """Raises CalledProcessError."""
+    return subprocess.run(["git", *words], cwd=root, check=True, capture_output=True).stdout
+
+
+def commit(root: Path = ROOT) -> str:
+    """The commit to write into a record."""
+    head = _git(root, "rev-parse", "--short", "HEAD").decode().strip()
+    return head + DIRTY if changed(head, PRODUCT, root) else head
+
+
+def changed(since: str, inputs: Iterable[str], root: Path = ROOT) -> list[str]:
+    """The files among these files and folders that act otherwise than at a commit.
+
+    Raises CalledProcessError for a commit that this clone lacks.
+    """
+    paths = sorted(inputs)
+    listed = _git(root, "diff", "--name-only", "--no-renames", "-z", since, "--", *paths)
+    listed += _git(root, "ls-files", "--others", "--exclude-standard", "-z", "--", *paths)
+    found = []
+    for name in sorted(set(listed.decode().split("\0")[:-1])):
+        if name.endswith(NO_INPUTS):
+            continue
+        file = root / name
+        now = essence(name, file.read_bytes()) if file.exists() else None
+        if now != _essence_at(since, name, root):
+            found.append(name)
+    return found
+
+
+@cache
+def _essence_at(since: str, name: str, root: Path) -> object:
+    try:
+        return essence(name, _git(root, "show", f"{since}:{name}"))
+    except subprocess.CalledProcessError:  # the file is newer
+        return None
+
+
+@cache
+def essence(name: str, content: bytes) -> object:
+    """What a file does, in a form that can be compared."""
+    try:
+        if name.endswith(".py"):
+            return _code(content)
+        if name.endswith(".ipynb"):
+            cells = [one for one in json.loads(content)["cells"] if one["cell_type"] == "code"]
+            return ["".join(cell["source"]) for cell in cells]
+        if name.endswith(".toml"):
+            return {k: v for k, v in tomllib.loads(content.decode()).items() if k not in PROSE}
+    except (SyntaxError, ValueError):  # a damaged file differs from each whole one
+        pass
+    return content
+
+
+def _code(content: bytes) -> str:
+    tree = ast.parse(content)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef):
+            if ast.get_docstring(node) is not None:
+                del node.body[0]
+        # A check's marker, in both of its forms. Its points, and the checks that it needs, count.
+        elif isinstance(node, ast.Call) and ast.unparse(node.func).split(".")[-1] == "check":
+            if isinstance(node.func, ast.Name) or ast.unparse(node.func) == "pytest.mark.check":
+                del node.args[1:4]
+                node.keywords = [k for k in node.keywords if k.arg not in ("hint", "more", "read")]
+    return ast.dump(tree)
+
+
+def of_packages(*names: str) -> set[str]:
+    """Packages of halab."""
+    return {f"halab/{name}" for name in names}
+
+
+@cache
+def of_checks(name: str) -> frozenset[str]:
+    """A module of `checks/`, and those that it imports from there, directly or not."""
+    found: set[str] = set()
+    todo = [name]
+    while todo:
+        path = f"checks/{todo.pop()}.py"
+        if path not in found and (ROOT / path).exists():
+            found.add(path)
+            for node in ast.walk(ast.parse((ROOT / path).read_bytes())):
+                if isinstance(node, ast.Import):
+                    todo += [alias.name for alias in node.names]
+                elif isinstance(node, ast.ImportFrom) and node.module:
+                    todo.append(node.module)
+    return frozenset(found)
+
+
+def of_chapters(last: str, *, checks: bool = True) -> set[str]:
+    """A chapter and those that lead to it, with their own code."""
+    found: set[str] = set()
+    for record in chapters._way_to(chapters.named(last)):
+        found |= {f"notebooks/{record.name}.ipynb", f"notebooks/{record.name}.toml"}
+        found |= of_checks(record.code.stem)
+        if checks:
+            found |= of_checks(f"test_{record.name.replace('-', '_')}")
+    return found
+
+
+def of_incident(name: str) -> set[str]:
+    """An incident, the chapters that make its cluster, and what judges its repair."""
+    incident = find(name)
+    found = {f"notebooks/incidents/{one}.toml" for one in (name, *incident.causes)}
+    found |= {"notebooks/incidents/common.sh", "halab/course/_incident_service.py"}
+    return found | of_checks("outcome") | of_chapters(incident.after)
