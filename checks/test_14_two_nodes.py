@@ -26,7 +26,7 @@ APACHE = (":apache", ":apache2", ":apache2.service")
 
 @check(
     2,
-    "pcsd must run on both nodes before you log in, and `hacluster` needs its password on both",
+    "log in to both nodes, also to the first; each needs a running pcsd and a password before that",
     "while Debian's example cluster exists, pcs prints `Authorized` and keeps no token",
     f"{PCS}, host auth",
 )
@@ -43,8 +43,8 @@ def test_login(lab: Lab) -> None:
     )
     names = " ".join(node.name for node in members(lab))
     require_soon(
-        lambda: sorted(lab[1].run(f"pcs pcsd status {names}").stdout.split()),
-        lambda words: words.count("Online") == 2,
+        lambda: sorted(map(str.strip, lab[1].run(f"pcs pcsd status {names}").stdout.splitlines())),
+        lambda lines: sum(line.endswith(": Online") for line in lines) == 2,
         expected="both nodes are Online for pcs",
         command=f"pcs pcsd status {names}",
     )

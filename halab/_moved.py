@@ -337,6 +337,7 @@ LEFT = {
     "halab.course.reference": "tools",
     "halab.course.solutions": "tools",  # the book imports it
     "halab.drills.campaign": "tools",
+    "halab.drills.inputs": "tools",  # the campaign imports it
     "halab.drills.results": "tools",
     "halab.drills.fence_drill": "checks",
     "halab.drills.ledger": "checks",

@@ -43,15 +43,11 @@ def compared(name: str, commit: str, files: set[str], renew: str, root=ROOT) -> 
         why = "it was made with uncommitted changes"
     else:
         try:
-            why = _named(inputs.changed(commit, files, root), "changed")
+            changed = inputs.first_change(commit, files, root)
+            why = changed and f"changed: {changed}"
         except subprocess.CalledProcessError:
             why = "this clone lacks that commit; try `git fetch --unshallow`"
     return Row(name, commit, why, renew)
-
-
-def _named(names: list[str], state: str) -> str:
-    more = f" and {len(names) - 1} more" if names[1:] else ""
-    return f"{state}: {names[0]}{more}" if names else ""
 
 
 def _data(path: str):
@@ -68,11 +64,12 @@ def mutants() -> Iterator[Row]:
     kept = results.load(Settings().release)
     for stage in stages():
         codes = matrix.codes(stage)
+        stale = matrix.stale(codes, kept)
         on_containers = any(name.startswith(stage) for name in ON_CONTAINERS)
         yield Row(
             f"mutants after {stage}",
             matrix.commits(codes, kept),
-            _named(matrix.stale(codes, kept), "without a valid result"),
+            f"{len(stale)} of {len(codes)} have no valid result" if stale else "",
             f"make mutants STAGE={stage}" if on_containers else "make mutants-vm",
         )
 
@@ -84,7 +81,7 @@ def incidents() -> Iterator[Row]:
         yield compared(
             f"incident {name}",
             proved.get(name, {}).get("commit", ""),
-            of_incident(name) | VERDICTS,
+            of_incident(incident) | VERDICTS,
             f"make incidents NAMES={name}" if on_containers else "make incidents-vm",
         )
 
@@ -134,7 +131,7 @@ def speed() -> Iterator[Row]:
     for run in _data("tests/bench/CLASSES.json"):
         options = f"--labs {run['labs']} --students {run['students']}" + " --dask" * run["dask"]
         yield compared(
-            f"class of {run['students']} in {run['labs']} labs",
+            f"class of {run['students']} in {run['labs']} labs" + ", Dask" * run["dask"],
             run["about"]["commit"],
             of_chapters("05") | RUN | of_packages("classes"),
             f".venv/bin/python -m tests.bench.classes {options}",

@@ -115,7 +115,6 @@ def work(lab: Lab, jobs: Sequence[Job], path: Path) -> int:
 def conditions(lab: Lab) -> dict:
     """What the measured times depend on."""
     return {
-        "commit": inputs.commit(),
         "date": str(date.today()),
         "engine": lab.settings.engine,
         "release": lab.settings.release,
@@ -173,6 +172,9 @@ def campaign(faults: Sequence[str], count: int, labs: int, fencing: str, keep: b
     KEPT.mkdir(parents=True, exist_ok=True)
     asked = [(fault, way) for way in WITH_FENCING[fencing] for fault in faults]
     jobs = missing(asked, count, stored())
+    began = KEPT / "commit"  # a campaign that goes on is as old as its first measurement
+    if not stored():
+        began.write_text(inputs.commit())
     dealt = [share for share in shares(jobs, labs) if share]
     names = [f"drills{number}" for number in range(1, len(dealt) + 1)]
     with ThreadPoolExecutor(max(len(dealt), 1)) as pool:
@@ -183,7 +185,8 @@ def campaign(faults: Sequence[str], count: int, labs: int, fencing: str, keep: b
     print(*broken, sep="\n")
     complete = fencing == "both" and set(faults) == set(FAULTS)
     if complete and not any(codes):
-        results.write(measured, json.loads((KEPT / ABOUT).read_text()))
+        commit = {"commit": began.read_text()} if began.exists() else {}
+        results.write(measured, json.loads((KEPT / ABOUT).read_text()) | commit)
     return max([*codes, 1 if broken else 0])
 
 

@@ -13,7 +13,8 @@ from pathlib import Path
 
 from halab.core.paths import ROOT
 from halab.course import chapters
-from halab.course._incident_files import find
+from halab.course._incident_files import Incident
+from halab.grading.code import DOCUMENTED
 
 #: Is added to a commit if the product differed from it.
 DIRTY = "-dirty"
@@ -30,28 +31,29 @@ def _git(root: Path, *words: str) -> bytes:
 
 
 def commit(root: Path = ROOT) -> str:
-    """The commit to write into a record."""
+    """The commit to write into a record; empty outside a checkout."""
+    if not (root / ".git").exists():
+        return ""
     head = _git(root, "rev-parse", "--short", "HEAD").decode().strip()
-    return head + DIRTY if changed(head, PRODUCT, root) else head
+    return head + DIRTY if first_change(head, PRODUCT, root) else head
 
 
-def changed(since: str, inputs: Iterable[str], root: Path = ROOT) -> list[str]:
-    """The files among these files and folders that act otherwise than at a commit.
+def first_change(since: str, inputs: Iterable[str], root: Path = ROOT) -> str:
+    """A file among these files and folders that acts otherwise than at a commit; empty if none.
 
     Raises CalledProcessError for a commit that this clone lacks.
     """
     paths = sorted(inputs)
     listed = _git(root, "diff", "--name-only", "--no-renames", "-z", since, "--", *paths)
     listed += _git(root, "ls-files", "--others", "--exclude-standard", "-z", "--", *paths)
-    found = []
     for name in sorted(set(listed.decode().split("\0")[:-1])):
         if name.endswith(NO_INPUTS):
             continue
         file = root / name
         now = essence(name, file.read_bytes()) if file.exists() else None
         if now != _essence_at(since, name, root):
-            found.append(name)
-    return found
+            return name
+    return ""
 
 
 @cache
@@ -81,15 +83,18 @@ def essence(name: str, content: bytes) -> object:
 def _code(content: bytes) -> str:
     tree = ast.parse(content)
     for node in ast.walk(tree):
-        if isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef):
-            if ast.get_docstring(node) is not None:
-                del node.body[0]
-        # A check's marker, in both of its forms. Its points, and the checks that it needs, count.
-        elif isinstance(node, ast.Call) and ast.unparse(node.func).split(".")[-1] == "check":
-            if isinstance(node.func, ast.Name) or ast.unparse(node.func) == "pytest.mark.check":
-                del node.args[1:4]
-                node.keywords = [k for k in node.keywords if k.arg not in ("hint", "more", "read")]
+        if isinstance(node, DOCUMENTED) and ast.get_docstring(node) is not None:
+            del node.body[0]
+        for decorator in getattr(node, "decorator_list", ()):
+            _without_hints(decorator)
     return ast.dump(tree)
+
+
+def _without_hints(marker: ast.expr) -> None:
+    """A check's marker has two forms. Its points, and the checks that it needs, count."""
+    if isinstance(marker, ast.Call) and ast.unparse(marker.func) in ("check", "pytest.mark.check"):
+        del marker.args[1:4]
+        marker.keywords = [k for k in marker.keywords if k.arg not in ("hint", "more", "read")]
 
 
 def of_packages(*names: str) -> set[str]:
@@ -125,9 +130,8 @@ def of_chapters(last: str, *, checks: bool = True) -> set[str]:
     return found
 
 
-def of_incident(name: str) -> set[str]:
+def of_incident(incident: Incident) -> set[str]:
     """An incident, the chapters that make its cluster, and what judges its repair."""
-    incident = find(name)
-    found = {f"notebooks/incidents/{one}.toml" for one in (name, *incident.causes)}
+    found = {f"notebooks/incidents/{one}.toml" for one in (incident.name, *incident.causes)}
     found |= {"notebooks/incidents/common.sh", "halab/course/_incident_service.py"}
     return found | of_checks("outcome") | of_chapters(incident.after)

@@ -91,12 +91,16 @@ def test_a_change_of_code_stales_a_record_before_and_after_its_commit(root, old,
 def test_a_new_or_lost_file_stales_only_the_records_that_name_its_folder(root):
     commit = inputs.commit(root)
     (root / "halab/script.sh").rename(root / "halab/new.sh")
-    assert why(root, commit) == "changed: halab/new.sh and 1 more"
-    assert inputs.changed(commit, ["checks"], root) == []
+    assert why(root, commit) == "changed: halab/new.sh"
+    assert inputs.first_change(commit, ["checks"], root) == ""
 
 
 def test_a_record_without_a_known_commit_is_stale(root):
     assert "no commit" in why(root, "") and "lacks" in why(root, "1234567")
+
+
+def test_a_copy_without_git_names_no_commit(tmp_path):
+    assert inputs.commit(tmp_path) == ""
 
 
 def test_the_inputs_of_a_chapter_are_those_on_its_way():
@@ -107,7 +111,7 @@ def test_the_inputs_of_a_chapter_are_those_on_its_way():
 
 def test_each_declared_input_exists_and_each_command_is_known(monkeypatch):
     declared = set()
-    monkeypatch.setattr(inputs, "changed", lambda since, files, root: declared.update(files) or [])
+    monkeypatch.setattr(inputs, "first_change", lambda since, files, _: declared.update(files))
     rows = [*proof.mutants(), *proof.incidents(), *proof.long_runs(), *proof.speed()]
     assert declared and [name for name in declared if not (ROOT / name).exists()] == []
     targets = {row.renew.partition("make ")[2].partition(" ")[0] for row in rows} - {""}
