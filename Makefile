@@ -201,9 +201,10 @@ record: setup ## run chapters 01 to 07 in one lab, and store their outputs in no
 	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m tools.record_outputs
 
-diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands
+diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands and the reference pages
 	$(PY) -m tools.diagrams
 	$(PY) -m tools.sheet
+	$(PY) -m tools.reference
 
 book: ## build a web site with the executed chapters, in build/book/html
 	@PYTHON_GROUP=book sh .ci/setup

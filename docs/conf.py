@@ -1,8 +1,7 @@
 """Sphinx's configuration of the book. `make book` builds it in build/book/html.
 
 Sphinx reads the repository from its root, so that a link between two pages is the same in the
-repository and in the book. This file also joins the generated parts with the command line:
-`tools.book` knows no command.
+repository and in the book.
 """
 
 from functools import partial
@@ -10,7 +9,6 @@ from functools import partial
 from sphinx.application import Sphinx
 
 from halab import __version__
-from halab.cli.main import main as commands
 from tools import book, reference
 
 project = "The HA workbook"
@@ -62,9 +60,5 @@ def setup(app: Sphinx) -> dict[str, bool]:
         "part-one": partial(book.contents, app, optional=False),
         "part-two": partial(book.contents, app, optional=True),
         "failover": partial(book.failover, app),
-        "commands": partial(reference.commands, commands),
-        "settings": reference.settings,
-        "exit-codes": reference.exit_codes,
-        "crm-and-pcs": reference.crm_and_pcs,
     }
-    return book.extend(app, parts)
+    return book.extend(app, parts | reference._PARTS)

@@ -23,7 +23,8 @@ from tests.browser.conftest import started
 from tests.browser.desk import Desk
 from tests.chromium import FLAGS
 from tests.live.livelab import labs
-from tools.book import power_cut
+from tests.live.test_further import hand_in
+from tools.book import MARKER, power_cut
 
 ROOT = Path(__file__).parent.parent
 IMAGES = ROOT / "docs" / "images"
@@ -63,13 +64,23 @@ def drawn(html: str) -> bytes:
         return page.locator("img:visible").screenshot()
 
 
+def answered(name: str, last: str) -> nbformat.NotebookNode:
+    """A student's copy up to this cell: a later one would make the live picture differ from it."""
+    notebook = hand_in(name, "crm")
+    del notebook.cells[[cell.id for cell in notebook.cells].index(last) + 1 :]
+    for cell in notebook.cells:
+        cell.source = MARKER.sub("", cell.source).rstrip()
+    return notebook
+
+
 def desk() -> bytes:
-    """Return JupyterLab with an exercise of chapter 05 and the live picture, as PNG."""
+    """Return a student's JupyterLab with an exercise of chapter 05 and the live picture, as PNG."""
     with labs() as make, TemporaryDirectory() as folder:
         live = make(name=os.environ.get("HALAB_NAME", "demo"))
         done = live.halab("run", "--to", "04", timeout=1800)
         assert done.ok, done.stdout + done.stderr
-        with started(live, Path(folder) / "work", "--solved") as url, sync_playwright() as driver:
+        with started(live, Path(folder) / "work") as url, sync_playwright() as driver:
+            nbformat.write(answered("05-apache", "05-21"), Path(folder) / "work/05-apache.ipynb")
             browser = driver.chromium.launch(executable_path="/usr/bin/chromium", args=FLAGS)
             opened = Desk.open(browser, url)
             page = opened.page

@@ -1,16 +1,22 @@
 """The generated reference pages of the book: commands, settings, exit codes, crm and pcs.
 
-Each function returns Markdown. docs/conf.py puts it into the pages of docs/ when the book is built.
+    python -m tools.reference
+
+This writes each part into the page of its name in docs/, so that the repository shows it, too.
 """
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from inspect import cleandoc
 
 import click
 from pydantic.fields import FieldInfo
 
+from halab.cli.main import main as _halab
 from halab.core.errors import HalabError
 from halab.core.inventory import Machine
+from halab.core.paths import ROOT
 from halab.core.settings import Settings
 from halab.course import pcs
 
@@ -39,7 +45,7 @@ def commands(group: click.Group) -> str:
 
 
 def _command(name: str, command: click.Command) -> str:
-    context = click.Context(command, info_name=f"halab {name}")
+    context = click.Context(command, info_name=f"halab {name}", terminal_width=80)
     usage = command.get_usage(context).removeprefix("Usage: ")
     # Markdown shows an indented paragraph as code.
     about, _, example = cleandoc(command.help or "").partition("Example:")
@@ -148,3 +154,24 @@ def _row(cells: list[str]) -> str:
         text = " ".join(cell.split())
         line += "| " + text.replace("|", "\\|") + " "
     return line + "|"
+
+
+#: The name of a page in docs/ -> what makes its generated part.
+_PARTS: dict[str, Callable[[], str]] = {
+    "commands": partial(commands, _halab),
+    "settings": settings,
+    "exit-codes": exit_codes,
+    "crm-and-pcs": crm_and_pcs,
+}
+
+
+def _page(name: str) -> str:
+    """The page with today's generated part between its marks."""
+    text, part = (ROOT / "docs" / f"{name}.md").read_text(), _PARTS[name]()
+    between = re.compile(rf"(?s)(?<=<!-- generated: {name} -->).*?(?=<!-- end -->)")
+    return between.sub(lambda _: f"\n\n{part}\n\n", text)
+
+
+if __name__ == "__main__":
+    for _name in _PARTS:
+        (ROOT / "docs" / f"{_name}.md").write_text(_page(_name))

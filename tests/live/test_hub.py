@@ -25,7 +25,7 @@ pytestmark = [
     ),
 ]
 
-#: The hub that docs/teachers.md describes.
+#: The hub that docs/jupyterhub.md describes.
 CONFIG = 'c.JupyterHub.spawner_class = "halab.desk.hub_spawner.LabSpawner"'
 
 

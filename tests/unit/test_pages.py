@@ -5,6 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from halab.course import chapters
+from tools import reference
+
 ROOT = Path(__file__).parents[2]
 PAGES = [
     ROOT / "README.md",
@@ -15,10 +18,23 @@ PAGES = [
 NAMES = [str(page.relative_to(ROOT)) for page in PAGES]
 
 
-def test_the_readme_fits_on_a_page_and_shows_pictures() -> None:
+def test_the_readme_fits_on_a_page_and_has_its_commands_before_its_picture() -> None:
     text = (ROOT / "README.md").read_text()
     assert len(text.encode()) <= 6 * 1024
-    assert len(re.findall(r"!\[.{20,}?\]\(docs/images/", text)) == 2
+    (picture,) = re.finditer(r"!\[.{20,}?\]\(docs/images/", text)
+    first_screen = text[: picture.start()]
+    assert all(f"\n    {one}" in first_screen for one in ("git clone", "make run", "make test"))
+
+
+def test_the_readme_lists_each_chapter() -> None:
+    listed = re.findall(r"\(notebooks/(\d\d-[\w-]+)\.ipynb\)", (ROOT / "README.md").read_text())
+    assert sorted(listed) == list(chapters.names())
+
+
+@pytest.mark.parametrize("name", reference._PARTS)
+def test_a_reference_page_is_whole_without_a_build(name: str) -> None:
+    page = (ROOT / "docs" / f"{name}.md").read_text()
+    assert reference._PARTS[name]() in page, "run `python -m tools.reference`"
 
 
 def test_the_readme_has_the_command_that_ci_runs() -> None:
