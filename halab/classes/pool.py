@@ -17,6 +17,7 @@ from typing import IO, NamedTuple
 
 from halab.classes import disk_space, leftovers
 from halab.classes.job import Job, Outcome
+from halab.core import _course
 from halab.core.command import python
 from halab.core.errors import DiskFull, LabError
 from halab.core.files import caller
@@ -102,7 +103,7 @@ def grade(job: Job, began: Began) -> Graded:
         user = caller()  # halab writes reports as this user
         os.chown(folder, user.pw_uid, user.pw_gid)
         (folder / "job.json").write_text(job.model_dump_json())
-        deadline = seconds(DEADLINE * max(1, len(job.notebooks)))
+        deadline = _deadline(list(job.notebooks))
         try:
             command = python("halab.classes.grade_one", str(folder))
             with (folder / "log").open("a") as log:
@@ -115,6 +116,13 @@ def grade(job: Job, began: Began) -> Graded:
             last = _end_of(folder / "log")
             raise LabError(f"the lab of {job.student} failed: {last}", fix="halab doctor") from None
         return Graded(outcome, _packed(folder, list(job.notebooks)))
+
+
+def _deadline(names: list[str]) -> float:
+    """Seconds for one student. The time that a record gives its notebook comes on top."""
+    records = _course.records()
+    further = sum(60 * records[name].minutes for name in names if name in records)
+    return seconds(DEADLINE * max(1, len(names)) + further)
 
 
 def require_space() -> None:
