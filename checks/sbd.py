@@ -2,27 +2,33 @@
 
 import re
 
-from halab.cluster import pacemaker
 from halab.lab.node import Node
 
 SHARED = "/dev/disk/by-id/virtio-shared"
 #: The words that let sbd wait for msgwait. It takes any other value for a time (sbd.sysconfig).
 YES = ("yes", "y", "true", "on", "1")
+#: Seconds for the first letters of a time's unit, as pacemaker's crm_get_msec reads them for sbd.
+UNITS = {"": 1, "s": 1, "m": 60, "h": 3600, "ms": 1e-3, "us": 1e-6}
 #: Prints the microseconds that systemd gives sbd for its start, as `t NUMBER`.
 START_LIMIT = (
     "busctl get-property org.freedesktop.systemd1 /org/freedesktop/systemd1/unit/sbd_2eservice "
     "org.freedesktop.systemd1.Service TimeoutStartUSec"
 )
-#: Succeeds if a watchdog's driver is loaded before sbd starts. udev would load it too late.
+#: Succeeds if the watchdog's driver is loaded before sbd starts. udev would load it too late.
 DRIVER = (
-    "{ systemd-analyze cat-config modules-load.d; systemctl cat sbd; }"
-    " | grep -E '^[^#;]*(i6300esb|softdog)'"
+    "{ systemd-analyze cat-config modules-load.d; systemctl cat sbd; } | grep -E '^[^#;]*i6300esb'"
 )
 
 
 def parse_timeouts(text: str) -> dict[str, int]:
     """Name -> seconds, from the output of `sbd dump`."""
     return {name: int(n) for name, n in re.findall(r"(?m)^Timeout \((\w+)\) *: ([0-9]+)$", text)}
+
+
+def _seconds(text: str) -> int:
+    """0 for anything that sbd takes for no time."""
+    found = re.match(r"\s*([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", text.lower())
+    return int(int(found[1]) * UNITS[found[2]]) if found else 0
 
 
 def timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: float) -> str:
@@ -32,7 +38,7 @@ def timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: floa
     watchdog, msgwait = timeouts["watchdog"], timeouts["msgwait"]
     if msgwait <= watchdog:
         return f"a node counts as off after {msgwait} s, but its watchdog takes {watchdog} s"
-    delay = msgwait if delay_start.lower() in YES else pacemaker.milliseconds(delay_start) // 1000
+    delay = msgwait if delay_start.lower() in YES else _seconds(delay_start)
     if not delay:
         return "/etc/default/sbd does not let it wait after a boot"
     if delay < msgwait:

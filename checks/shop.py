@@ -159,20 +159,27 @@ def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -
 
 def _until_it_serves(heir: Node, since: float) -> None:
     """Raises StudentError. A cluster that cannot fence never settles: it tries again and again."""
+    problem = "it does not serve"
 
     def serves() -> bool:
         return pair.page(heir.lab) == heir.name
 
-    def cannot_fence() -> bool:
-        return sum(event.status == "failed" for event in fencing.history(heir, since)) > 2
+    def decided() -> bool:
+        nonlocal problem
+        if serves():
+            problem = ""
+        elif sum(event.status == "failed" for event in fencing.history(heir, since)) > 2:
+            problem = "its fencing fails again and again"
+        else:
+            return False
+        return True
 
     # At first, only the client asks: a command on an emulated node would slow its takeover down.
     if happens(serves, USUAL, patience=STEP, every=EVERY):
         return
-    happens(lambda: serves() or cannot_fence(), STEP, every=EVERY)
-    if not happens(serves, "now"):
-        seen = "its fencing fails again and again" if cannot_fence() else "it does not serve"
-        raise StudentError(f"{heir.name} takes over", seen, "pcs status")
+    happens(decided, STEP, every=EVERY)
+    if problem:
+        raise StudentError(f"{heir.name} takes over", problem, "pcs status")
 
 
 def _without_delay(server: Node) -> None:
@@ -218,6 +225,9 @@ def lose_the_primary(lab: Lab) -> Verdicts:
         during = error.one_line
     finally:
         after = bring_back(server) if server.state != "running" else ""
+    # The drill on replication has tried the handlers in the other direction.
+    if not (during or after or happens(lambda: could_take_over(server), "daemon", every=EVERY)):
+        after = f"{server.name} has an equal copy again, but would not be promoted"
     return Verdicts(during, after)
 
 

@@ -6,6 +6,7 @@ import promotions
 import pytest
 import sbd
 import shop
+from crash_test import happens
 from further import check, drilled, only, require_healthy, require_invariants, require_no_problem
 from pair import members
 from sbd import SHARED
@@ -25,7 +26,7 @@ GUIDE, SBD = "The DRBD 8.4 User's Guide", "sbd(8)"
 
 @check(
     2,
-    "sbd starts and stops only together with corosync, so restart the cluster after a change",
+    "sbd reads its file and the disk's times only when it starts, together with corosync",
     "`journalctl -u sbd` says why it does not start; each node has its own /etc/default/sbd",
     SBD,
 )
@@ -277,6 +278,14 @@ def partition(lab: Lab) -> Verdicts:
         expected="the same fencing policy and handlers on both nodes",
         command=f"drbdadm dump {drbd.NAME}",
     )
+    # An old constraint would pass for the handler's, and the drill would then remove it.
+    spare = pair.other(shop.serving(lab))
+    require(
+        happens(lambda: shop.could_take_over(spare), "daemon", every=shop.EVERY),
+        expected="before the drill, the other node could take over",
+        observed=f"{spare.name} would not be promoted; a constraint may be left from earlier",
+        command="pcs constraint --full",
+    )
     return drilled(shop.cut_replication, lab, Verdicts)
 
 
@@ -340,7 +349,7 @@ def test_no_loss(power_cut: Verdicts) -> None:
 @check(
     1,
     "only the cluster may start DRBD and mount it; see `journalctl -b` on the node that booted",
-    "look for a mount in /etc/fstab, in a unit, or in a script that runs at boot",
+    "look for a mount at boot, as in /etc/fstab; that node's handler must remove the constraint",
     f"{GUIDE}, Integrating DRBD with Pacemaker clusters",
     "no_loss",
 )

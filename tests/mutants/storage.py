@@ -18,6 +18,7 @@ FILE, SBD = "/etc/drbd.d/data.res", "/etc/default/sbd"
 ADJUST = "drbdadm adjust data"
 COLOCATION = "colocation-Shop-Disk-clone-INFINITY"
 ORDER = "order-Disk-clone-Shop-mandatory"
+LEFTOVER = "drbd-fence-by-handler-data-Disk-clone"
 MONITOR = "Disk-monitor-interval-29s"
 
 
@@ -146,12 +147,32 @@ def writes_while_the_handler_waits(lab):
     serving(lab)
 
 
+@mutant("15/stale_copy", f"15/forgiven {AFTER_LINK}")
+def a_constraint_from_last_week(lab):
+    """The handlers are right now, but their old constraint is still there."""
+    rule = f'role=Promoted score=-INFINITY "#uname ne {serving(lab).name}"'
+    with configured(
+        lab, f"pcs constraint location Disk-clone rule constraint-id={LEFTOVER} {rule}"
+    ):
+        yield
+
+
 @mutant("15/forgiven", AFTER_LINK)
 def a_constraint_for_ever(lab):
     """No handler removes the constraint."""
     with edited(lab.nodes, FILE, "s|/usr/lib/drbd/crm-unfence-peer.sh|/bin/true|"):
         yield
-    lab[1].check_output("pcs constraint delete drbd-fence-by-handler-data-Disk-clone")
+    lab[1].check_output(f"pcs constraint delete {LEFTOVER}")
+
+
+@mutant("15/returns")
+def a_handler_that_one_node_lacks(lab):
+    """The program that removes the constraint is missing on the primary."""
+    server, program = serving(lab), "/usr/lib/drbd/crm-unfence-peer.sh"
+    server.check_output("mv %s /root/unfence; sync", program)
+    yield
+    server.check_output("mv /root/unfence %s", program)
+    server.run(f"pcs constraint delete {LEFTOVER}")
 
 
 @mutant("15/no_loss", "15/returns")
@@ -165,7 +186,7 @@ def a_clean_start_of_the_shop(lab):
 @mutant("15/no_loss", "15/returns")
 def a_fencing_that_ends_before_msgwait(lab):
     """The agent gives up before msgwait (github.com/ClusterLabs/fence-agents/pull/621)."""
-    with configured(lab, "pcs stonith update Pill power_timeout=5"):
+    with configured(lab, "pcs stonith update Pill power_timeout=5 disable_timeout=false"):
         yield
     lab[1].check_output("pcs stonith history cleanup")
 

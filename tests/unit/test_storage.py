@@ -48,8 +48,8 @@ def test_damaged_answers_prove_no_equal_copy_and_invent_no_option(events, show):
 @pytest.mark.parametrize(
     ("delay", "said"),
     [
-        *((right, "") for right in ("yes", "True", "1", "20", "25s", "1min")),
-        *((none, "does not let it wait") for none in ("", "no", "0", "maybe")),
+        *((right, "") for right in ("yes", "True", "1", "20", "25s", "25.0", "30secs", "1min")),
+        *((none, "does not let it wait") for none in ("", "no", "0", "maybe", "PT30S", "900ms")),
         ("2", "a fencing takes 20 s"),
         ("90", "systemd gives up after 90 s"),
     ],
