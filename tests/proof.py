@@ -19,8 +19,14 @@ from tools import inputs
 from tools.inputs import of_chapters, of_checks, of_incident, of_packages
 
 #: What makes the nodes, and what lets a check observe the cluster.
-LAB = of_packages("access", "host", "lab", "templates/lxc.xml.j2")
+NODE_FILES = ("lxc.xml", "fence_virt.conf", "hostname", "hosts", "interfaces", "resolv.conf")
+LAB = of_packages("access", "host", "lab", "templates/sources.list.j2")
+LAB |= of_packages(*(f"templates/{name}.j2" for name in NODE_FILES))
+MACHINES = of_packages("templates/vm.xml.j2")
 VERDICTS = of_packages("cluster", "grading", "core/timeouts.py")
+#: What starts an incident, and what breaks its cluster for the verdict.
+INCIDENTS = of_packages("drills", "course/incident.py", "course/checkpoints.py")
+INCIDENTS |= of_packages("course/_incident_files.py", "course/_incident_service.py")
 #: What a run of chapters passes through, so that it counts for the time.
 RUN = LAB | VERDICTS | of_packages("cli", "core", "course", "desk", "drills")
 
@@ -60,18 +66,20 @@ def _commit_on(page: str) -> str:
 
 
 def mutants() -> Iterator[Row]:
-    """Each result has a digest of the very functions that decide it (`tests.mutants.affected`)."""
+    """A result's digest covers its checks (`tests.mutants.affected`), and its commit the rest."""
     kept = results.load(Settings().release)
     for stage in stages():
-        codes = matrix.codes(stage)
+        codes, name = matrix.codes(stage), f"mutants after {stage}"
+        on_containers = any(chapter.startswith(stage) for chapter in ON_CONTAINERS)
+        renew = f"make mutants STAGE={stage}" if on_containers else "make mutants-vm"
         stale = matrix.stale(codes, kept)
-        on_containers = any(name.startswith(stage) for name in ON_CONTAINERS)
-        yield Row(
-            f"mutants after {stage}",
-            matrix.commits(codes, kept),
-            f"{len(stale)} of {len(codes)} have no valid result" if stale else "",
-            f"make mutants STAGE={stage}" if on_containers else "make mutants-vm",
-        )
+        why = f"{len(stale)} of {len(codes)} have no valid result" if stale else ""
+        files = of_chapters(stage, checks=False) | VERDICTS | of_packages("drills")
+        for commit in sorted({kept[one].get("commit", "") for one in codes if one not in stale}):
+            if changed := compared(name, commit, files, renew).why:
+                why, renew = changed, f"{renew} AGAIN=1"
+                break
+        yield Row(name, matrix.commits(codes, kept), why, renew)
 
 
 def incidents() -> Iterator[Row]:
@@ -81,7 +89,7 @@ def incidents() -> Iterator[Row]:
         yield compared(
             f"incident {name}",
             proved.get(name, {}).get("commit", ""),
-            of_incident(incident) | VERDICTS,
+            of_incident(incident) | VERDICTS | INCIDENTS | (set() if on_containers else MACHINES),
             f"make incidents NAMES={name}" if on_containers else "make incidents-vm",
         )
 
@@ -90,25 +98,28 @@ def long_runs() -> Iterator[Row]:
     yield compared(
         "suites of crmsh and pacemaker",
         _commit_on("tests/upstream/RESULT.md"),
-        of_chapters("07", checks=False) | of_packages("lab", "host"),
+        of_chapters("07") | LAB | VERDICTS | {"tests/upstream"},
         "make upstream",
     )
     yield compared(
         "virtual machines",
         _commit_on("tests/vm/RESULT.md"),
-        of_chapters("07") | LAB | VERDICTS | of_packages("templates/vm.xml.j2"),
+        of_chapters("07") | LAB | VERDICTS | MACHINES,
         "make test-vm",
     )
     yield compared(
         "soak",
         _commit_on("tests/soak/RESULT.md"),
-        LAB | of_packages("classes", "cli", "core", "course"),
+        RUN | of_packages("classes") | {"tests/soak"},
         "make soak",
     )
     yield compared(
         "drills",
         _data("notebooks/measured.json")["about"].get("commit", ""),
-        of_chapters("05", checks=False) | of_checks("fencing_setup") | LAB | of_packages("drills"),
+        of_chapters("05", checks=False)
+        | of_checks("fencing_setup")
+        | LAB
+        | of_packages("drills", "cluster", "core/timeouts.py"),
         "rm -rf build/drills; make drills",
     )
 

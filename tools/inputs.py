@@ -1,6 +1,6 @@
 """The files that decide a recorded result, and whether they have changed since a commit.
 
-Only what can change a result counts: no comment, docstring, hint, text cell or recorded output.
+Only what can change a result counts: no text cell, output or hint, and no comment in a module.
 """
 
 import ast
@@ -20,7 +20,7 @@ from halab.grading.code import DOCUMENTED
 DIRTY = "-dirty"
 PRODUCT = ("halab", "checks", "notebooks")
 #: The fields of a chapter's record and of an incident that are only text.
-PROSE = ("hours", "minutes", "result", "pcs", "pcs_names", "ticket", "hints", "debriefing")
+PROSE = ("hours", "result", "pcs", "pcs_names", "ticket", "hints", "debriefing")
 #: Pages, and a record that lies among the chapters.
 NO_INPUTS = (".md", ".md.j2", ".html.j2", "/measured.json")
 
@@ -72,7 +72,7 @@ def essence(name: str, content: bytes) -> object:
             return _code(content)
         if name.endswith(".ipynb"):
             cells = [one for one in json.loads(content)["cells"] if one["cell_type"] == "code"]
-            return ["".join(cell["source"]) for cell in cells]
+            return [("".join(one["source"]), one["metadata"].get("halab")) for one in cells]
         if name.endswith(".toml"):
             return {k: v for k, v in tomllib.loads(content.decode()).items() if k not in PROSE}
     except (SyntaxError, ValueError):  # a damaged file differs from each whole one
@@ -125,6 +125,8 @@ def of_chapters(last: str, *, checks: bool = True) -> set[str]:
     for record in chapters._way_to(chapters.named(last)):
         found |= {f"notebooks/{record.name}.ipynb", f"notebooks/{record.name}.toml"}
         found |= of_checks(record.code.stem)
+        if record.name == "09-exam":
+            found.add("notebooks/exam")
         if checks:
             found |= of_checks(f"test_{record.name.replace('-', '_')}")
     return found
@@ -133,5 +135,5 @@ def of_chapters(last: str, *, checks: bool = True) -> set[str]:
 def of_incident(incident: Incident) -> set[str]:
     """An incident, the chapters that make its cluster, and what judges its repair."""
     found = {f"notebooks/incidents/{one}.toml" for one in (incident.name, *incident.causes)}
-    found |= {"notebooks/incidents/common.sh", "halab/course/_incident_service.py"}
+    found |= {"notebooks/incidents/common.sh"}
     return found | of_checks("outcome") | of_chapters(incident.after)

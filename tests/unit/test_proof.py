@@ -19,7 +19,12 @@ def test_two(): ...
 '''
 CELLS = [
     {"cell_type": "markdown", "source": ["Some prose."]},
-    {"cell_type": "code", "source": ["crm status"], "outputs": ["Online"]},
+    {
+        "cell_type": "code",
+        "source": ["crm status"],
+        "outputs": ["Online"],
+        "metadata": {"halab": {"undo": "crm erase"}},
+    },
 ]
 FILES = {
     "checks/test.py": CHECK,
@@ -75,6 +80,7 @@ def test_prose_outputs_and_the_version_stale_nothing(root, old):
         ('"one"', '"three"'),
         ("def test_two", "def ("),
         ("crm status", "pcs status"),
+        ("crm erase", "true"),
         ("reboot", "halt"),
         ("exit 0", "exit 1"),
     ],
@@ -116,6 +122,15 @@ def test_each_declared_input_exists_and_each_command_is_known(monkeypatch):
     assert declared and [name for name in declared if not (ROOT / name).exists()] == []
     targets = {row.renew.partition("make ")[2].partition(" ")[0] for row in rows} - {""}
     assert [one for one in targets if f"\n{one}:" not in (ROOT / "Makefile").read_text()] == []
+
+
+@pytest.mark.parametrize(("changed", "again"), [("", False), ("halab/grading/runner.py", True)])
+def test_mutants_with_a_valid_digest_are_stale_after_a_change_of_halab(monkeypatch, changed, again):
+    kept = {"one": {"code": "123", "commit": "abcdef0"}}
+    monkeypatch.setattr(proof.results, "load", lambda release: kept)
+    monkeypatch.setattr(proof.matrix, "codes", lambda stage: {"one": "123"})
+    monkeypatch.setattr(inputs, "first_change", lambda *_: changed)
+    assert {(bool(row.why), "AGAIN=1" in row.renew) for row in proof.mutants()} == {(again, again)}
 
 
 def test_the_report_names_the_command_only_for_a_stale_record():
