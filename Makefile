@@ -32,7 +32,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
 	$(COURSE) lab $(if $(PORT),--port $(PORT))
 
-run: $(SETUP) ## run and grade chapters 01 to 07 without a person (TO=05: up to chapter 05; TO=14: the later ones too; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
+run: $(SETUP) ## run and grade chapters 01 to 07 without a person (TO=14: up to chapter 14; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
 	$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
 
 check: ## grade the lab as it is now
@@ -54,7 +54,7 @@ setup-student: ## the same, with only the Python packages that the course needs
 	@PYTHON_GROUP=student sh .ci/setup
 
 ENGINE := docker
-image: ## build the container image ha-workbook, which has everything in it (OPTIONS: more options of `docker build`)
+image: ## build the container image ha-workbook (OPTIONS: more options of `docker build`)
 	@$(ENGINE) version >/dev/null || { echo "no container engine answers; start Docker, or set ENGINE=podman" >&2; exit 3; }
 	$(ENGINE) build --tag ha-workbook --file Containerfile \
 		--label org.opencontainers.image.revision=$$(git rev-parse HEAD) $(OPTIONS) .
@@ -124,14 +124,14 @@ incidents-vm: ## prove the incident of chapter 15, on virtual machines (slow wit
 
 mutants-vm: ## try the mutants of chapter 15, on virtual machines (slow without KVM)
 	@$(STORAGE) sh .ci/setup
-	$(STORAGE) $(PY) -m tests.mutants.matrix --labs 1 --stage 15
+	$(STORAGE) $(PY) -m tests.mutants.matrix --labs 1 --stage 15 $(if $(AGAIN),--again)
 
 soak: setup ## test a lab with random commands, crashes and damaged files for an hour (DURATION=10: ten minutes; SEED=7: repeat the run with seed 7)
 	$(PY) -m tests.soak --minutes $(or $(DURATION),60) $(if $(SEED),--seed $(SEED)) --record
 
 ##@ Test the chapters and their checks
 
-nbval: setup ## run every chapter on a new lab, and compare its outputs with the committed ones
+nbval: setup ## run chapters 01 to 14 on a new lab, and compare its outputs with the committed ones
 	export HALAB_NAME=nbval; $(HALAB) down && $(HALAB) up --empty && \
 		$(HALAB) exec -- $(PY) -m tests.nbval; code=$$?; $(HALAB) down; exit $$code
 
@@ -197,7 +197,7 @@ bench-profile: ## show which programs use the processors while halab works (take
 lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
 	$(PY) .ci/lock.py $(OPTIONS)
 
-record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=14: the later ones too)
+record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
 	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m tools.record_outputs
 
