@@ -68,6 +68,8 @@ def _to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
             f"the lab did not reach the end of {before[-1]}: a chapter does not pass; see {folder}",
             fix=ANEW,
         )
+    if run.names:
+        _steps.tell(_steps.Step("now", "working"))  # an incident's start goes on from here
 
 
 def _note_cell(chapter: str, done: int, cells: int) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from halab.core import _steps
 from halab.core.errors import LabError
 from halab.core.settings import Settings
 from halab.course import chain, reset
@@ -65,6 +66,13 @@ def test_chapters_without_kept_disks_are_replayed(
     lab.there = there
     reset.reset_to(lab, chapter, print)
     assert lab.done == done
+
+
+def test_the_last_cell_is_not_said_to_run_after_its_chapter(lab: Any) -> None:
+    told = []
+    with _steps.listening(told.append):
+        reset.reset_to(lab, "03", print)
+    assert told[-1] == _steps.Step("now", "working")
 
 
 def test_machines_of_an_inventory_lose_their_cluster_and_are_not_made_anew(lab: Any) -> None:
