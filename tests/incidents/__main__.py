@@ -29,7 +29,7 @@ RESULT = Path(__file__).parent / "RESULT.json"
 _writing = Lock()
 
 
-def halab(lab, *words, timeout=3000):
+def halab(lab, *words, timeout=7200):
     """Run a command on a lab. Both streams of its output are in `stdout`."""
     return subprocess.run(
         python("halab", *words),
