@@ -71,3 +71,14 @@ def test_every_make_target_that_a_page_names_exists() -> None:
     for page in PAGES:
         named.update(re.findall(r"(?:^ {4}|`)make ([a-z-]+)", page.read_text(), re.M))
     assert named - targets == set()
+
+
+def test_the_figures_of_the_readme_are_those_of_the_records() -> None:
+    readme = (ROOT / "README.md").read_text()
+    speed, drills = ((ROOT / "docs" / f"{name}.md").read_text() for name in ("speed", "measured"))
+    (failover,) = re.findall(r"(?m)^\| the power fails \| [\d.]+ s \| ([\d.]+ s)", drills)
+    resets = re.findall(r"(?m)^\| `halab reset 0[2-7]` \| ([\d.]+) s", speed)
+    (memory,) = re.findall(r"(?m)^\| lab after chapter 05, memory \| (\d+ MiB)", speed)
+    assert f"is back in {failover} " in readme
+    assert f"takes at most {max(resets, key=float)} s " in readme
+    assert f"uses {memory} of memory" in readme
