@@ -60,9 +60,14 @@ def _data(path: str):
     return json.loads((ROOT / path).read_text())
 
 
-def _commit_on(page: str) -> str:
-    found = re.search(rf"[Cc]ommit ([0-9a-f]{{7,}}({inputs.DIRTY})?)", (ROOT / page).read_text())
-    return found[1] if found else ""
+def _of_page(name: str, folder: str, files: set[str], renew: str) -> Row:
+    """The row of a long run that writes its page also when it fails."""
+    page = (ROOT / "tests" / folder / "RESULT.md").read_text()
+    found = re.search(rf"[Cc]ommit ([0-9a-f]{{7,}}({inputs.DIRTY})?)", page)
+    commit = found[1] if found else ""
+    if inputs.FAILED in page:
+        return Row(name, commit, "its run failed", renew)
+    return compared(name, commit, files, renew)
 
 
 def mutants() -> Iterator[Row]:
@@ -95,21 +100,21 @@ def incidents() -> Iterator[Row]:
 
 
 def long_runs() -> Iterator[Row]:
-    yield compared(
+    yield _of_page(
         "suites of crmsh and pacemaker",
-        _commit_on("tests/upstream/RESULT.md"),
+        "upstream",
         of_chapters("07") | LAB | VERDICTS | {"tests/upstream"},
         "make upstream",
     )
-    yield compared(
+    yield _of_page(
         "virtual machines",
-        _commit_on("tests/vm/RESULT.md"),
+        "vm",
         of_chapters("07") | LAB | VERDICTS | MACHINES,
         "make test-vm",
     )
-    yield compared(
+    yield _of_page(
         "soak",
-        _commit_on("tests/soak/RESULT.md"),
+        "soak",
         RUN | of_packages("classes") | {"tests/soak"},
         "make soak",
     )
@@ -129,8 +134,12 @@ def speed() -> Iterator[Row]:
         ("speed", "RESULT", "07", "make bench"),
         ("profile", "PROFILE", "05", "make bench-profile"),
     ):
-        commit = _data(f"tests/bench/{file}.json")["about"]["commit"]
-        yield compared(name, commit, of_chapters(last) | RUN, renew)
+        record = _data(f"tests/bench/{file}.json")
+        commit = record["about"]["commit"]
+        if record.get("failures"):
+            yield Row(name, commit, "its run failed", renew)
+        else:
+            yield compared(name, commit, of_chapters(last) | RUN, renew)
     verdicts = _data("tests/bench/VERDICTS.json")
     for name in ON_CONTAINERS:
         yield compared(

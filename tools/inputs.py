@@ -18,6 +18,8 @@ from halab.grading.code import DOCUMENTED
 
 #: Is added to a commit if the product differed from it.
 DIRTY = "-dirty"
+#: Ends the page of a run that failed. Such a page proves nothing.
+FAILED = "\n**This run failed.**\n"
 PRODUCT = ("halab", "checks", "notebooks")
 #: The fields of a chapter's record and of an incident that are only text.
 PROSE = ("hours", "result", "pcs", "pcs_names", "ticket", "hints", "debriefing")

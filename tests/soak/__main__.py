@@ -48,7 +48,8 @@ def main() -> int:
     times, violations = soak(options.minutes, options.seed)
     if options.record:
         minutes = (time.monotonic() - start) / 60
-        RESULT.write_text(page(times, violations, minutes, options.seed))
+        text = page(times, violations, minutes, options.seed)
+        RESULT.write_text(text + inputs.FAILED if violations else text)
     return 1 if violations else 0
 
 

@@ -64,7 +64,7 @@ def replace(root, old, new):
 
 @pytest.mark.parametrize(
     "old",
-    ["A module", "look", "A title", "why", "second hint", "prose", "Online", "down", "map", "0.3"],
+    ["A module", "look", "A title", "why", "second hint", "prose", "Online", "It is", "map", "0.3"],
 )
 def test_prose_outputs_and_the_version_stale_nothing(root, old):
     commit = inputs.commit(root)
@@ -131,6 +131,16 @@ def test_mutants_with_a_valid_digest_are_stale_after_a_change_of_halab(monkeypat
     monkeypatch.setattr(proof.matrix, "codes", lambda stage: {"one": "123"})
     monkeypatch.setattr(inputs, "first_change", lambda *_: changed)
     assert {(bool(row.why), "AGAIN=1" in row.renew) for row in proof.mutants()} == {(again, again)}
+
+
+@pytest.mark.parametrize(("end", "why"), [("", ""), (inputs.FAILED, "its run failed")])
+def test_the_page_of_a_run_that_failed_is_no_proof(monkeypatch, tmp_path, end, why):
+    (tmp_path / "tests/soak").mkdir(parents=True)
+    (tmp_path / "tests/soak/RESULT.md").write_text(f"Commit abcdef0, 60 minutes.\n{end}")
+    monkeypatch.setattr(proof, "ROOT", tmp_path)
+    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
+    row = proof._of_page("soak", "soak", set(), "make soak")
+    assert (row.commit, row.why) == ("abcdef0", why)
 
 
 def test_the_report_names_the_command_only_for_a_stale_record():

@@ -94,9 +94,11 @@ def main() -> int:
         rows.append(row)
     lost = lost_points(affected.quick("07") if asked.names else [])
     screen.print("checks:", "; ".join(lost) or "full points")
+    failed = bool(lost) or any(row.wrong for row in rows)
     if asked.record:
-        RESULT.write_text(table(lab, rows, lost))
-    return int(bool(lost) or any(row.wrong for row in rows))
+        text = table(lab, rows, lost)
+        RESULT.write_text(text + inputs.FAILED if failed else text)
+    return int(failed)
 
 
 def table(lab: Lab, rows: list[Row], lost: list[str]) -> str:

@@ -1,4 +1,4 @@
-"""Chapters 01 to 05 on containers and on emulated machines: each check gives the same verdict.
+"""Chapters 01 to 07 on containers and on emulated machines: each check gives the same verdict.
 
 Both Debian releases and both kinds of bridge are tried. Then, on the machines, what containers
 cannot do. The latest results are in `RESULT.md`, which this test writes.
@@ -19,7 +19,9 @@ from tests.live.test_journey import newest
 from tools import inputs
 
 RESULT = Path(__file__).with_name("RESULT.md")
-LAST = "05"
+LAST = "07"
+#: Column -> its last chapter, where that is an earlier one. Emulation makes each chapter dear.
+SHORTER = {"vm, Debian 12": "05"}
 #: Seconds after which a command counts as hanging, on the busiest machine.
 TIME_LIMIT = 7200
 MACHINES = {"engine": "vm", "accel": "tcg"}
@@ -55,7 +57,7 @@ def run(lab: Live, column: str) -> dict[str, str]:
     done = lab.halab("image", timeout=TIME_LIMIT)
     assert done.ok, done.stderr
     start = time.monotonic()
-    done = lab.halab("run", "--to", LAST, timeout=TIME_LIMIT)
+    done = lab.halab("run", "--to", SHORTER.get(column, LAST), timeout=TIME_LIMIT)
     took = time.monotonic() - start
     report = Report.load(newest(lab) / "report.json")
     verdicts = {}
@@ -71,11 +73,13 @@ def run(lab: Live, column: str) -> dict[str, str]:
 def test_the_verdicts_are_the_same_as_on_containers(
     column: str, containers: dict[str, str], request: pytest.FixtureRequest
 ) -> None:
+    last = SHORTER.get(column, LAST)
+    expected = {check: verdict for check, verdict in containers.items() if check[:2] <= last}
     if column == "vm":
-        assert run(request.getfixturevalue("machines"), column) == containers
+        assert run(request.getfixturevalue("machines"), column) == expected
     else:
         with labs() as make:
-            assert run(make(**COLUMNS[column]), column) == containers
+            assert run(make(**COLUMNS[column]), column) == expected
 
 
 def test_a_bad_network_causes_no_failover(machines: Live) -> None:
@@ -87,31 +91,32 @@ def test_a_bad_network_causes_no_failover(machines: Live) -> None:
 
 
 def test_a_reset_takes_saved_disks_and_runs_no_chapter(machines: Live) -> None:
-    done = machines.halab("reset", f"{LAST}-apache", timeout=TIME_LIMIT)
+    done = machines.halab("reset", "05-apache", timeout=TIME_LIMIT)
     assert done.ok, done.stdout + done.stderr
     # The line says that saved disks were used. No chapter ran, so none has passed.
     assert "04-virtual-ip" in done.stdout and "disks" in done.stdout
     assert "passed" not in done.stdout
     assert machines.halab("check", "04", timeout=TIME_LIMIT).ok
-    assert machines.halab("check", LAST, timeout=TIME_LIMIT).status == 1
+    assert machines.halab("check", "05", timeout=TIME_LIMIT).status == 1
 
 
 @pytest.fixture(scope="module", autouse=True)
-def table() -> Iterator[None]:
+def table(request: pytest.FixtureRequest) -> Iterator[None]:
     """Write the table after the tests, if every column ran."""
+    before = request.session.testsfailed
     yield
     if SEEN.keys() == {FIRST, *COLUMNS}:
-        write()
+        write(failed=request.session.testsfailed > before)
 
 
-def write() -> None:
+def write(failed: bool) -> None:
     """Write RESULT.md: how long each column took, and the verdict of each check."""
     where = "Debian 13 and the kernel's bridge, unless the column says otherwise"
     about = [f"{date.today()}, {psutil.cpu_count()} cores, commit {inputs.commit()}; {where}.", ""]
     took = [f"- {column}: {seconds:.0f} s" for column, (_, seconds) in SEEN.items()]
     names = sorted({name for found, _ in SEEN.values() for name in found})
     rows = [["check", *SEEN], ["---"] * (len(SEEN) + 1)]
-    rows += [[name, *(found.get(name, "none") for found, _ in SEEN.values())] for name in names]
+    rows += [[name, *(found.get(name, "not run") for found, _ in SEEN.values())] for name in names]
     lines = [
         f"# Chapters 01 to {LAST}, the same verdicts",
         "",
@@ -120,4 +125,4 @@ def write() -> None:
         "",
         *(f"| {' | '.join(row)} |" for row in rows),
     ]
-    RESULT.write_text("\n".join(lines) + "\n")
+    RESULT.write_text("\n".join(lines) + "\n" + (inputs.FAILED if failed else ""))
