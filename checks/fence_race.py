@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from statistics import fmean
 
+import boot_delay
 import exam_timing
 import pair
 import story
@@ -15,7 +16,7 @@ from further import dropped, only
 from halab.cluster import corosync, pacemaker
 from halab.core import _steps
 from halab.core.errors import HalabError
-from halab.core.timeouts import seconds, stays
+from halab.core.timeouts import WAITS, seconds, stays
 from halab.drills.history import History
 from halab.drills.probe import Probe
 from halab.grading.settled import CONTROLLER
@@ -34,12 +35,12 @@ LONGEST_OUTAGE = 40
 class Race:
     """What happened when the members lost each other.
 
-    `loop`: a fenced node had quorum after its boot, although the link was still cut.
+    `loser_quorate`: a fenced node had quorum after its boot, although the link was still cut.
     """
 
     server: str
     fenced: list[str]
-    loop: bool
+    loser_quorate: bool
     history: History
 
 
@@ -70,11 +71,11 @@ def race(lab: Lab, handicap: bool = True) -> Race:
                 story.after(cut, f"{node.name} is fenced")
             lab.close()
             happens(lambda: pair.page(lab), "resource", every=OFTEN)
-        loop = any(_has_quorum_after_its_boot(node) for node in fenced())
+        quorate = any(_has_quorum_after_its_boot(node) for node in fenced())
     losers = [node.name for node in fenced()]
     _steps.say("the link is back; waiting for both members")
     _bring_back(lab)
-    return Race(server.name, losers, loop, _of_members(lab, probe.history))
+    return Race(server.name, losers, quorate, _of_members(lab, probe.history))
 
 
 def _of_members(lab: Lab, history: History) -> History:
@@ -97,6 +98,9 @@ def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
 def _has_quorum_after_its_boot(node: Node) -> bool:
     """With quorum, it would fence the other node as soon as it has elected itself."""
     _steps.say(f"{node.name} boots, and the link is still cut")
+    # fence_virtd must see the machine off before it starts it. If we were faster, it would report
+    # a failure 15 s later, and the winner would fence again (fence-virt, server/virt.c).
+    happens(lambda: node.lab.hypervisor.pid(node.name), "daemon", every=OFTEN)
     _power_on(node)
     if not happens(lambda: corosync.quorate(node) is not None, "boot", every=OFTEN):
         return False
@@ -112,10 +116,13 @@ def _power_on(node: Node) -> None:
         node.wait_for_ssh()
 
 
-def _bring_back(lab: Lab) -> bool:
+def _bring_back(lab: Lab) -> None:
     for node in pair.members(lab):
         _power_on(node)
-    return happens(lambda: pair.is_whole(lab), "election", every=OFTEN)
+    happens(lambda: pair.is_whole(lab), "election", every=OFTEN)
+    for node in pair.members(lab):
+        with suppress(HalabError):  # pcsd is ready later than pacemaker
+            node.run(boot_delay.BOOTED, timeout=WAITS["boot"])
 
 
 def death(lab: Lab) -> History:
@@ -170,7 +177,7 @@ def race_with_each_server(lab: Lab) -> Races:
             return Races(f"{server.name} served, and the cluster fenced {losers}")
         if seen.history.doubles:
             return Races("both nodes held the address")
-        if seen.loop:
+        if seen.loser_quorate:
             after = f"{spare} had quorum after its boot, with the link still cut"
         if pair.missing(lab):
             after = after or f"{spare} did not join again when the link was back"

@@ -133,6 +133,8 @@ def head_start_problem(server: Node, cib: Element) -> str:
         if least < most:
             return f"its device waits at random for up to {most} s, so luck may decide"
         return f"a head start of {lead} s is too short for a request that is {HANDICAP} s late"
+    if delay and cib.find("./configuration//meta_attributes/nvpair[@name='priority']") is None:
+        return "no resource has a priority, so neither node would wait"
     devices = stonith.devices(server)
     state = _running_on(server, cib, {ADDRESS: server.name} | dict.fromkeys(devices, spare.name))
     graph = scheduler.graph(server, state, "--quorum", "true", "--node-fail", server.name)

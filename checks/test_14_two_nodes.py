@@ -38,9 +38,8 @@ def test_login(lab: Lab) -> None:
             return f"pcsd is {state}"
         return boot_problem(node, "pcsd.service")
 
-    require_no_problem(
-        members(lab), problem, "pcsd runs, and starts at boot", "systemctl status pcsd"
-    )
+    expected = "pcsd runs, and starts at boot"
+    require_no_problem(members(lab), problem, expected, "systemctl status pcsd", "boot")
     names = " ".join(node.name for node in members(lab))
     require_soon(
         lambda: sorted(map(str.strip, lab[1].run(f"pcs pcsd status {names}").stdout.splitlines())),
@@ -164,11 +163,18 @@ def test_page(lab: Lab) -> None:
     "a change of the configuration lasts; for one cold start, pcs has a command that does not",
     "`pcs quorum update` changes an option of the quorum, but only while the cluster is stopped",
     f"{QUORUM}, wait_for_all",
-    "created",
 )
 def test_waits(lab: Lab) -> None:
     """After a cold start, the first node would wait for the other one"""
-    first = lab[1]  # the other one may be off; a drill shows whether it waits, too
+    # The other one may be off, so this needs no check of both. A drill shows whether it waits, too.
+    first = lab[1]
+    nodes = [option for option, _ in either_member.on_disk(first, "nodelist.node")]
+    require(
+        nodes.count("ring0_addr") > 1,
+        expected=f"{first.name} has the configuration of the cluster {NAME}",
+        observed="it knows no other node",
+        command=f"cat {pair.FILE}",
+    )
     require(
         dict(either_member.on_disk(first, "quorum")).get("wait_for_all", "1") != "0",
         expected="no quorum before the node has seen the other one",

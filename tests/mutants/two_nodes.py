@@ -50,7 +50,7 @@ def a_login_that_pcs_forgot(lab):
     lab[1].check_output("mv /root/moved /var/lib/pcsd/known-hosts")
 
 
-@mutant("14/created", f"14/started 14/fencing 14/waits 14/placed 14/healthy {DRILLS}")
+@mutant("14/created", f"14/started 14/fencing 14/placed 14/healthy {DRILLS}")
 def a_file_that_nobody_synced(lab):
     """The second node has another token in its file."""
     with edited([lab[2]], FILE, "s/token: 2000/token: 3000/"):
