@@ -35,7 +35,8 @@ def _check(name: str) -> tuple[ModuleType, FunctionType, dict]:
 
 def at_stage(stage: str) -> list[str]:
     """Return the ids of the checks that are graded at a stage."""
-    return [name for name in listing.ids() if name.split("/")[0] in graded_at(stage)]
+    chapters = graded_at(stage)
+    return [name for name in listing.ids() if name.split("/")[0] in chapters]
 
 
 def injects(name: str) -> bool:
