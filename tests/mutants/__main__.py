@@ -43,6 +43,7 @@ PLACEHOLDERS = {
     r"\b\d+ of \d+(?= acknowledged orders)": "SOME",
     r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ": "TIME",
     r"\b\d+\.\d s\b": "SECONDS",
+    r"(?<=the page was gone for )\d+ s\b": "SECONDS",
     r"\b[0-9a-f]{12}\b": "DIGEST",
     r"\b\d+\.\d+\.\d+\.\d+\b": "ADDRESS",
     r"\b(?:[0-9a-f]{2}:){5}[0-9a-f]{2}\b": "CARD",
