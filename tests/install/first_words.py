@@ -5,7 +5,6 @@ halab exec --root -- python -m tests.install.first_words
 
 import libvirt
 
-from halab.lab.engines import vm
 from halab.lab.lab import current
 
 #: The kernel's last line before the programs of its initramfs.
@@ -13,13 +12,13 @@ END = b"as init process"
 
 
 def main():
-    vm.CMDLINE = vm.CMDLINE.replace(" quiet", "")
     lab = current()
     node = lab.node(1)
     lab.network.up()
     node.make_disk(configured=True)
     node.define()
     domain = lab.engine.hypervisor.domain(node.name)
+    domain = domain.connect().defineXML(domain.XMLDesc().replace(" quiet", ""))
     # The console keeps nothing from before it was opened.
     domain.createWithFlags(libvirt.VIR_DOMAIN_START_PAUSED)
     stream = domain.connect().newStream()
