@@ -110,12 +110,12 @@ def install(project: Path, root: Path, session: str = SESSION, engine: str = "lx
         subprocess.run(["cp", "--archive", one.folder, cache], check=True)
 
 
-def boot(root: Path, disk: Path, console: Path, cpu: str = "Nehalem") -> None:
+def boot(root: Path, disk: Path, console: Path, cpu: str = "Nehalem", cores: int = 2) -> None:
     """Copy a file system to a disk, and run a machine on it until it powers off."""
     subprocess.run(["mkfs.ext4", "-q", "-d", root, disk, "30G"], check=True)
     # NumPy does not start on QEMU's default processor.
     argv = [QEMU, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu]
-    argv += ["-m", "4096", "-smp", "2", "-nic", "none", "-display", "none", "-no-reboot"]
+    argv += ["-m", "4096", "-smp", str(cores), "-nic", "none", "-display", "none", "-no-reboot"]
     argv += ["-serial", f"file:{console}", "-drive", f"file={disk},if=virtio,format=raw"]
     argv += ["-kernel", f"{root}/vmlinuz", "-initrd", f"{root}/initrd.img"]
     subprocess.run([*argv, "-append", KERNEL_OPTIONS], stdin=subprocess.DEVNULL, check=True)
@@ -146,7 +146,7 @@ def test_a_user_with_sudo_runs_two_chapters(project: Path, folder: Path, tmp_pat
 def test_kvm_passes_the_probe_and_starts_the_kernel_of_a_node(project, folder, tmp_path):
     root, disk, console = folder / "root", folder / "disk", tmp_path / "console"
     install(project, root, KVM_SESSION, "vm")
-    boot(root, disk, console, WITH_SVM)
+    boot(root, disk, console, WITH_SVM, cores=1)  # with two, the inner kernel sometimes hangs
 
     said = read(disk, "first-words")
     assert "as init process" in said, console.read_text(errors="replace")[-6000:]
