@@ -105,7 +105,7 @@ test-install: ## the README's commands on a clean Debian 13 and 12, in container
 test-routes: setup ## install from a checkout, a wheel, git and environment.yml (needs micromamba), and run chapter 01 with each
 	$(PY) -m pytest $(SLOWEST) tests/install/test_routes.py -m slow
 
-test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock Debian 13 with cgroup v2 and AppArmor
+test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock Debian 13 with cgroup v2 and AppArmor; start a kernel under KVM there
 	@sh .ci/setup qemu-system-x86
 	$(PY) -m pytest $(SLOWEST) tests/install/test_laptop.py -m slow
 
