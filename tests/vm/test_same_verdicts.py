@@ -20,10 +20,12 @@ from tools import inputs
 
 RESULT = Path(__file__).with_name("RESULT.md")
 LAST = "07"
-#: Column -> its last chapter, where that is an earlier one. Emulation makes each chapter dear.
+#: Column -> its last chapter, where that is an earlier one. Emulated, 06 and 07 take hours.
 SHORTER = {"vm, Debian 12": "05"}
 #: Seconds after which a command counts as hanging, on the busiest machine.
 TIME_LIMIT = 7200
+#: The same for a run up to chapter 07.
+WHOLE_RUN_LIMIT = 3 * TIME_LIMIT
 MACHINES = {"engine": "vm", "accel": "tcg"}
 #: The column that the others are compared with.
 FIRST = "lxc"
@@ -57,7 +59,8 @@ def run(lab: Live, column: str) -> dict[str, str]:
     done = lab.halab("image", timeout=TIME_LIMIT)
     assert done.ok, done.stderr
     start = time.monotonic()
-    done = lab.halab("run", "--to", SHORTER.get(column, LAST), timeout=TIME_LIMIT)
+    limit = TIME_LIMIT if column in SHORTER else WHOLE_RUN_LIMIT
+    done = lab.halab("run", "--to", SHORTER.get(column, LAST), timeout=limit)
     took = time.monotonic() - start
     report = Report.load(newest(lab) / "report.json")
     verdicts = {}
