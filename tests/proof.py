@@ -143,9 +143,9 @@ def speed() -> Iterator[Row]:
     verdicts = _data("tests/bench/VERDICTS.json")
     for name in ON_CONTAINERS:
         yield compared(
-            f"verdict times of {name[:2]}",
+            f"times of chapter {name[:2]}",
             verdicts.get(name, {}).get("about", {}).get("commit", ""),
-            of_chapters(name) | VERDICTS,
+            of_chapters(name) | RUN,
             f".venv/bin/python -m tests.bench.verdicts --record {name[:2]}",
         )
     for run in _data("tests/bench/CLASSES.json"):

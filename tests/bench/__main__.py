@@ -1,6 +1,6 @@
 """`make bench`: measure halab, and the least that could do the same, in one run.
 
-    python -m tests.bench [SECTION…] [--repeat 3] [--minutes 20] [--image] [--record]
+    python -m tests.bench [SECTION…] [--repeat 3] [--minutes 40] [--image] [--record]
 
 Needs root and a quiet machine. Uses labs of its own, and ends them. Measures all sections in
 rounds, and prints each figure, then the table. A section that fails is reported, and the others go
@@ -32,7 +32,7 @@ def arguments(argv: Sequence[str] | None = None) -> argparse.Namespace:
     add = parser.add_argument
     add("sections", nargs="*", metavar="SECTION", help="what to measure; by default everything")
     add("--repeat", type=int, default=3, help="number of rounds; 0 with --image: only the image")
-    add("--minutes", type=float, default=20, help="begin no round that would end later")
+    add("--minutes", type=float, default=40, help="begin no round that would end later")
     add("--image", action="store_true", help="also build the image once, which takes minutes")
     add("--record", action="store_true", help="write the result and its page")
     chosen = parser.parse_args(argv)

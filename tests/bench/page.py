@@ -49,9 +49,17 @@ Rounds: {rounds}, in {minutes} minutes.
 - *Processor time* is the sum over all cores.
 - *Memory*: a page that several processes share counts only once (PSS).
 
+## Each chapter
+
+Each chapter runs once with our solutions, alone in a new lab. *Time* counts all its cells, with the
+final check. *Download* is the size of the packages that halab fetches when the chapter first
+begins. Each first download also fetches Debian's lists of packages.
+
+{chapters}
+
 ## From a check to its verdict
 
-Each chapter runs once, and each exercise is checked twice. *Wrong* is the check right before the
+In the same run, each exercise is checked twice. *Wrong* is the check right before the
 exercise's cell, as if the student had left it blank. *Right* is the check after our solution.
 
 {verdicts}
@@ -83,22 +91,6 @@ Some waits cannot be shorter:
   other two must keep quorum. Each crash costs token and consensus, the fencing, a boot, and a join.
   Once the cluster knows of the fencing, the check lets corosync start before a plain `sleep` in the
   node's boot has ended. After the exam's power failure, the election waits for `dc-deadtime`.
-
-## The further chapters
-
-Seconds in the cells of each chapter, with its checks, in one `make run TO=13`. Two other labs ran
-on the same two cores meanwhile.
-
-| chapter | 07 | 10 | 11 | 12 | 13 |
-|---|---|---|---|---|---|
-| seconds | 315 | 205 | 217 | 159 | 111 |
-| download when it first begins, in MB | 0 | 0.1 | 3.5 | 66 | 0.2 |
-
-Each first download also fetches Debian's lists of packages.
-
-`halab run --from 08 --to 13` took 832 s in three labs side by side, and 1427 s in turn at commit
-797b6cf. That is one pair on two idle cores, from saved disks, with the same verdicts. Chapter 08 is
-the longest branch, and decides the time.
 
 ## Whole classes
 
@@ -144,6 +136,7 @@ def text(result: dict[str, Any]) -> str:
         **result["about"],
         result="\n\n".join(parts),
         profiles=profiles(json.loads(PROFILE.read_text())),
+        chapters=verdict_table.chapters(verdict_table.load()),
         verdicts=verdict_table.markdown(verdict_table.load()),
         classes=class_table.markdown(class_table.load()),
     )

@@ -23,11 +23,18 @@ class Wait(BaseModel):
     wrong: float | None
 
 
-class Run(BaseModel):
-    """The exercises of one chapter."""
+class Times(BaseModel):
+    """The exercises of one chapter, and the `seconds` of all its cells, with the final check."""
+
+    waits: list[Wait]
+    seconds: float | None = None
+
+
+class Run(Times):
+    """The times of one chapter, and the bytes of the packages that it downloads."""
 
     about: dict[str, Any]
-    waits: list[Wait]
+    download: int = 0
 
 
 RUNS = TypeAdapter(dict[str, Run])
@@ -48,13 +55,13 @@ def markdown(runs: dict[str, Run]) -> str:
     """The share of quick verdicts, a table of the chapters, and one of the slow exercises."""
     if not runs:
         return "No chapter was measured."
-    chapters = [["chapter", "exercises", "right", "wrong", "commit", "cores", "load"]]
+    usual = [["chapter", "exercises", "right", "wrong", "commit", "cores", "load"]]
     slow = [["chapter", "exercise", "breaks the cluster", "right", "wrong"]]
     quiet = []
     for name, run in runs.items():
         right, wrong = [one.right for one in run.waits], [one.wrong for one in run.waits]
         about = [run.about[key] for key in ("commit", "cores", "load")]
-        chapters.append([name, str(len(run.waits)), _usual(right), _usual(wrong), *about])
+        usual.append([name, str(len(run.waits)), _usual(right), _usual(wrong), *about])
         for one in run.waits:
             times = _measured([one.right, one.wrong])
             quiet += [] if one.breaks else times
@@ -65,11 +72,21 @@ def markdown(runs: dict[str, Run]) -> str:
     parts = [
         f"Checks that break nothing gave {quick} of {len(quiet)} verdicts within {AIM} s. "
         "The table has the median\nof each chapter, and the longest time in brackets.",
-        grid(chapters),
+        grid(usual),
     ]
     if slow[1:]:
         parts += [f"These exercises took more than {AIM} s:", grid(slow)]
     return "\n\n".join(parts)
+
+
+def chapters(runs: dict[str, Run]) -> str:
+    """A table of the chapters whose cells were timed."""
+    lines = [["chapter", "time", "download", "commit"]]
+    for name, run in runs.items():
+        if run.seconds is not None:
+            download = f"{number(run.download / 1e6)} MB" if run.download else "none"
+            lines.append([name, _seconds(run.seconds), download, run.about["commit"]])
+    return grid(lines) if lines[1:] else "No chapter was measured."
 
 
 def _measured(times: list[float | None]) -> list[float]:

@@ -1,4 +1,4 @@
-"""`make bench`: measure the time from running an exercise's check to its verdict, right and wrong.
+"""`make bench`: time each chapter, and each exercise's check until its verdict, right and wrong.
 
     python -m tests.bench.verdicts [CHAPTER…] [--record]
 
@@ -12,11 +12,14 @@ import os
 import sys
 
 from halab.core.errors import HalabError, UsageError
+from halab.core.settings import load
 from halab.course import chapters
+from halab.lab.images import _chapter_packages
+from halab.lab.images.root_file_system import Image
 from tests.bench import page, verdict_table
 from tests.bench.__main__ import end_lab
 from tests.bench.measuring import conditions, halab
-from tests.bench.verdict_table import Run, Wait
+from tests.bench.verdict_table import Run, Times
 from tests.sampling import ON_CONTAINERS
 
 #: Seconds that a chapter may take, and so may the way to its start.
@@ -26,11 +29,18 @@ DEADLINE = 3600
 def measure(chapter: str) -> Run:
     """Run a chapter in a new lab. Raises HalabError."""
     halab("down")
+    halab("image", "--chapter", chapter, deadline=DEADLINE)  # so that no cell waits for it
     halab("reset", chapter, deadline=DEADLINE)
     program = (sys.executable, "-m", "tests.bench.waiting", chapter)
     printed = halab("exec", "--root", "--", *program, deadline=DEADLINE)
-    waits = [Wait.model_validate_json(line) for line in printed.splitlines()]
-    return Run(about=conditions() | {"load": round(os.getloadavg()[0], 1)}, waits=waits)
+    about = conditions() | {"load": round(os.getloadavg()[0], 1)}
+    return Run(**dict(Times.model_validate_json(printed)), about=about, download=download(chapter))
+
+
+def download(chapter: str) -> int:
+    """The bytes of the packages that were downloaded for a chapter."""
+    name = _chapter_packages.name_of(chapters._records()[chapter])
+    return sum(file.stat().st_size for file in (Image(load()).folder / "repo" / name).glob("*.deb"))
 
 
 def main() -> int:
@@ -59,7 +69,7 @@ def main() -> int:
                 page.rewrite()
     finally:
         end_lab()
-    print(verdict_table.markdown(runs))
+    print(verdict_table.chapters(runs), verdict_table.markdown(runs), sep="\n\n")
     return 0 if runs.keys() == set(names) else 3
 
 

@@ -1,10 +1,10 @@
-"""How long a student waits for the check of each exercise of one chapter. Runs in the lab host.
+"""How long a student waits for the cells of one chapter, and for its checks. Runs in the lab host.
 
     halab exec --root -- python -m tests.bench.waiting CHAPTER
 
 The lab is at the start of the chapter, which runs once with our solutions. Each exercise is checked
 twice: right before its cell, as if it were blank, and where the student edition checks it. Prints
-a line of JSON for each exercise.
+the times as JSON.
 """
 
 import sys
@@ -23,13 +23,18 @@ from halab.course import _clusters, chain, exercises
 from halab.course.exercises import Exercise
 from halab.grading import client, runner
 from halab.grading.report import Chapter
-from tests.bench.verdict_table import Wait
+from tests.bench.verdict_table import Times, Wait
 from tests.exercises.__main__ import edition, execute
 from tests.mutants.affected import injects
 
 
-def stops(notebook: NotebookNode, chapter: str) -> Iterator[tuple[NotebookNode, Exercise, bool]]:
-    """Yield the cells to run, the exercise to check after them, and whether it is answered then."""
+def stops(
+    notebook: NotebookNode, chapter: str
+) -> Iterator[tuple[NotebookNode, Exercise | None, bool]]:
+    """Yield the cells to run, the exercise to check after them, and whether it is answered then.
+
+    No exercise follows the last cells.
+    """
     found = exercises.in_notebook(notebook, chapter)
     blank = {one.cell: one for one in found}
     checked = {f"check-{one.name}": one for one in found}
@@ -40,6 +45,7 @@ def stops(notebook: NotebookNode, chapter: str) -> Iterator[tuple[NotebookNode, 
             cells = []
         if cell.id not in checked and cell.cell_type == "code":
             cells.append(cell)
+    yield new_notebook(cells=cells, metadata=notebook.metadata), None, False
 
 
 def graded(one: Exercise) -> tuple[float, Chapter]:
@@ -50,12 +56,16 @@ def graded(one: Exercise) -> tuple[float, Chapter]:
         return round(time.monotonic() - start, 2), report.chapter(one.chapter)
 
 
-def waits(chapter: str, kernel: AsyncKernelManager) -> Iterator[Wait]:
+def times(chapter: str, kernel: AsyncKernelManager) -> Times:
     """Run a chapter. Raises LabError if a cell fails, or if a solution does not pass."""
-    wrong = {}
+    wrong, waits, seconds = {}, [], 0.0
     for cells, one, answered in stops(edition(chapter), chapter):
+        start = time.monotonic()
         if cells.cells and (raised := execute(cells, kernel)):
             raise LabError(f"a cell of {chapter} failed: {raised[0]}")
+        seconds += time.monotonic() - start
+        if one is None:
+            break
         spent, verdicts = graded(one)
         if not answered:
             if verdicts.exit_code == StudentError.exit_code:
@@ -64,10 +74,11 @@ def waits(chapter: str, kernel: AsyncKernelManager) -> Iterator[Wait]:
             raise LabError(f"the solution of {one.name} does not pass:\n{verdicts}")
         else:
             breaks = runner._breaks(chapter) and any(injects(c.id) for c in verdicts.checks)
-            yield Wait(exercise=one.name, breaks=breaks, right=spent, wrong=wrong.get(one.name))
+            wait = Wait(exercise=one.name, breaks=breaks, right=spent, wrong=wrong.get(one.name))
+            waits.append(wait)
+    return Times(waits=waits, seconds=round(seconds, 1))
 
 
 if __name__ == "__main__":
     with _clusters.one_command(), ExitStack() as kernels:
-        for wait in waits(sys.argv[1], chain.start_kernel(kernels)):
-            print(wait.model_dump_json(), flush=True)
+        print(times(sys.argv[1], chain.start_kernel(kernels)).model_dump_json())

@@ -25,12 +25,13 @@ def test_each_exercise_is_checked_before_its_cell_and_after_it(chapter):
     ran, seen = [], []
     for cells, one, answered in waiting.stops(notebook, chapter):
         ran += [cell.id for cell in cells.cells]
-        assert (one.cell in ran) == answered
-        seen.append((one.name, answered))
+        if one:
+            assert (one.cell in ran) == answered
+            seen.append((one.name, answered))
     names = [one.name for one in exercises.in_notebook(notebook, chapter)]
     assert sorted(seen) == sorted((name, answered) for name in names for answered in (False, True))
     code = [cell.id for cell in notebook.cells if cell.cell_type == "code"]
-    assert ran == [name for name in code if not name.startswith("check-")][: len(ran)]
+    assert ran == [name for name in code if not name.startswith("check-")]
 
 
 def test_the_share_counts_only_checks_that_break_nothing():
@@ -39,6 +40,18 @@ def test_the_share_counts_only_checks_that_break_nothing():
     assert "| 06-drills | 3 | 3.0 s (40 s) | 8.0 s (12 s) | abc | 2 | 0.5 |" in text
     assert "| late | no | 3.0 s | 12 s |" in text and "| drill | yes |" in text
     assert "| quick |" not in text
+
+
+def test_the_table_of_chapters_has_those_that_were_timed():
+    runs = {
+        "06-drills": RUN.model_copy(update={"seconds": 301.4}),
+        "07-fencing": RUN,
+        "12-database": RUN.model_copy(update={"seconds": 159, "download": 66_200_000}),
+    }
+    assert verdict_table.chapters(runs).splitlines()[2:] == [
+        "| 06-drills | 301 s | none | abc |",
+        "| 12-database | 159 s | 66 MB | abc |",
+    ]
 
 
 def test_a_chapter_that_fails_or_is_left_out_keeps_its_figures(monkeypatch, tmp_path):
