@@ -134,6 +134,21 @@ def a_head_start_without_a_margin(lab):
         yield
 
 
+@mutant("14/server_wins", AFTER_RACE)
+def a_device_that_outranks_the_site(lab):
+    """The fence device has the highest priority, so its node gets the head start."""
+    with configured(lab, "pcs stonith meta Fencing priority=INFINITY"):
+        yield
+
+
+@mutant("14/created 14/waits", f"14/started 14/fencing 14/placed 14/healthy {DRILLS}")
+def a_first_node_without_its_file(lab):
+    """The cluster runs, but the first node has lost its corosync.conf."""
+    lab[1].check_output("mv %s /root/moved", FILE)
+    yield
+    lab[1].check_output("mv /root/moved %s", FILE)
+
+
 @mutant("14/waits", DRILLS)
 def a_pair_that_does_not_wait(lab):
     """Somebody switched wait_for_all off after a cold start."""
