@@ -122,9 +122,7 @@ def _outside(lab: Lab, request: Request, names: list[str]) -> int:
         return _run_and_publish(host, *options)
     _refuse_run(host.paths)
     _name_left_out(lab, request.asked, names)
-    lock = _saved.branches_lock(host.paths)
-    with only_one(lock, "a run"):
-        lock.chmod(0o644)  # the student's side looks at it, whatever our umask(2) is
+    with only_one(_saved.branches_lock(host.paths), "a run"):
         folder = request.results or _new_folder()
         run = SideBySide(host, schedule, folder, request.notebooks)
         code = _run_progress.execute(run)

@@ -6,12 +6,24 @@ When a command is killed and a process that it started goes on, that process sti
 import fcntl
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
 from halab.core.errors import UsageError
 from halab.core.files import open_file
+
+
+def _open(path: Path) -> IO[bytes]:
+    """Open or make a lock's file. Root and the student's side may each find the other's file."""
+    with suppress(FileExistsError):
+        file = open_file(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
+        os.fchmod(file.fileno(), 0o644)  # whatever our umask(2) is
+        return file
+    try:
+        return open_file(path, os.O_RDWR | os.O_CREAT)  # only NFS needs the right to write
+    except PermissionError:
+        return open_file(path, os.O_RDONLY | os.O_CREAT)
 
 
 def held(path: Path) -> bool:
@@ -34,7 +46,7 @@ def only_one(path: Path, what: str) -> Iterator[IO]:
 
     `what` names what it is for, as in "a run". Raises UsageError when another process holds it.
     """
-    with open_file(path, os.O_RDWR | os.O_CREAT) as file:
+    with _open(path) as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -50,7 +62,7 @@ def lock(path: Path, waiting: Callable[[], None]) -> Iterator[IO]:
     The file is removed at the end; processes that wait for it make a new one.
     """
     while True:
-        with open_file(path, os.O_RDWR | os.O_CREAT) as file:
+        with _open(path) as file:
             try:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:

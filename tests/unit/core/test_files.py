@@ -224,6 +224,25 @@ def test_a_lock_that_is_a_link_is_not_opened(tmp_path: Path) -> None:
     assert victim.read_text() == "precious"
 
 
+@ROOT
+@pytest.mark.parametrize("umask", [0o022, 0o077])
+def test_a_user_takes_a_lock_whose_file_root_has_made(tmp_path, monkeypatch, umask):
+    """Root's checks make the drill's lock, and `halab drill` then runs as the student."""
+    os.chown(tmp_path, STRANGER, STRANGER)
+    monkeypatch.chdir(tmp_path)  # the folders above are root's alone
+    path, before = Path("drill.lock"), os.umask(umask)
+    try:
+        with only_one(path, "a drill"):
+            os.seteuid(STRANGER)
+            with pytest.raises(UsageError, match="already in progress"), only_one(path, "a drill"):
+                raise AssertionError("locked twice")
+        with only_one(path, "a drill"):
+            assert held(path)
+    finally:
+        os.seteuid(0)
+        os.umask(before)
+
+
 def test_a_record_takes_the_place_of_a_link_and_leaves_its_target(tmp_path: Path) -> None:
     victim = tmp_path / "victim"
     victim.write_text("precious")
