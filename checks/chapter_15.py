@@ -55,6 +55,8 @@ NODE = """    node {{
     }}
 """
 BOOT = "cat /proc/sys/kernel/random/boot_id"
+#: Seconds that pacemaker gives an operation by default (Pacemaker Explained, operation properties).
+OPERATION = 20
 #: Seconds of orders before a cut. Linux writes data back once it is 30 s old.
 DURATION = 40
 #: By so many ms the trials hold replication back.
@@ -90,6 +92,9 @@ def ready_pair(lab: Lab) -> None:
     lab.each(make)
     until_ready(lab)
     lab[1].check_output("crm_attribute --type rsc_defaults --name resource-stickiness --update 100")
+    # On an emulated node, a monitor of DRBD can take longer than pacemaker's default.
+    timeout = f"{OPERATION * max(lab.settings.timeout_scale, 1):.0f}s"
+    lab[1].check_output("crm_attribute --type op_defaults --name timeout --update %s", timeout)
     lab.each(lambda node: node.check_output("touch %s; sync", MARK))
 
 

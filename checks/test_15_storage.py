@@ -49,7 +49,8 @@ def test_sbd(lab: Lab) -> None:
 @check(
     2,
     "`pcs stonith describe fence_sbd` lists the parameters of the agent",
-    f"`sbd -d {SHARED} list` must show a slot for each node",
+    f"`sbd -d {SHARED} list` must show a slot for each node; if `stonith_admin --list-registered` "
+    "lacks your device on a node, its fencer has missed the CIB: restart pacemaker there",
     "fence_sbd(8)",
     "sbd",
 )
