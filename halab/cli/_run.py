@@ -213,6 +213,9 @@ def _inside(lab: Lab, request: Request, names: list[str]) -> int:
             reset_to(lab, first, line)
         else:
             _resume.resume(lab, line)
+            # A student's notebooks never get our solutions: `halab grade` has confined that lab.
+            if not request.notebooks and _clusters.is_empty(lab):
+                reset_to(lab, names[0], line)
         run = chain.Run(lab, names, folder=request.results, notebooks=request.notebooks)
         run.keeps_disks = part.keeps_disks if part else anew
         run.on_branch = lambda chapter: reset_to(lab, chapter, line)

@@ -136,7 +136,8 @@ def run(
     Chapters that do not build on each other run side by side, in labs of their own. After a chapter
     that does not pass, no other branch begins. The results are the executed notebooks and
     `report.json`; they go to `runs/latest/`. A run from chapter 01 replaces your cluster, and
-    `halab restore` brings it back.
+    `halab restore` brings it back. A run from a later chapter goes on with your cluster. If the lab
+    has no nodes, halab first brings it to the start of that chapter, except with --notebooks.
 
     Example: halab run --from 03 --to 05
     """

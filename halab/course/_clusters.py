@@ -78,6 +78,11 @@ def in_practice(lab: Lab) -> bool:
     return _saved.practice(lab.settings.paths).exists()
 
 
+def is_empty(lab: Lab) -> bool:
+    """True if the lab has no nodes."""
+    return all(node.state is NodeState.ABSENT for node in lab)
+
+
 # -- what replaces a cluster -----------------------------------------------------------------------
 
 
@@ -90,7 +95,7 @@ def make_room(lab: Lab, by: str, line: Line) -> None:
 
 def remove_nodes(lab: Lab, by: str, line: Line) -> None:
     """The same for a cell. If a command runs that cell, the next nodes serve the same purpose."""
-    empty = in_command() and all(node.state is NodeState.ABSENT for node in lab)
+    empty = in_command() and is_empty(lab)
     ours = _made_by_this_command(lab) or (empty and _saved.maker(lab.settings.paths))
     if ours or not lab.settings.capabilities.makes_nodes:
         lab.down()  # raises UsageError for nodes of an inventory

@@ -13,7 +13,16 @@ from halab.core.command import Result
 from halab.core.errors import LabError
 from halab.core.locks import only_one
 from halab.core.paths import CHECKS
-from halab.course import _resume, begin, chain, checkpoints, incident, prerequisites, reset
+from halab.course import (
+    _clusters,
+    _resume,
+    begin,
+    chain,
+    checkpoints,
+    incident,
+    prerequisites,
+    reset,
+)
 from halab.desk.magics import LabMagics
 from halab.grading.report import Check
 from halab.host import _saved
@@ -125,6 +134,25 @@ def test_a_run_sets_only_the_cluster_aside_that_it_found(engine, first):
     assert kept(engine) == ["mine"]
     ok("restore")
     assert disks(engine) == ["mine"] * 3
+
+
+@pytest.mark.parametrize("first", ["03", "14"])
+def test_a_run_from_a_later_chapter_makes_its_start_in_a_lab_without_nodes(engine, first):
+    current().down()
+    ok("run", "--from", first, "--to", first)
+    assert disks(engine) == ["ours"] * 3
+
+
+def test_a_run_from_a_later_chapter_goes_on_with_the_labs_cluster(engine):
+    ok("run", "--from", "03", "--to", "03")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_a_students_notebooks_never_get_our_solutions(engine, tmp_path):
+    (tmp_path / "03-pacemaker.ipynb").touch()
+    current().down()
+    ok("run", "--from", "03", "--to", "03", "--notebooks", str(tmp_path))
+    assert _clusters.is_empty(current())
 
 
 def test_twenty_runs_do_not_push_a_students_cluster_out(engine):
