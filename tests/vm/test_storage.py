@@ -66,7 +66,11 @@ def test_the_student_edition_gets_full_points_from_a_teacher_with_containers(tmp
     assert sum(one["points"] for one in checks) == chapters._points(NAME)
 
 
-def test_the_commands_for_real_servers_pass_the_checks(live):
+def test_the_commands_for_real_servers_pass_the_checks(live, monkeypatch):
+    # Only the lab host's programs learn by themselves how slow its machines are.
+    slowness = live.lab.host.record.slowness
+    monkeypatch.setenv("HALAB_TIMEOUT_SCALE", str(slowness))
+
     def ready_pair():
         halab.tools(NAME).ready_pair(halab.begin(NAME))
 
