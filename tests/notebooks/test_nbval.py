@@ -101,6 +101,14 @@ def test_may_differ(one: str, other: str) -> None:
     assert sanitised(one) == sanitised(other)
 
 
+def test_either_node_may_serve_the_shop_but_one_must():
+    (first,) = [text for text in committed() if "(systemd:orders)" in text]
+    second = re.sub(r"(?<=pacemaker0)[12]", lambda digit: str(3 - int(digit[0])), first)
+    assert sanitised(first) == sanitised(second)
+    assert sanitised(first) != sanitised(first.replace("Started pacemaker01", "Stopped"))
+    assert sanitised(first) != sanitised(first.replace("* Promoted", "* Unpromoted"))
+
+
 @pytest.mark.parametrize(
     ("one", "other"),
     [
