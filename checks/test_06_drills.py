@@ -52,6 +52,9 @@ PAUSE = 1.5
 SHORTEST, LONGEST = 3.0, 6.0
 #: The longest interval and the longest timeout of a monitor, in ms.
 INTERVAL, TIMEOUT = 10_000, 60_000
+#: On a slow machine, the longest timeout is this times its slowness, if that is more. With
+#: emulation, that is above the exercise's 100 s, and below the 240 s of a monitor without one.
+SLOW_TIMEOUT = 30_000
 #: The longest failure-timeout.
 DAY = 86400.0
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
@@ -86,6 +89,11 @@ def _limit(lab: Lab, cut: Injected) -> float:
     slowness = _slowness(lab)
     limit = cut.detection + cut.start + SLACK * slowness
     return min(limit, CEILING) if slowness == 1 else limit
+
+
+def _longest_timeout(lab: Lab) -> int:
+    """The longest timeout allowed for a monitor, in ms."""
+    return max(TIMEOUT, round(SLOW_TIMEOUT * _slowness(lab)))
 
 
 def _monitor_interval(lab: Lab, cib: Element) -> int:
@@ -132,12 +140,13 @@ def killed(lab: Lab) -> Injected:
 )
 def test_watched(lab: Lab) -> None:
     """Both resources have a monitor every 10 s or more often, with a timeout of 1 min at most"""
+    timeout = _longest_timeout(lab)
 
     def wrong(node: Node) -> dict[str, object]:
         known = effective.resources(node, pacemaker.cib(node), node.name)
         found: dict[str, object] = {}
         for name in ("ClusterIP", "WebSite"):
-            seen = watched(known[name], INTERVAL, TIMEOUT) if name in known else "no such resource"
+            seen = watched(known[name], INTERVAL, timeout) if name in known else "no such resource"
             if seen is not True:
                 found[name] = seen
         return found
@@ -148,7 +157,7 @@ def test_watched(lab: Lab) -> None:
         {},
         expected=(
             f"a monitor every {INTERVAL / 1000:g} s or more often, with a timeout of "
-            f"{TIMEOUT / 1000:g} s at most"
+            f"{timeout / 1000:g} s at most"
         ),
         command="crm configure show WebSite ClusterIP",
     )
@@ -442,7 +451,7 @@ def test_stays(cuts: list[Cut]) -> None:
     hint="an operation failed during the drill; a power cut alone is no failure of a resource",
     more=(
         "`crm_mon -1rf` after a power cut of your own names the operation; `halab drill power-cut` "
-        "cuts the power and restores it"
+        "cuts the power and restores it; on a slow machine, a monitor needs a longer timeout"
     ),
     read="crm_mon(8)",
 )

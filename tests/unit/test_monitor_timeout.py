@@ -1,0 +1,43 @@
+"""Chapter 06's answer and its check agree on a monitor's timeout, however slow the machine is."""
+
+import subprocess
+from types import SimpleNamespace
+
+import nbformat
+import pytest
+
+from halab.core import _course
+from halab.core.paths import CHECKS, NOTEBOOKS
+from halab.core.settings import Settings
+
+checks = _course.code(CHECKS / "test_06_drills.py")
+#: The timeout that a monitor without its own has after chapter 05, in ms.
+INHERITED = 240_000
+
+
+def answered(environment):
+    """The timeouts in ms that our answer to the exercise `watch` sets."""
+    cells = nbformat.read(NOTEBOOKS / "06-drills.ipynb", 4).cells
+    (cell,) = (one for one in cells if "--exercise watch\n" in one.source)
+    script = 'crm() { echo "$@"; }\n' + cell.source.partition("\n")[2]
+    printed = subprocess.check_output(["bash", "-ec", script], env=environment, text=True)
+    values = [line.split()[-1] for line in printed.splitlines() if ".monitor.timeout" in line]
+    return [int(value.removesuffix("s")) * 1000 for value in values]
+
+
+@pytest.mark.parametrize(
+    ("scale", "token", "seconds"),
+    [(0.5, 1000, 20), (1, 1000, 20), (1, 1100, 20), (3, 1000, 60), (5, 1000, 100), (5, 1100, 100)],
+)
+def test_the_check_accepts_our_timeout_and_not_the_inherited_one(scale, token, seconds):
+    settings = Settings(timeout_scale=scale, token_timeout=token)
+    assert answered({"TOKEN": str(settings.token)}) == [seconds * 1000] * 2
+    assert seconds * 1000 <= checks._longest_timeout(SimpleNamespace(settings=settings)) < INHERITED
+
+
+def test_an_ordinary_machine_has_the_limit_in_the_title_of_the_check():
+    assert checks._longest_timeout(SimpleNamespace(settings=Settings(timeout_scale=1))) == 60_000
+
+
+def test_real_servers_lack_the_variables_of_the_lab_and_get_20_seconds():
+    assert answered({}) == [20_000] * 2
