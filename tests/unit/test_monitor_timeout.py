@@ -21,13 +21,14 @@ def answered(environment):
     (cell,) = (one for one in cells if "--exercise watch\n" in one.source)
     script = 'crm() { echo "$@"; }\n' + cell.source.partition("\n")[2]
     printed = subprocess.check_output(["bash", "-ec", script], env=environment, text=True)
-    values = [line.split()[-1] for line in printed.splitlines() if ".monitor.timeout" in line]
+    last = dict(line.split()[-2:] for line in printed.splitlines())
+    values = [last[f"{name}.monitor.timeout"] for name in ("WebSite", "ClusterIP")]
     return [int(value.removesuffix("s")) * 1000 for value in values]
 
 
 @pytest.mark.parametrize(
     ("scale", "token", "seconds"),
-    [(0.5, 1000, 20), (1, 1000, 20), (1, 1100, 20), (3, 1000, 60), (5, 1000, 100), (5, 1100, 100)],
+    [(0.5, 1000, 20), (1, 1000, 20), (1, 1100, 20), (3, 1000, 60), (5, 1000, 100), (5, 1100, 110)],
 )
 def test_the_check_accepts_our_timeout_and_not_the_inherited_one(scale, token, seconds):
     settings = Settings(timeout_scale=scale, token_timeout=token)
