@@ -28,7 +28,7 @@ def answered(environment):
 
 @pytest.mark.parametrize(
     ("scale", "token", "seconds"),
-    [(0.5, 1000, 20), (1, 1000, 20), (1, 1100, 20), (3, 1000, 60), (5, 1000, 100), (5, 1100, 110)],
+    [(0.5, 1000, 20), (1, 1000, 20), (1, 1100, 20), (3, 1000, 60), (5, 1000, 100), (5, 1100, 100)],
 )
 def test_the_check_accepts_our_timeout_and_not_the_inherited_one(scale, token, seconds):
     settings = Settings(timeout_scale=scale, token_timeout=token)
