@@ -1,4 +1,4 @@
-"""Chapter 06's answer and its check agree on a monitor's timeout, however slow the machine is."""
+"""Chapter 06's answer and its check agree on a monitor's timeout, also with emulation."""
 
 import subprocess
 from types import SimpleNamespace
