@@ -1,5 +1,6 @@
 """Files that the released versions of halab wrote."""
 
+import lzma
 import subprocess
 from pathlib import Path
 
@@ -10,5 +11,7 @@ def unpack(name, folder):
     """Unpack an archive into a folder, and return the folder. Only root keeps the owners."""
     folder.mkdir(parents=True, exist_ok=True)
     tar = ["tar", "--extract", "--numeric-owner", "--xattrs", "--xattrs-include=*"]
-    subprocess.run([*tar, "--file", DATA / f"{name}.tar.xz", "--directory", folder], check=True)
+    # tar would call the program xz, which a minimal Debian lacks.
+    archive = lzma.decompress((DATA / f"{name}.tar.xz").read_bytes())
+    subprocess.run([*tar, "--file=-", "--directory", folder], input=archive, check=True)
     return folder
