@@ -41,6 +41,12 @@ CMDLINE = "root=/dev/vda rw console=tty0 console=ttyS0 net.ifnames=0 quiet mitig
 #: (admin guide, "norandmaps"). QEMU 7.2 translates code for one address. With random addresses it
 #: translated every process anew, and a command took 50 ms instead of 15.
 EMULATED = "norandmaps"
+#: Chapters cut the power soon after a student's change. Linux keeps a new file in memory for half a
+#: minute, and the cut would leave it empty. With this it is on the disk within two seconds (admin
+#: guide, "sysctl/vm" and "ext4"). A lab with `disks` keeps the defaults: it shows what a cut loses.
+_WRITES_SOON = (
+    "rootflags=commit=1 sysctl.vm.dirty_expire_centisecs=50 sysctl.vm.dirty_writeback_centisecs=50"
+)
 #: QEMU's machine type for each architecture that `vm.xml.j2` is written for.
 MACHINES = {"x86_64": "q35"}
 #: Seconds in which a guest agent answers, if its machine is alive.
@@ -109,6 +115,11 @@ class Vm(Engine):
         """Render the virtual machine's domain."""
         record = self.host.record
         arch = _architecture()
+        cmdline = [CMDLINE]
+        if record.accel != "kvm":
+            cmdline.append(EMULATED)
+        if not self.host.settings.disks:
+            cmdline.append(_WRITES_SOON)
         return render(
             "vm.xml.j2",
             node=node,
@@ -118,7 +129,7 @@ class Vm(Engine):
             arch=arch,
             machine=MACHINES[arch],
             disk=self.disk(node),
-            cmdline=CMDLINE if record.accel == "kvm" else f"{CMDLINE} {EMULATED}",
+            cmdline=" ".join(cmdline),
             user=self.user,
             translated=accelerator.TRANSLATED,
         )

@@ -74,6 +74,14 @@ def test_the_domain_is_of_the_accelerator_that_works(accel: str, kind: str, cpu:
     assert ("norandmaps" in (root.findtext("os/cmdline") or "").split()) == (accel == "tcg")
 
 
+@pytest.mark.parametrize("accel", ["tcg", "kvm"])
+@pytest.mark.parametrize("disks", [False, True])
+def test_only_a_lab_with_disks_writes_as_late_as_a_real_server(accel, disks):
+    words = domain(accel, disks=disks).findtext("os/cmdline").split()
+    changed = [word for word in words if word.startswith(("rootflags=", "sysctl.vm.dirty_"))]
+    assert len(changed) == (0 if disks else 3)
+
+
 def test_the_domain_keeps_what_the_handbooks_taught() -> None:
     root = domain("tcg", memory=768, vcpus=2)
     assert root.findtext("name") == "pacemaker01"
