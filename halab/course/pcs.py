@@ -138,12 +138,21 @@ def _text(cell: NotebookNode, solved: bool) -> str:
             pair = find(command)
         except LookupError:
             return ""
-        lines.append(pair.pcs if command in hidden else pair.with_words_of(command))
+        if command in hidden:
+            lines.append(pair.pcs)
+        else:
+            lines += [*_assignments(command, cell.source), pair.with_words_of(command)]
         notes.append(pair.note)
     if not lines:
         return ""
     code = "\n".join(dict.fromkeys(lines))
     return "\n\n".join([f"```shell\n{code}\n```", *filter(None, dict.fromkeys(notes))])
+
+
+def _assignments(command: str, source: str) -> list[str]:
+    """The lines of a cell that set the shell variables of one of its commands."""
+    used = re.findall(r"\$\{?(\w+)", command)
+    return [line for line in source.splitlines() if line.partition("=")[0] in used]
 
 
 @cache

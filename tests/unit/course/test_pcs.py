@@ -110,6 +110,17 @@ def test_a_fold_below_an_exercise_does_not_give_it_away(solved: bool, first: str
     assert len(notebook.cells) == 2
 
 
+@pytest.mark.parametrize("solved", [False, True])
+def test_the_pcs_commands_set_each_variable_that_is_not_the_labs(solved):
+    own = []
+    for cell in pcs.add_folds(new_notebook(cells=CELLS), solved).cells:
+        for code in re.findall(r"(?s)With pcs</summary>\s+```shell\n(.*?)```", cell.source):
+            for name in re.findall(r"\$\{?([a-z]\w*)", code):
+                own.append(name)
+                assert re.search(rf"(?m)^{name}=|for {name} in ", code), cell.id
+    assert "seconds" in own and ("map" in own) == solved
+
+
 def test_a_cell_with_a_command_that_has_no_pair_gets_no_fold() -> None:
     cell = new_code_cell("%%node pacemaker01\ncrm node online x\ncrm script run health")
     assert pcs.add_folds(new_notebook(cells=[cell])).cells == [cell]
