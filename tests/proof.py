@@ -15,6 +15,7 @@ from halab.core.settings import Settings
 from halab.course._incident_files import catalogue
 from tests.mutants import matrix, results, stages
 from tests.sampling import ON_CONTAINERS
+from tests.vm import record as labs
 from tools import inputs
 from tools.inputs import of_chapters, of_checks, of_incident, of_packages
 
@@ -99,6 +100,18 @@ def incidents() -> Iterator[Row]:
         )
 
 
+def verdicts_in(lab: str) -> Row:
+    """The row of one kind of lab in `make test-vm`."""
+    kept, (last, settings) = labs.load(), labs.LABS[lab]
+    name, commit = f"verdicts in {lab}", kept.get(lab, {}).get("commit", "")
+    if why := labs.problem(lab, kept):
+        return Row(name, commit, why, "make test-vm")
+    files = of_chapters(last) | LAB | VERDICTS | of_packages("drills")
+    if settings.get("engine") == "vm":
+        files |= MACHINES
+    return compared(name, commit, files, "make test-vm")
+
+
 def long_runs() -> Iterator[Row]:
     yield _of_page(
         "suites of crmsh and pacemaker",
@@ -106,12 +119,7 @@ def long_runs() -> Iterator[Row]:
         of_chapters("07") | LAB | VERDICTS | {"tests/upstream"},
         "make upstream",
     )
-    yield _of_page(
-        "virtual machines",
-        "vm",
-        of_chapters("07") | LAB | VERDICTS | MACHINES,
-        "make test-vm",
-    )
+    yield from map(verdicts_in, labs.LABS)
     yield _of_page(
         "soak",
         "soak",
