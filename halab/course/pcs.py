@@ -132,6 +132,7 @@ def _text(cell: NotebookNode, solved: bool) -> str:
         return ""
     solution = cell.source.partition(BEGIN)[2].partition(END)[0]
     hidden = [] if solved else commands(solution)
+    shown = cell.source if solved else cell.source.replace(solution, "")
     lines, notes = [], []
     for command in commands(cell.source):
         try:
@@ -141,7 +142,7 @@ def _text(cell: NotebookNode, solved: bool) -> str:
         if command in hidden:
             lines.append(pair.pcs)
         else:
-            lines += [*_assignments(command, cell.source), pair.with_words_of(command)]
+            lines += [*_assignments(command, shown), pair.with_words_of(command)]
         notes.append(pair.note)
     if not lines:
         return ""

@@ -121,6 +121,13 @@ def test_the_pcs_commands_set_each_variable_that_is_not_the_labs(solved):
     assert "seconds" in own and ("map" in own) == solved
 
 
+@pytest.mark.parametrize("solved", [False, True])
+def test_a_fold_does_not_give_away_a_variable_of_the_solution(solved):
+    source = f"%%node x\n{exercises.BEGIN}\nn=secret\n{exercises.END}\ncrm node online $n"
+    fold = pcs.add_folds(new_notebook(cells=[new_code_cell(source)]), solved).cells[1]
+    assert ("n=secret" in fold.source) == solved
+
+
 def test_a_cell_with_a_command_that_has_no_pair_gets_no_fold() -> None:
     cell = new_code_cell("%%node pacemaker01\ncrm node online x\ncrm script run health")
     assert pcs.add_folds(new_notebook(cells=[cell])).cells == [cell]
