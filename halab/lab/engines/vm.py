@@ -42,7 +42,7 @@ CMDLINE = "root=/dev/vda rw console=tty0 console=ttyS0 net.ifnames=0 quiet mitig
 #: translated every process anew, and a command took 50 ms instead of 15.
 EMULATED = "norandmaps"
 #: Chapters cut the power soon after a student's change. Linux keeps a new file in memory for half a
-#: minute, and the cut would leave it empty. With this it is on the disk within two seconds (admin
+#: minute, and the cut would leave it empty. With this it is on the disk within seconds (admin
 #: guide, "sysctl/vm" and "ext4"). A lab with `disks` keeps the defaults: it shows what a cut loses.
 _WRITES_SOON = (
     "rootflags=commit=1 sysctl.vm.dirty_expire_centisecs=50 sysctl.vm.dirty_writeback_centisecs=50"
