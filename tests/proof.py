@@ -107,7 +107,7 @@ def verdicts_in(lab: str) -> Row:
     if why := labs.problem(lab, kept):
         return Row(name, commit, why, "make test-vm")
     files = of_chapters(last) | LAB | VERDICTS | of_packages("drills")
-    if settings.get("engine") == "vm":
+    if settings["engine"] == "vm":
         files |= MACHINES
     return compared(name, commit, files, "make test-vm")
 

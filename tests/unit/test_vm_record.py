@@ -1,13 +1,11 @@
 import pytest
 
-from halab.grading.report import Chapter, Check, LabFacts, Report
+from halab.grading.report import Chapter, Check, Report
 from tests import proof
 from tests.vm import record
 from tools import inputs
 
-FACTS = LabFacts(
-    name="x", engine="vm", release="trixie", image_digest="", instance="", start="", versions={}
-)
+FACTS = {"name": "x", "image_digest": "", "instance": "", "start": "", "versions": {}}
 ALL = {"05-apache/page": "passed", "07-fencing/key": "passed"}
 
 
@@ -21,9 +19,10 @@ def keep(monkeypatch, tmp_path):
     monkeypatch.setattr(record, "PAGE", tmp_path / "RESULT.md")
     monkeypatch.setattr(inputs, "first_change", lambda *_: "")
 
-    def keep(lab, verdicts, status=0):
+    def keep(lab, verdicts, status=0, **other):
         checks = [Check(id=name, title="", verdict=one) for name, one in verdicts.items()]
-        report = Report(lab=FACTS, chapters=[Chapter(name="any", checks=checks)])
+        facts = FACTS | {key: record.LABS[lab][1][key] for key in ("engine", "release")} | other
+        report = Report(schema=1, lab=facts, chapters=[Chapter(name="any", checks=checks)])
         record.keep(lab, report, status=status, seconds=1, commit="abcdef0")
 
     return keep
@@ -50,7 +49,15 @@ def test_a_lab_is_proved_only_by_all_verdicts_of_its_chapters(keep, lab, verdict
 
 def test_a_lab_is_no_proof_without_the_one_that_it_is_compared_with(keep):
     keep("vm", ALL)
-    assert proof.verdicts_in("vm").why == "lxc has not run"
+    assert proof.verdicts_in("vm").why == "lxc has no result to compare with"
+    keep(record.FIRST, ALL, status=1)
+    assert proof.verdicts_in("vm").why == "lxc has no result to compare with"
+
+
+def test_a_run_in_another_kind_of_lab_is_no_proof(keep):
+    keep(record.FIRST, ALL)
+    keep("vm", ALL, engine="lxc")
+    assert proof.verdicts_in("vm").why == "it ran with other settings"
 
 
 def test_the_machines_template_stales_only_the_labs_of_machines(keep, monkeypatch):

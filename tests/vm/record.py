@@ -14,14 +14,16 @@ from halab.grading.report import Report
 
 RESULT = Path(__file__).with_name("RESULT.json")
 PAGE = RESULT.with_suffix(".md")
-MACHINES = {"engine": "vm", "accel": "tcg"}
+#: Spelled out, so that a halab.toml in the checkout cannot make a lab of another kind.
+CONTAINERS = {"engine": "lxc", "release": "trixie", "bridge_type": "linux"}
+MACHINES = CONTAINERS | {"engine": "vm", "accel": "tcg"}
 #: The lab that the others are compared with.
 FIRST = "lxc"
 #: Lab -> its last chapter and its settings. Emulated, 06 and 07 take more than an hour.
 LABS = {
-    FIRST: ("07", {}),
-    "lxc, Open vSwitch": ("07", {"bridge": "openvswitch"}),
-    "lxc, Debian 12": ("07", {"release": "bookworm"}),
+    FIRST: ("07", CONTAINERS),
+    "lxc, Open vSwitch": ("07", CONTAINERS | {"bridge_type": "openvswitch"}),
+    "lxc, Debian 12": ("07", CONTAINERS | {"release": "bookworm"}),
     "vm, Debian 12": ("05", MACHINES | {"release": "bookworm"}),
     "vm": ("07", MACHINES),
 }
@@ -47,6 +49,7 @@ def keep(lab: str, report: Report, *, status: int, seconds: float, commit: str) 
     kept = load()
     kept[lab] = {
         "commit": commit,
+        "settings": LABS[lab][1] | {"engine": report.lab.engine, "release": report.lab.release},
         "date": str(date.today()),
         "cores": psutil.cpu_count(),
         "seconds": round(seconds),
@@ -63,9 +66,12 @@ def problem(lab: str, kept) -> str:
         return "not run"
     if kept[lab]["status"]:
         return "its run failed"
-    if FIRST not in kept:
-        return f"{FIRST} has not run"
-    last, seen = LABS[lab][0], kept[lab]["verdicts"]
+    last, settings = LABS[lab]
+    if kept[lab]["settings"] != settings:
+        return "it ran with other settings"
+    if lab != FIRST and problem(FIRST, kept):
+        return f"{FIRST} has no result to compare with"
+    seen = kept[lab]["verdicts"]
     expected = {check: one for check, one in kept[FIRST]["verdicts"].items() if check[:2] <= last}
     differing = sorted({check for check, _ in seen.items() ^ expected.items()})
     return f"differs in {', '.join(differing)}" if differing else ""

@@ -51,12 +51,13 @@ def run(lab: Live, name: str) -> None:
     assert done.ok, done.stdout + done.stderr
 
 
+@pytest.mark.timeout(TIME_LIMIT + WHOLE_RUN_LIMIT)
 @pytest.mark.parametrize("name", record.LABS)
 def test_the_verdicts_are_the_same_as_on_containers(
     name: str, request: pytest.FixtureRequest
 ) -> None:
     if not proof.verdicts_in(name).why:
-        pytest.skip(f"its record still holds; to run it again, remove {record.RESULT}")
+        pytest.skip("its record still holds; without its entry in RESULT.json it runs again")
     if name == "vm":
         run(request.getfixturevalue("machines"), name)
     else:
