@@ -25,7 +25,7 @@ from IPython.core.magic import Magics, cell_magic, magics_class
 from IPython.core.magic_arguments import argument, magic_arguments, parse_argstring
 
 from halab.core.command import Result, run_here
-from halab.core.errors import CommandFailed, DeadlinePassed, LabError, UsageError
+from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, LabError, UsageError
 from halab.core.long_texts import LONGEST, shortened
 from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
@@ -162,6 +162,7 @@ class LabMagics(Magics):
     def _watched(self, lab: Lab, label: str) -> Iterator[None]:
         """Record the block, until the page has gone and come back, in the variable `probe`."""
         from halab.drills import until
+        from halab.drills.heal import quorate_node
         from halab.drills.probe import Probe
 
         assert self.shell
@@ -170,6 +171,10 @@ class LabMagics(Magics):
             until.served(probe)
             begin = probe.mark(label)
             yield
+            until._back(probe, begin)
+            # A busy node can lose a single request before the cluster has begun to act.
+            with suppress(HalabError):  # the cell may have ended the cluster
+                until.idle(quorate_node(lab))
             until._back(probe, begin)
 
     def _lab(self) -> Lab:

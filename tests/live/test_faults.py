@@ -8,12 +8,14 @@ import time
 from collections.abc import Callable, Iterator
 
 import pytest
+from IPython.core.interactiveshell import InteractiveShell
 
 from halab.access.addresses import Sight
 from halab.access.http import listens
 from halab.cluster import corosync, pacemaker
 from halab.core.errors import LabError, MachineLacks, UsageError
 from halab.core.timeouts import eventually
+from halab.desk import magics
 from halab.drills import drill, faults, until
 from halab.drills.heal import heal, problems
 from halab.drills.probe import Probe
@@ -307,3 +309,18 @@ def test_a_drill_explains_the_gap_by_its_terms(live: Live) -> None:
     assert abs(explained - done.gap) < 0.5
     assert done.predicted and terms.detection + terms.consensus < done.predicted + 1
     assert done.victim not in done.holders[-1:]
+
+
+#: The page is gone for a moment, as on a starved machine. Only then does the service move.
+LATE_MOVE = """killall -STOP apache2; sleep 0.8; killall -CONT apache2; sleep 0.5
+crm_standby --update on"""
+
+
+def test_a_watched_cell_records_the_move_after_a_lost_request(live):
+    def watched():
+        shell = InteractiveShell(user_ns={"lab": live.lab})
+        magics.register(shell)
+        shell.run_cell_magic("node", f"{victim(live.lab).name} --watch standby", LATE_MOVE)
+        return shell.user_ns["probe"].history.servers
+
+    assert len(set(live.within(watched))) == 2
