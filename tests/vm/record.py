@@ -32,7 +32,8 @@ HEAD = """\
 
 `make test-vm` writes this page. In each lab it calls `halab run`, and compares the verdict of each
 check with that in the first lab. `lxc` means containers, and `vm` emulated machines. A lab has
-Debian 13 and the kernel's bridge, unless its name says otherwise.
+Debian 13 and the kernel's bridge, unless its name says otherwise. The seconds are no benchmark:
+other programs may have shared the processors.
 
 | lab | chapters | checks passed | seconds | cores | date | commit | result |
 |---|---|---|---|---|---|---|---|
