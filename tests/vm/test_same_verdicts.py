@@ -19,7 +19,7 @@ from tools import inputs
 
 #: Seconds after which a command counts as hanging, on the busiest machine.
 TIME_LIMIT = 7200
-#: The same for a run of the chapters.
+#: The same for a run up to chapter 07.
 WHOLE_RUN_LIMIT = 3 * TIME_LIMIT
 
 
@@ -34,7 +34,7 @@ def machines() -> Iterator[Live]:
 def cluster(machines: Live) -> Live:
     """The machines with a web site, also if their comparison did not have to run."""
     if not machines.settings.folder.exists():
-        done = machines.halab("run", "--to", "05", timeout=WHOLE_RUN_LIMIT)
+        done = machines.halab("run", "--to", "05", timeout=TIME_LIMIT)
         assert done.ok, done.stdout + done.stderr
     return machines
 
@@ -43,8 +43,10 @@ def run(lab: Live, name: str) -> None:
     """Build the lab's image, run the chapters, and record their verdicts under this name."""
     done = lab.halab("image", timeout=TIME_LIMIT)
     assert done.ok, done.stderr
+    last = record.LABS[name][0]
+    limit = WHOLE_RUN_LIMIT if last == "07" else TIME_LIMIT
     commit, start = inputs.commit(), time.monotonic()
-    done = lab.halab("run", "--to", record.LABS[name][0], timeout=WHOLE_RUN_LIMIT)
+    done = lab.halab("run", "--to", last, timeout=limit)
     took = time.monotonic() - start
     report = Report.load(newest(lab) / "report.json")
     record.keep(name, report, status=done.status, seconds=took, commit=commit)
