@@ -138,6 +138,8 @@ def _await_page(probe: Probe, fault: Entry, victim: Node, begin: float, hold: fl
         if fault.page == "another":
             until.served(probe, other_than=victim)
         elif fault.page == "same":
+            # A busy node may have lost a request just before. Its end is not the page's return.
+            until.served(probe)
             until._back(probe, begin)
     Event().wait(seconds(2 * hold if fault.page == "on" else hold))
 
