@@ -37,6 +37,16 @@ BACKUP = ".before"
 #: pacemakerd and corosync change into these folders, so their core files are there. A daemon may
 #: dump core when another daemon was killed under it.
 CORES = "/var/lib/pacemaker/cores /var/lib/corosync"
+#: One command, because each one is a login. Only its last line decides the exit status.
+_TRACES = f"""pids=$(pidof {" ".join(DAEMONS)}); test -z "$pids" || kill -CONT $pids
+for dir in {" ".join(WRITTEN)}; do
+    while findmnt -n -o SOURCE $dir | grep -qx {FULL}; do umount -l $dir; done
+done
+tc qdisc del dev eth0 root netem 2>/dev/null
+find {CORES} -name 'core*' -type f -delete 2>/dev/null
+for file in {CONF} {APACHE}; do
+    if test -e $file{BACKUP}; then mv $file{BACKUP} $file; fi
+done"""
 
 
 @contextmanager
@@ -88,18 +98,7 @@ def bring_up(node: Node) -> None:
 
 def _remove_traces(node: Node) -> None:
     """Let stopped daemons continue, and undo what faults left on the node, if anything."""
-    names = " ".join(DAEMONS)
-    node.run(f'pids=$(pidof {names}); test -z "$pids" || kill -CONT $pids')
-    node.check_output(
-        f"for dir in {' '.join(WRITTEN)}; do "
-        f"while findmnt -n -o SOURCE $dir | grep -qx {FULL}; do umount -l $dir; done; done"
-    )
-    node.run("tc qdisc del dev eth0 root netem")
-    node.run(f"find {CORES} -name 'core*' -type f -delete")
-    node.check_output(
-        f"for file in {CONF} {APACHE}; do "
-        f"if test -e $file{BACKUP}; then mv $file{BACKUP} $file; fi; done"
-    )
+    node.check_output(_TRACES)
 
 
 # -- the cluster's daemons -------------------------------------------------------------------------
