@@ -30,6 +30,8 @@ INCIDENTS = of_packages("drills", "course/incident.py", "course/checkpoints.py")
 INCIDENTS |= of_packages("course/_incident_files.py", "course/_incident_service.py")
 #: What a run of chapters passes through, so that it counts for the time.
 RUN = LAB | VERDICTS | of_packages("cli", "core", "course", "desk", "drills")
+#: With fewer rounds, a spread says nothing. A slow machine ends `make bench` early.
+ROUNDS = 3
 
 
 @dataclass(frozen=True)
@@ -146,6 +148,8 @@ def speed() -> Iterator[Row]:
         commit = record["about"]["commit"]
         if record.get("failures"):
             yield Row(name, commit, "its run failed", renew)
+        elif record["about"].get("rounds", ROUNDS) < ROUNDS:
+            yield Row(name, commit, f"it has fewer than {ROUNDS} rounds", renew)
         else:
             yield compared(name, commit, of_chapters(last) | RUN, renew)
     verdicts = _data("tests/bench/VERDICTS.json")

@@ -133,6 +133,14 @@ def test_mutants_with_a_valid_digest_are_stale_after_a_change_of_halab(monkeypat
     assert {(bool(row.why), "AGAIN=1" in row.renew) for row in proof.mutants()} == {(again, again)}
 
 
+@pytest.mark.parametrize(("rounds", "why"), [(2, "it has fewer than 3 rounds"), (3, "")])
+def test_a_benchmark_that_ended_early_is_stale(monkeypatch, rounds, why):
+    record = {"about": {"commit": "abcdef0", "rounds": rounds}, "failures": {}}
+    monkeypatch.setattr(proof, "_data", lambda path: record)
+    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
+    assert next(proof.speed()).why == why
+
+
 @pytest.mark.parametrize(("end", "why"), [("", ""), (inputs.FAILED, "its run failed")])
 def test_the_page_of_a_run_that_failed_is_no_proof(monkeypatch, tmp_path, end, why):
     (tmp_path / "tests/soak").mkdir(parents=True)
