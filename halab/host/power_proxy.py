@@ -19,7 +19,7 @@ import struct
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
@@ -55,6 +55,8 @@ LISTS = {
 #: Procedures on one domain, which comes first among the arguments: name, UUID, id.
 POWER = {9: "create", 12: "destroy", 14: "XML", 196: "create with flags", 234: "destroy with flags"}
 DESTROY = (12, 234)
+#: Seconds from libvirt's SIGTERM to its SIGKILL, when it destroys a container.
+_GRACE = 1.6
 #: libvirt's "operation denied", from its access control, of level error (libvirt/virterror.h).
 REFUSED = (libvirt.VIR_ERR_OPERATION_DENIED, libvirt.VIR_FROM_ACCESS, libvirt.VIR_ERR_ERROR)
 #: The longest message of the protocol, in bytes.
@@ -111,8 +113,8 @@ def _string(data: bytes) -> tuple[bytes, bytes]:
     return data[4 : 4 + length], data[4 + (length + 3) // 4 * 4 :]
 
 
-def freeze(uri: str, uuid: UUID) -> None:
-    """Stop every process of a container, before libvirt destroys it.
+def freeze(uri: str, uuid: UUID) -> psutil.Process | None:
+    """Stop every process of a container, before libvirt destroys it. Return its controller.
 
     libvirt's LXC driver sends SIGTERM to all processes, and SIGKILL 1.6 s later
     (src/util/vircgroup.c, "painfully"). A power cut sends no signal: pacemaker would announce that
@@ -125,12 +127,33 @@ def freeze(uri: str, uuid: UUID) -> None:
     ):
         pid = connection.lookupByUUID(uuid.bytes).ID()
         if pid < 0:  # it is off
-            return
+            return None
         controller = psutil.Process(pid)
         for _ in range(2):  # the second time for processes that started meanwhile
             for process in controller.children(recursive=True):
                 with suppress(psutil.NoSuchProcess):
                     process.send_signal(signal.SIGSTOP)
+        return controller
+    return None
+
+
+@contextmanager
+def _power_cut(uri: str, uuid: UUID) -> Iterator[None]:
+    """Freeze a container for a block that asks libvirt to destroy it. Then kill it at once.
+
+    The kill must wait until libvirt has begun, because libvirt refuses to destroy a container that
+    has ended. Its SIGTERM ends the controller, which is not frozen. If we miss that, libvirt kills.
+    """
+    controller = freeze(uri, uuid)
+    inside = []
+    with suppress(psutil.NoSuchProcess):
+        inside = controller.children() if controller else []
+    yield
+    with suppress(psutil.NoSuchProcess, psutil.TimeoutExpired):
+        if controller:
+            controller.wait(_GRACE)
+        for process in inside:  # all others end with the first process (pid_namespaces(7))
+            process.kill()
 
 
 def refusal(message: Message) -> bytes:
@@ -189,9 +212,10 @@ class Handler(socketserver.StreamRequestHandler):
             for data in messages(self.rfile.read):
                 message = Message.parse(data)
                 if allowed(message, self.server.uri, self.server.uuids):
-                    if message.procedure in DESTROY and self.server.uri.startswith("lxc"):
-                        freeze(self.server.uri, _domain(message.body))
-                    libvirtd.sendall(framed(data))
+                    uri = self.server.uri
+                    cuts = message.procedure in DESTROY and uri.startswith("lxc")
+                    with _power_cut(uri, _domain(message.body)) if cuts else nullcontext():
+                        libvirtd.sendall(framed(data))
                 else:
                     procedure, program = message.procedure, message.program
                     print(f"refused: procedure {procedure} of program {program:#x}", flush=True)

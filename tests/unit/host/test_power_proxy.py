@@ -6,13 +6,16 @@ The messages are built as libvirt's client builds them (captured from fence_virt
 import io
 import struct
 from contextlib import suppress
+from types import SimpleNamespace
 from uuid import UUID
 
 import libvirt
+import psutil
 import pytest
 from hypothesis import given
 
 from halab.core.settings import Settings
+from halab.core.timeouts import eventually, stays
 from halab.host import power_proxy
 from halab.host.power_proxy import Message, allowed, framed, messages, refusal
 from tests.damage import PROPERTY, damaged_bytes
@@ -138,3 +141,40 @@ def test_no_damaged_message_reaches_a_foreign_domain(data: bytes) -> None:
         message = Message.parse(data)
         if message.procedure in power_proxy.POWER and message.program == power_proxy.PROGRAM:
             assert not passes(message)
+
+
+@pytest.fixture
+def container(monkeypatch):
+    """Two processes that stand for a container: its controller, and its first process."""
+    controller = psutil.Popen(["sh", "-c", "sleep 600 & exec sleep 600"])
+    (first,) = eventually(controller.children, within=10)
+    domain = SimpleNamespace(ID=lambda: controller.pid)
+    connection = SimpleNamespace(lookupByUUID=lambda uuid: domain, close=lambda: None)
+    monkeypatch.setattr(libvirt, "open", lambda uri: connection)
+    yield controller, first
+    for process in (first, controller):
+        with suppress(psutil.NoSuchProcess):
+            process.kill()
+    controller.wait()
+
+
+def state(process):
+    with suppress(psutil.NoSuchProcess):
+        return process.status().replace(psutil.STATUS_ZOMBIE, "gone")
+    return "gone"
+
+
+def test_a_frozen_container_is_killed_once_libvirt_has_begun_to_destroy_it(container):
+    controller, first = container
+    with power_proxy._power_cut(URI, OURS):
+        assert eventually(lambda: state(first) == "stopped", within=10)
+        controller.terminate()
+    assert eventually(lambda: state(first) == "gone", within=10)
+
+
+def test_a_container_is_not_killed_before_that(container, monkeypatch):
+    """libvirt would refuse to destroy it, and the fencing would count as failed."""
+    monkeypatch.setattr(power_proxy, "_GRACE", 0.1)
+    with power_proxy._power_cut(URI, OURS):
+        pass
+    assert stays(lambda: state(container[1]) != "gone", every=0.05)
