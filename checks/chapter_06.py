@@ -1,5 +1,8 @@
 """What chapter 06 does behind its cells."""
 
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
 import chapter_05
 import token_timeout
 from halab.cluster import corosync, effective, pacemaker, scheduler
@@ -14,7 +17,17 @@ from second_run import serving
 from token_timeout import trade
 from trouble import Trouble
 
-__all__ = ["Ledger", "bad_network", "heir", "missing", "serving", "start_over", "trade", "trouble"]
+__all__ = [
+    "Ledger",
+    "bad_network",
+    "heir",
+    "missing",
+    "power_cut_except",
+    "serving",
+    "start_over",
+    "trade",
+    "trouble",
+]
 
 #: A directive of a module that Debian's Apache does not load by default.
 FILE, LINE = "/etc/apache2/conf-enabled/frames.conf", "Header set X-Frame-Options DENY\n"
@@ -38,6 +51,17 @@ def heir(lab: Lab, lost: Node) -> Node:
     first = lab.nodes[0]
     plan = scheduler.simulate(first, pacemaker.cib(first), "--node-down", lost.name)
     return lab.node(plan.after({})["WebSite"] or "")
+
+
+@contextmanager
+def power_cut_except(survivor: Node) -> Iterator[None]:
+    """Cut the power of all other nodes. At the end of the block, they boot at the same time."""
+    others = tuple(node for node in survivor.lab if node is not survivor)
+    with ExitStack() as dead:
+        for node in others:
+            dead.enter_context(faults.power_cut(node))
+        yield
+        survivor.lab.each(Node.start, others)
 
 
 def bad_network(lab: Lab, loss: int, delay: int) -> None:
