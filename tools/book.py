@@ -25,6 +25,7 @@ from pygments.lexer import Lexer
 from pygments.lexers.shell import BashLexer
 from pygments.token import Comment, _TokenType
 from sphinx.application import Sphinx
+from sphinx.util.docutils import docutils_namespace
 
 from halab.core.errors import LabError, UsageError
 from halab.core.paths import NOTEBOOKS, ROOT
@@ -68,18 +69,20 @@ def build(site: Path = SITE, executed: Path = NOTEBOOKS, root: Path = ROOT) -> P
         if not path.exists():
             raise UsageError(f"no executed chapter at {path}", fix="halab run")
     shutil.rmtree(site, ignore_errors=True)
-    app = Sphinx(
-        root,
-        root / "docs",
-        site / "html",
-        site / "doctrees",
-        "html",
-        {"halab_executed": str(executed.absolute())},
-        status=None,
-        freshenv=True,
-        warningiserror=True,
-    )
-    app.build()
+    # Without it, a second build in this process warns that its directives are registered already.
+    with docutils_namespace():
+        app = Sphinx(
+            root,
+            root / "docs",
+            site / "html",
+            site / "doctrees",
+            "html",
+            {"halab_executed": str(executed.absolute())},
+            status=None,
+            freshenv=True,
+            warningiserror=True,
+        )
+        app.build()
     if app.statuscode:
         raise LabError("Sphinx warns about a page of the book, see above", fix="correct that page")
     return site / "html" / "index.html"
