@@ -1,12 +1,17 @@
 """What chapter 07 does behind its cells."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import fence_drill
 import two_node
 from fencing_setup import disable as start_over
 from fencing_setup import host_map
 from halab.cluster import fencing, stonith
 from halab.cluster.fencing import clock
 from halab.cluster.fencing import told as fenced_since
-from halab.core.timeouts import stays
+from halab.core.timeouts import eventually, stays
 from halab.drills import until
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
@@ -23,6 +28,7 @@ __all__ = [
     "serving",
     "spare",
     "start_over",
+    "timed_boot",
     "trouble",
     "two_node",
 ]
@@ -43,6 +49,37 @@ def missing(lab: Lab) -> dict[str, object]:
 def holder_stays(lab: Lab, node: Node) -> bool:
     """Watch for five seconds whether this node keeps the address."""
     return stays(lambda: lab.holder() == node.name, samples=10, every=0.5)
+
+
+@dataclass
+class Boot:
+    """`seconds` from a machine's new start until corosync ran; 0 if it did not start anew."""
+
+    seconds: float = 0.0
+
+
+@contextmanager
+def timed_boot(node: Node) -> Iterator[Boot]:
+    """Time the boot that the block causes, as the check does. Waits until corosync runs.
+
+    The fencer's answer is no start for this clock: it comes only with the new membership, while
+    the machine already boots."""
+    boot = Boot()
+    with fence_drill.Machines(node.lab, node, zero=0) as machines:
+
+        def wait_for_snapshot() -> None:
+            begun = len(machines.snapshots) + 1  # one may be under way
+            eventually(
+                lambda: len(machines.snapshots) > begun,
+                within="daemon",
+                what="libvirt says which machines run",
+            )
+
+        wait_for_snapshot()
+        yield boot
+        until.process(node, "corosync")
+        wait_for_snapshot()
+    boot.seconds = fence_drill.late(machines.snapshots, node.name) or 0.0
 
 
 def _no_map(lab: Lab) -> dict[str, object]:
