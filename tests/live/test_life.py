@@ -101,8 +101,15 @@ def test_after_the_lab_host_was_killed_up_and_down_still_work(new_lab, command):
 def test_up_works_after_an_up_that_was_killed(new_lab, moment):
     """The first `halab up` is killed when this file appears in the lab's folder."""
     lab = new_lab(nodes=2)
+
+    def appeared():
+        """A node's disk is mounted only in the lab host, so look from there."""
+        process = lab.settings.paths.process_record
+        pid = json.loads(process.read_text())["pid"] if process.exists() else None
+        return pid and Path(f"/proc/{pid}/root{lab.settings.folder}", moment).exists()
+
     first = lab.start("up")
-    eventually((lab.settings.folder / moment).exists, within=30, every=0.005)
+    eventually(appeared, within=30, every=0.005)
     first.kill()
     lab.up()
     assert lab.answering() == ALL[:2]
