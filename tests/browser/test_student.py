@@ -66,9 +66,19 @@ def test_the_solution_is_shown_after_a_try_and_not_before(desk: Desk) -> None:
     expect(desk.type_and_run('halab.solution("address")')).to_contain_text("IPaddr2")
 
 
+@pytest.fixture
+def untouched(browser, live, tmp_path):
+    """Another JupyterLab, without the answers and the open notebooks of the tests above."""
+    with started(live, tmp_path / "work") as url:
+        desk = Desk.open(browser, url)
+        yield desk
+        desk.shot("student-whole-edition")
+
+
 @pytest.mark.slow
-def test_the_whole_edition_is_done_in_the_browser(live: Live, desk: Desk) -> None:
+def test_the_whole_edition_is_done_in_the_browser(live: Live, untouched: Desk) -> None:
     """Each blank cell of every chapter gets its solution; then the chapter gets full points."""
+    desk = untouched
     assert live.halab("reset", "01-environment", timeout=300).ok
     for name in chapters.pick(None, None):
         desk.chapter(name)
