@@ -117,6 +117,7 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     Returns what is wrong, one line each.
     """
     reset.reset_to(lab, one.chapter, lambda text: None)
+    lab.settings.paths.predictions.unlink(missing_ok=True)  # a right one outlasts a reset
     with ExitStack() as kernels:
         kernel = chain.start_kernel(kernels)
         raised = execute(blank(one), kernel)
