@@ -100,7 +100,10 @@ def test_12_database_deletes_no_data_of_a_running_server_and_takes_passwords(ser
         refused = servers.run(FIRST, f"PGPASSFILE=/none {PSQL} -U postgres -l", fails=True)
         assert "no password supplied" in refused
         copy = "pg_basebackup -h 192.168.100.201 -U replicator -D /tmp/copy --checkpoint fast"
-        servers.run(FIRST, f"cd /; runuser -u postgres -- {copy}; rm -r /tmp/copy")
+        # Any node may have won the last failover, and the primary refuses to copy itself.
+        primary = servers.run(FIRST, f"{PSQL} -U postgres -c 'show cluster_name'").strip()
+        standby = next(name for name in servers.addresses if name != primary)
+        servers.run(standby, f"cd /; runuser -u postgres -- {copy}; rm -r /tmp/copy")
 
     def power_failure():
         asks_for_passwords()
