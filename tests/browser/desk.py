@@ -11,7 +11,7 @@ from playwright.sync_api import Browser, FrameLocator, Locator, Page, ViewportSi
 #: The folder of the screenshots, which are for people to look at.
 SHOTS = Path(__file__).parent / "shots"
 #: Time limits in milliseconds: for the effect of a click, JupyterLab's start, and a chapter.
-SOON, START, CHAPTER = 30_000, 120_000, 900_000
+SOON, START, CHAPTER = 30_000, 120_000, 240_000
 #: Sizes of the window, in pixels.
 LARGE: ViewportSize = {"width": 1500, "height": 950}
 LAPTOP: ViewportSize = {"width": 1366, "height": 768}
@@ -97,12 +97,12 @@ class Desk:
         expect(self.page.locator("#jp-bottom-panel")).to_contain_text("| Idle")
         return self.panel
 
-    def run_all(self, panel: Locator) -> Locator:
+    def run_all(self, panel: Locator, timeout: int = CHAPTER) -> Locator:
         """Click Run > Run All Cells. Returns the last code cell once all cells have ended."""
         self.menu("Run", "Run All Cells")
         indicator = panel.locator(".jp-Notebook-ExecutionIndicator")
         expect(indicator).to_have_attribute("data-status", "busy")
-        expect(indicator).to_have_attribute("data-status", "idle", timeout=CHAPTER)
+        expect(indicator).to_have_attribute("data-status", "idle", timeout=timeout)
         last = panel.locator(".jp-CodeCell").last
         last.scroll_into_view_if_needed()
         return last

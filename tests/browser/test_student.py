@@ -87,7 +87,7 @@ def test_the_whole_edition_is_done_in_the_browser(live: Live, untouched: Desk) -
             blank.locator(".cm-content").click()
             desk.page.keyboard.press("Control+a")
             desk.page.keyboard.insert_text(answer)
-        last = desk.run_all(desk.panel)
+        last = desk.run_all(desk.panel, timeout=900_000)  # 06 and 07 wait for their drills
         expect(last.locator("caption")).to_have_text(FULL)
         desk.shot(f"student-{name}")
         desk.close_notebook()
