@@ -28,6 +28,6 @@ def engine() -> Iterator[docker.Engine]:
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A repository with the last commit. Changes that are not committed are not in it."""
     bare = tmp_path_factory.mktemp("project") / "project.git"
-    command = ["git", "clone", "--quiet", "--bare", "--depth=1", f"file://{ROOT}", str(bare)]
+    command = ["git", "clone", "--quiet", "--bare", f"file://{ROOT}", str(bare)]
     subprocess.run(command, check=True)
     return bare

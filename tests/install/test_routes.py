@@ -70,6 +70,8 @@ def test_a_wheel(folder: Path) -> None:
 
 
 def test_a_git_address(folder: Path, project: Path) -> None:
+    if (project / "shallow").exists():  # git 2.39 would start processes without end
+        pytest.skip("pip cannot install from a shallow clone; run `git fetch --unshallow`")
     assert_it_runs_a_chapter(pip_install(f"git+{project.as_uri()}", folder), folder)
 
 
