@@ -3,11 +3,14 @@
 from functools import wraps
 from typing import Any
 
-from halab.desk import _narration, cell_errors, cell_timer, magics, reset_notice
+from halab.desk import _whole_imports
 
 
 def load(shell: Any) -> None:
     """Add the cell magics, the steps and the timer of long cells, and plain messages for errors."""
+    _whole_imports.watch(shell)  # before the slow imports
+    from halab.desk import _narration, cell_errors, cell_timer, magics, reset_notice
+
     magics.register(shell)
     _narration.watch(shell)
     cell_timer.watch(shell)
