@@ -5,30 +5,42 @@ further import, until the kernel restarts.
 """
 
 import signal
+import sys
 import threading
 import time
 import traceback
 from types import FrameType
 from typing import Any
 
-#: Seconds that an interrupt waits at most. A student's own module may never end.
-PATIENCE = 20
+#: Seconds after which a further interrupt acts at once. A student's own module may never end.
+PATIENCE = 10
 #: What must not end halfway. A second try of the extension would register its hooks twice.
 LOADERS = {"importlib._bootstrap", "halab.desk._extension"}
 
 
-class _Handler:
-    def __init__(self) -> None:
-        self.deadline = 0.0
+class _Waiting:
+    """An interrupt that waits for the end of a call (sys.setprofile). Raising removes it."""
 
-    def __call__(self, number: int, frame: FrameType | None) -> None:
-        self.deadline = self.deadline or time.monotonic() + PATIENCE
-        running = {one.f_globals.get("__name__") for one, _ in traceback.walk_stack(frame)}
-        if running & LOADERS and time.monotonic() < self.deadline:
-            threading.Timer(0.02, signal.pthread_kill, (threading.get_ident(), number)).start()
-        else:
-            self.deadline = 0.0
+    def __init__(self, call: FrameType) -> None:
+        self.call = call
+        self.deadline = time.monotonic() + PATIENCE
+
+    def __call__(self, frame: FrameType, event: str, value: object) -> None:
+        if frame is self.call and event == "return":
             raise KeyboardInterrupt
+
+
+def _interrupt(number: int, frame: FrameType | None) -> None:
+    calls = [f for f, _ in traceback.walk_stack(frame) if f.f_globals.get("__name__") in LOADERS]
+    waiting = sys.getprofile()
+    if calls and waiting is None:
+        sys.setprofile(_Waiting(calls[-1]))
+        return
+    if isinstance(waiting, _Waiting):
+        if time.monotonic() < waiting.deadline:
+            return
+        sys.setprofile(None)
+    raise KeyboardInterrupt
 
 
 def watch(shell: Any) -> None:
@@ -40,4 +52,4 @@ def watch(shell: Any) -> None:
 def _install(*_: object) -> None:
     in_main = threading.current_thread() is threading.main_thread()  # a subshell has its own thread
     if in_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler:
-        signal.signal(signal.SIGINT, _Handler())
+        signal.signal(signal.SIGINT, _interrupt)

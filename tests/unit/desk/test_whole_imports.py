@@ -12,8 +12,9 @@ import os, signal, sys, time
 import pieces.one
 if not hasattr(sys, "interrupted"):
     sys.interrupted = True
-    os.kill(os.getpid(), signal.SIGINT)
-    time.sleep(0.2)
+    for press in range(2):
+        os.kill(os.getpid(), signal.SIGINT)
+        time.sleep(0.1)
 ANSWER = pieces.one.ANSWER
 """
 #: Interrupts the first cell when it imports one of yaml's later modules.
@@ -26,7 +27,7 @@ def hook(event, args):
         os.kill(os.getpid(), signal.SIGINT)
 sys.addaudithook(hook)
 """
-WAIT = "\nimport time; time.sleep(60)"
+ENDLESS = "import os, time\nwhile True: os.kill(os.getpid(), 2); time.sleep(0.1)"
 
 
 @pytest.fixture
@@ -45,7 +46,7 @@ def run(tmp_path):
 
 def test_the_first_cell_works_after_an_interruption(run):
     assert run(IN_YAML) == ""
-    assert "KeyboardInterrupt" in run("%load_ext halab" + WAIT)
+    assert "KeyboardInterrupt" in run("%load_ext halab")
     assert run("'node' in get_ipython().magics_manager.magics['cell']") == "True\n"
     assert run("%load_ext halab\nimport yaml\nyaml.safe_load('42')") == "42\n"
 
@@ -55,11 +56,12 @@ def test_the_import_of_a_later_cell_ends_first(run, tmp_path):
     (tmp_path / "pieces/__init__.py").write_text(PACKAGE)
     (tmp_path / "pieces/one.py").write_text("ANSWER = 42")
     run("%load_ext halab")
-    assert "KeyboardInterrupt" in run("import pieces" + WAIT)
+    assert "KeyboardInterrupt" in run("import pieces")
     assert run("import pieces; pieces.ANSWER") == "42\n"
 
 
-def test_an_import_without_an_end_is_interrupted(run, tmp_path):
-    (tmp_path / "endless.py").write_text("import os; os.kill(os.getpid(), 2)" + WAIT)
+def test_a_later_interrupt_ends_an_endless_import(run, tmp_path):
+    (tmp_path / "endless.py").write_text(ENDLESS)
     run("%load_ext halab\nfrom halab.desk import _whole_imports; _whole_imports.PATIENCE = 0.2")
     assert "KeyboardInterrupt" in run("import endless")
+    assert run("sys.getprofile() is None") == "True\n"
