@@ -43,6 +43,7 @@ GUARDS: dict[str, set[str]] = {
     "key": {"same_configuration"},
     "colocation": {"runs_with_the_address"},
     "uplink": {"ping"},
+    "by-hand": {"healthy"},
     "alone": {"waits"},
 }
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
