@@ -218,8 +218,9 @@ def a_consensus_of_ten_minutes(lab: Lab) -> Iterator[None]:
 
 @mutant("02/links")
 def a_link_that_connects_late(lab: Lab) -> Iterator[None]:
-    """A link counts as connected after ten pings, which are sent every 20 s."""
-    pings = "knet_ping_interval: 20000\\n    knet_ping_timeout: 40000\\n    knet_pong_count: 10"
+    """A link counts as connected after 200 pings, which are sent twice a second."""
+    # Rare pings could lose the link: knet applies their longer timeout up to a second later.
+    pings = "knet_ping_interval: 500\\n    knet_ping_timeout: 40000\\n    knet_pong_count: 200"
     with reloaded(lab, f"s/^totem {{/&\\n  interface {{\\n    linknumber: 0\\n    {pings}\\n  }}/"):
         yield
 
