@@ -98,12 +98,16 @@ COPY = rf"""{TEXT} | sed -E 's/^(\s*bind\s+)\S*:80\b\S*/\1:{PORT}/; t
 systemd-run --unit halab-copy --collect -p Type=notify -p EnvironmentFile=-/etc/default/haproxy \
     -p RuntimeMaxSec=10min haproxy -Ws -f /run/halab-copy.cfg -p /run/halab-copy.pid"""
 NO_COPY = "systemctl stop halab-copy; rm -f /run/halab-copy.*"
+#: Ends with 2 if HAProxy would listen nowhere. `haproxy -c` counts Debian's `stats socket` as a
+#: listener, so a second test goes without it. A masked unit names no file.
+TEST = f"""files=${{files:-/etc/haproxy/haproxy.cfg}}
+haproxy -c $(printf ' -f %%s' $files) || exit
+{TEXT} | haproxy -c -f /dev/stdin; test $? != 2 || exit 2"""
 
 
 def haproxy_test(node: Node) -> Result:
     """The result of `haproxy -c` with the files that its unit names."""
-    files = "${files:-/etc/haproxy/haproxy.cfg}"  # a masked unit names none
-    return _for_unit(node, "haproxy", f"haproxy -c $(printf ' -f %%s' {files})")
+    return _for_unit(node, "haproxy", TEST)
 
 
 def unbindable(node: Node, second: str) -> list[str]:

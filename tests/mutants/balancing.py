@@ -38,6 +38,14 @@ def a_typo_that_waits_for_a_restart(lab):
     everywhere(lab, "systemctl reload haproxy")  # saves later checks a copy of HAProxy
 
 
+@mutant("11/configured", f"11/proxies {AFTER_PROXIES}")
+def haproxy_with_debians_file(lab):
+    """One node has the file of the package, whose only socket is for the administrator."""
+    with edited([spare(lab)], HAPROXY, "/^listen web$/,$d"):
+        yield
+    everywhere(lab, "systemctl reload haproxy")
+
+
 @mutant("11/proxies", AFTER_PROXIES)
 def haproxy_with_two_masters(lab):
     """systemd starts HAProxy at boot, too."""
