@@ -44,6 +44,9 @@ GUARDS: dict[str, set[str]] = {
     "colocation": {"runs_with_the_address"},
     "uplink": {"ping"},
     "by-hand": {"healthy"},
+    "standby-alarm": {"streaming"},
+    "switchover": {"roles", "address", "streaming"},
+    "stay-out": {"healthy"},
     "alone": {"waits"},
 }
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
@@ -129,7 +132,7 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     found = []
     if not one.optional and not any(text.startswith(f"{one.cell}:") for text in raised):
         found.append(f"the blank cell {one.cell} raised no error")
-    if "failed" not in when_blank.values():
+    if not {"failed", "warning"} & set(when_blank.values()):  # a check without points only warns
         found.append(f"no check failed: {when_blank}")
     for check in one.checks:
         if when_blank[check] == "passed" and check.split("/")[-1] not in GUARDS.get(one.name, ()):
