@@ -99,7 +99,7 @@ def try_on_lab(lab: str, work: Work, good: Callable[[str], None], options: list[
                     good(name)
                 elif code == INTERRUPTED:
                     return code
-                elif code > 1:
+                elif code != 1:  # also after a signal, which may have left the mistake in place
                     first = "01"
         return worst
     finally:

@@ -107,6 +107,13 @@ def test_a_lab_that_is_no_longer_healthy_is_replaced(asked: list[str]) -> None:
     ]
 
 
+def test_a_lab_is_replaced_when_a_signal_has_ended_a_mutant(asked: list[str]) -> None:
+    STATUS["no-threshold"] = -2
+    good: list[str] = []
+    matrix.try_on_lab("mutants1", {"06": queue("no-threshold", "standby")}, good.append, [])
+    assert good == ["standby"] and asked.count("run --from 01 --to 06") == 2
+
+
 def test_a_lab_whose_chapters_fail_leaves_the_rest_to_others(asked: list[str]) -> None:
     STATUS["06"] = 3
     work = {"06": queue("no-threshold")}
