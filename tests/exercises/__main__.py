@@ -49,6 +49,8 @@ GUARDS: dict[str, set[str]] = {
     "stay-out": {"healthy"},
     "alone": {"waits"},
 }
+#: While these are blank, pacemaker runs nowhere. Their checks see nothing, and so count as skipped.
+UNOBSERVED = {"cold-start"}
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
 
 
@@ -132,7 +134,9 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     found = []
     if not one.optional and not any(text.startswith(f"{one.cell}:") for text in raised):
         found.append(f"the blank cell {one.cell} raised no error")
-    if not {"failed", "warning"} & set(when_blank.values()):  # a check without points only warns
+    # A check without points only warns.
+    noticed = {"skipped"} if one.name in UNOBSERVED else {"failed", "warning"}
+    if not noticed & set(when_blank.values()):
         found.append(f"no check failed: {when_blank}")
     for check in one.checks:
         if when_blank[check] == "passed" and check.split("/")[-1] not in GUARDS.get(one.name, ()):
