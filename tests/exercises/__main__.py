@@ -70,6 +70,8 @@ def execute(notebook: nbformat.NotebookNode, kernel: AsyncKernelManager) -> list
         allow_errors=True,
     )
     client.execute()
+    assert client.kc
+    client.kc.stop_channels()  # nbclient leaves 12 files open for a kernel that is not its own
     errors = []
     for cell in notebook.cells:
         for output in cell.get("outputs", []):
