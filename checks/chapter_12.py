@@ -201,8 +201,7 @@ def _in_blackout(lab: Lab) -> bool:
 
 def _power_cycle(lab: Lab) -> None:
     _steps.say("cutting the power of all nodes")
-    for node in reversed(lab.nodes):
-        node.power_off()
+    lab.each(lambda node: node.power_off())  # all at once: an interrupt must leave no survivor
     lab.close()
     for node in lab:
         with suppress(HalabError):  # the fence device may start it at this moment

@@ -1,5 +1,9 @@
 """Which node the helpers of chapter 12 take for the old primary."""
 
+import signal
+import threading
+import time
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -7,6 +11,8 @@ import pytest
 from halab.core import _course
 from halab.core.errors import StudentError
 from halab.core.paths import CHECKS
+from halab.core.timeouts import eventually
+from halab.lab.lab import Lab
 
 chapter = _course.code(CHECKS / "chapter_12.py")
 
@@ -101,6 +107,29 @@ def test_a_refused_blackout_is_not_ended_with_a_power_cut(steps, monkeypatch):
     chapter.give_it_time(lab)
     chapter.end_blackout(lab)
     assert steps == []
+
+
+def test_an_interrupted_blackout_leaves_no_node_running():
+    off = set()
+
+    def power_off(name):
+        time.sleep(0.2)
+        if name == "c":
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        time.sleep(0.2)
+        off.add(name)
+
+    lab = SimpleNamespace(
+        nodes=[SimpleNamespace(name=n, power_off=partial(power_off, n)) for n in "abc"]
+    )
+    lab.each = partial(Lab.each, lab)
+    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            chapter._power_cycle(lab)
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+    eventually(lambda: off == set("abc"), within=5)
 
 
 def test_a_blackout_is_ended_once(steps, monkeypatch):
