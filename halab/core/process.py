@@ -15,6 +15,7 @@ from pathlib import Path
 
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 _PIDFD_SEND_SIGNAL = 424  # asm/unistd.h, on amd64 and arm64
+_PIDFD_OPEN = 434
 
 
 @dataclass(frozen=True)
@@ -82,6 +83,14 @@ def _kill(handle: int) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.syscall(_PIDFD_SEND_SIGNAL, handle, signal.SIGKILL, None, 0) < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def _pidfd_open(pid: int) -> int:
+    """`os.pidfd_open`, which conda's Python lacks. Raises OSError."""
+    handle: int = ctypes.CDLL(None, use_errno=True).syscall(_PIDFD_OPEN, pid, 0)
+    if handle < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return handle
 
 
 def _stat(pid: int) -> tuple[str, int]:

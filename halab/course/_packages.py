@@ -17,6 +17,7 @@ from halab.core import _course
 from halab.core._course import Record
 from halab.core.errors import DeadlinePassed, HalabError, MachineLacks
 from halab.core.files import read_text, write_text
+from halab.core.process import _pidfd_open
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.lab.images import _chapter_packages
@@ -89,7 +90,7 @@ def serve(host: Host) -> None:
     It ends with the calling process, also if that one becomes another program first.
     """
     os.environ[SERVED] = "1"
-    caller = os.pidfd_open(os.getpid())
+    caller = _pidfd_open(os.getpid())
     if child := os.fork():
         os.close(caller)
         os.waitpid(child, 0)

@@ -1,4 +1,5 @@
 import os
+import re
 import signal
 import subprocess
 import time
@@ -10,6 +11,7 @@ import psutil
 import pytest
 
 from halab.core import process
+from halab.core.paths import ROOT
 from halab.core.process import Process
 
 
@@ -104,3 +106,8 @@ def test_condas_python_kills_a_process(
     monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
     Process.of(child.pid).kill()
     assert child.wait(5) == -signal.SIGKILL
+
+
+def test_no_module_needs_what_condas_python_lacks():
+    calls = re.compile(r"\b(os|signal)\.pidfd_\w+\(")
+    assert [path for path in (ROOT / "halab").rglob("*.py") if calls.search(path.read_text())] == []
