@@ -174,7 +174,7 @@ def report(rows: list[Row]) -> str:
     lines = []
     for row in rows:
         word = "STALE" if row.why else "ok"
-        lines.append(f"{word:6}{row.name:31}{row.commit or '-':9}{row.why}".rstrip())
+        lines.append(f"{word:6}{row.name:31}{row.commit or '-':8} {row.why}".rstrip())
     if commands := dict.fromkeys(row.renew for row in rows if row.why):
         lines += ["", "These commands renew the stale records:", *(f"    {c}" for c in commands)]
     return "\n".join(lines)
