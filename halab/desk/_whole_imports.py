@@ -1,6 +1,6 @@
 """An interrupt of a cell waits for a running import.
 
-Python forgets a package whose import fails, but keeps its modules. yaml and numpy then fail at each
+Python forgets a package whose import fails, but keeps its modules. yaml then fails at each
 further import, until the kernel restarts.
 """
 

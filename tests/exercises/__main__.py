@@ -6,8 +6,8 @@
    This step is left out when names are given: the test of the chain covers it.
 2. For each exercise, the lab goes back to the start of the chapter. The chapter runs with this one
    cell blank, up to the cell where the exercise is checked. Cells after the blank one may raise
-   errors, as they do for a student. One of the checks that the exercise names must fail, and only
-   those in `GUARDS` may pass.
+   errors, as they do for a student. One of the checks that the exercise names must fail (but see
+   `NOTICED_AS`), and only those in `GUARDS` may pass.
 3. The cell is filled in and runs twice, like the second try of a student. The checks must pass.
 
 Exit status: 1 when an exercise does not behave like this.
@@ -49,8 +49,14 @@ GUARDS: dict[str, set[str]] = {
     "stay-out": {"healthy"},
     "alone": {"waits"},
 }
-#: While these are blank, pacemaker runs nowhere. Their checks see nothing, and so count as skipped.
-UNOBSERVED = {"cold-start"}
+#: Exercise -> the verdict that notices its blank cell, where that is not `failed`.
+NOTICED_AS = {
+    "by-hand": "warning",  # a check without points only warns
+    "standby-alarm": "warning",
+    "switchover": "warning",
+    "link-alarm": "warning",
+    "cold-start": "skipped",  # pacemaker runs nowhere, so the checks see nothing
+}
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
 
 
@@ -136,9 +142,7 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     found = []
     if not one.optional and not any(text.startswith(f"{one.cell}:") for text in raised):
         found.append(f"the blank cell {one.cell} raised no error")
-    # A check without points only warns.
-    noticed = {"skipped"} if one.name in UNOBSERVED else {"failed", "warning"}
-    if not noticed & set(when_blank.values()):
+    if NOTICED_AS.get(one.name, "failed") not in when_blank.values():
         found.append(f"no check failed: {when_blank}")
     for check in one.checks:
         if when_blank[check] == "passed" and check.split("/")[-1] not in GUARDS.get(one.name, ()):
