@@ -44,8 +44,10 @@ def requests_dropped_on_a_spare(lab: Lab) -> Iterator[None]:
 @mutant("05/every_node_could_serve")
 def no_http_client_on_a_spare(lab: Lab) -> Iterator[None]:
     """A node has neither curl nor wget, and the agent asks Apache with one of them."""
-    with fault_of(lab, "palermo"):
+    node = spare(lab)
+    with fault_of(lab, "palermo", node):
         yield
+    node.check_output("apt-get -qq install curl")  # the incident's repair installs only wget
 
 
 @mutant("05/every_node_could_serve")
