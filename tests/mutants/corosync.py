@@ -160,7 +160,7 @@ def a_rule_that_a_reload_does_not_end(lab: Lab) -> Iterator[None]:
 @mutant("02/encryption")
 def no_cipher(lab: Lab) -> Iterator[None]:
     """Encryption is off, as it was in the handbook."""
-    with reloaded(
+    with other_crypto(
         lab, "s/crypto_cipher: .*/crypto_cipher: none/; s/crypto_hash: .*/crypto_hash: none/"
     ):
         yield
@@ -191,6 +191,16 @@ def _restarted(lab: Lab, change: str) -> Iterator[None]:
         )
         if command is change:
             yield
+
+
+@contextmanager
+def other_crypto(lab: Lab, script: str) -> Iterator[None]:
+    """Change the cipher or the hash with a sed(1) script, and restart the cluster.
+
+    After a reload, a node sometimes has no active link for longer than the token's timeout.
+    """
+    with _restarted(lab, quote(f"cp {FILE} /root/before.conf; sed -i -e %s {FILE}", script)):
+        yield
 
 
 @mutant("02/links")
@@ -592,7 +602,7 @@ def a_restart_behind_a_blocked_port(lab: Lab) -> Iterator[None]:
 @alternative
 def another_cipher(lab: Lab) -> Iterator[None]:
     """The members encrypt with aes128 and sha512."""
-    with reloaded(
+    with other_crypto(
         lab, "s/crypto_cipher: .*/crypto_cipher: aes128/; s/crypto_hash: .*/crypto_hash: sha512/"
     ):
         yield
@@ -601,7 +611,7 @@ def another_cipher(lab: Lab) -> Iterator[None]:
 @alternative
 def secauth(lab: Lab) -> Iterator[None]:
     """`secauth: on` stands for a cipher and a hash."""
-    with reloaded(lab, "/crypto_/d; s/^totem {/&\\n  secauth: on/"):
+    with other_crypto(lab, "/crypto_/d; s/^totem {/&\\n  secauth: on/"):
         yield
 
 

@@ -7,6 +7,7 @@ from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.drills import until
 from tests.mutants import alternative, edited, everywhere, mutant
+from tests.mutants.corosync import other_crypto
 from tests.mutants.pacemaker import configured
 
 STAGE = "09"
@@ -83,7 +84,7 @@ def an_exam_that_encrypts_until_the_restart(lab):
 @mutant("09/encrypted")
 def an_exam_in_clear_text(lab):
     """The traffic is authenticated, but not encrypted."""
-    with corosync_with(lab, "s/aes256/none/"):
+    with other_crypto(lab, "s/aes256/none/"):
         yield
 
 
