@@ -7,7 +7,6 @@ from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.drills import until
 from tests.mutants import alternative, edited, everywhere, mutant
-from tests.mutants.corosync import other_crypto
 from tests.mutants.pacemaker import configured
 
 STAGE = "09"
@@ -44,6 +43,14 @@ def corosync_with(lab, script):
     yield
     everywhere(lab, f"cp /root/before.conf {FILE}")
     lab.nodes[0].check_output("corosync-cfgtool -R")
+
+
+def restart(lab):
+    """Restart the whole cluster, in an order that lets no node be fenced."""
+    for command in ("stop pacemaker", "restart corosync", "start pacemaker"):
+        everywhere(lab, f"systemctl {command}")
+    until.all_ready(lab)
+    until.runs(lab, spec(lab).web_resource)
 
 
 @mutant("09/cluster", f"09/encrypted 09/resources 09/page {AFTER_PAGE}")
@@ -84,8 +91,11 @@ def an_exam_that_encrypts_until_the_restart(lab):
 @mutant("09/encrypted")
 def an_exam_in_clear_text(lab):
     """The traffic is authenticated, but not encrypted."""
-    with other_crypto(lab, "s/aes256/none/"):
+    # Not by a reload: a node that loses its links during it would be fenced.
+    with edited(lab.nodes, FILE, "s/aes256/none/"):
+        restart(lab)
         yield
+    restart(lab)
 
 
 @mutant("09/resources", f"09/page {AFTER_PAGE}")
