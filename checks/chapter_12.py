@@ -45,6 +45,11 @@ if %s; then cp -p {DATA}/postgresql.auto.conf {DATA}.new/ || true; fi
 runuser -u postgres -- touch {DATA}.new/standby.signal
 rm -rf {DATA}; mv {DATA}.new {DATA}
 systemctl start pacemaker"""
+#: Takes the name of a node whose server is stopped, so that a plain copy of its files is whole.
+COPY_STOPPED = f"""set -e -o pipefail; rm -rf {DATA}.new; mkdir {DATA}.new
+ssh -n %s tar -C {DATA} -c . | tar -C {DATA}.new -x
+cp -p {DATA}/postgresql.auto.conf {DATA}/standby.signal {DATA}.new/
+rm -rf {DATA}; mv {DATA}.new {DATA}"""
 SLOTS = "select slot_name from pg_replication_slots where slot_type = 'physical' and not temporary"
 #: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
 BLACKOUT = "/var/lib/halab-blackout"
@@ -171,8 +176,20 @@ def cold_start(lab: Lab) -> None:
     until_whole(lab)
 
 
-#: Kept disks are like those after a power failure.
-booted = cold_start
+def booted(lab: Lab) -> None:
+    """Start the cluster from kept disks, with the primary's data on all nodes.
+
+    The disks were copied one after the other, while the servers ran. So a standby's disk may have
+    WAL that the primary's lacks, and such a standby would never stream again.
+    """
+    standbys = tuple(node for node in lab if node.run(f"test -e {DATA}/standby.signal").ok)
+    others = [node for node in lab if node not in standbys]
+    if len(others) == 1:  # else there was no healthy database, and no copy is known to be right
+        (server,) = others
+        _steps.say(f"giving the standbys the data of {server.name}")
+        server.check_output(RECOVER, timeout=SLOW)
+        lab.each(lambda node: node.check_output(COPY_STOPPED, server.name, timeout=SLOW), standbys)
+    cold_start(lab)
 
 
 def _in_cluster(node: Node) -> bool:
