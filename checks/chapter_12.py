@@ -4,6 +4,7 @@ import re
 import secrets
 import time
 from collections import Counter
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
@@ -46,9 +47,10 @@ runuser -u postgres -- touch {DATA}.new/standby.signal
 rm -rf {DATA}; mv {DATA}.new {DATA}
 systemctl start pacemaker"""
 #: Takes the name of a node whose server is stopped, so that a plain copy of its files is whole.
+#: The standby keeps its settings and slots, and all its data if the copy fails.
 COPY_STOPPED = f"""set -e -o pipefail; rm -rf {DATA}.new; mkdir {DATA}.new
-ssh -n %s tar -C {DATA} -c . | tar -C {DATA}.new -x
-cp -p {DATA}/postgresql.auto.conf {DATA}/standby.signal {DATA}.new/
+ssh -n %s tar -C {DATA} --exclude ./pg_replslot -c . | tar -C {DATA}.new -x
+cp -a {DATA}/postgresql.auto.conf {DATA}/standby.signal {DATA}/pg_replslot {DATA}.new/
 rm -rf {DATA}; mv {DATA}.new {DATA}"""
 SLOTS = "select slot_name from pg_replication_slots where slot_type = 'physical' and not temporary"
 #: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
@@ -184,11 +186,12 @@ def booted(lab: Lab) -> None:
     """
     standbys = tuple(node for node in lab if node.run(f"test -e {DATA}/standby.signal").ok)
     others = [node for node in lab if node not in standbys]
-    if len(others) == 1:  # else there was no healthy database, and no copy is known to be right
+    # The disks may be a hand-in's: with two primaries, or with servers that start at boot.
+    if len(others) == 1 and not _eager(lab.nodes):
         (server,) = others
         _steps.say(f"giving the standbys the data of {server.name}")
         server.check_output(RECOVER, timeout=SLOW)
-        lab.each(lambda node: node.check_output(COPY_STOPPED, server.name, timeout=SLOW), standbys)
+        lab.each(lambda node: node.run(COPY_STOPPED, server.name, timeout=SLOW), standbys)
     cold_start(lab)
 
 
@@ -196,11 +199,15 @@ def _in_cluster(node: Node) -> bool:
     return node.answers and node.run("systemctl --quiet is-active pacemaker").ok
 
 
+def _eager(nodes: Iterable[Node]) -> list[str]:
+    """The names of those that start pacemaker at boot."""
+    return [node.name for node in nodes if node.run("systemctl is-enabled pacemaker").ok]
+
+
 def blackout(lab: Lab) -> None:
     """Cut the power of all nodes, and let them boot. Raises StudentError if that would do harm."""
     running = [node for node in lab if node.answers]
-    eager = [node.name for node in running if node.run("systemctl is-enabled pacemaker").ok]
-    if eager:
+    if eager := _eager(running):
         seen = f"{', '.join(eager)} would"
         raise StudentError("no node joins at boot", seen, 'do the exercise "stay-out"')
     if any(map(_in_cluster, running)) and (lacks := missing(lab)):

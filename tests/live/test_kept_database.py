@@ -17,7 +17,10 @@ from halab.course import chapters, checkpoints
 from halab.lab.lab import current
 
 lab, way = current(), chapters.up_to("12-database")
+rows = "psql -h 192.168.100.201 -U postgres -Atc 'select count(*) from orders'"
+before = int(lab[1].check_output(rows))
 checkpoints.keep(lab, way, print)
+assert int(lab[1].check_output(rows)) > before + 5, "the client did not write during the copy"
 lab.down()
 checkpoints.restore(lab, way, print)
 """
