@@ -10,6 +10,11 @@ from tests.incidents.__main__ import expect, halab, on_first_node
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]
 
 PSQL = "psql -h 192.168.100.201 -U postgres -At"
+#: The first node's disk is copied first, so both standbys get ahead of a primary there.
+SWITCH = """crm_resource --resource DbClone --locate | grep 'pacemaker01 Promoted' ||
+    crm_resource --resource DbClone --move --promoted --node pacemaker01
+crm_resource --wait; crm_resource --resource DbClone --clear
+crm_resource --resource DbClone --locate | grep 'pacemaker01 Promoted'"""
 WRITE = f"""{PSQL} -c 'create table orders (n int); insert into orders values (0)'
 systemd-run sh -c "while sleep 0.2; do {PSQL} -c 'insert into orders values (1)'; done" """
 KEEP_AND_RESTORE = """
@@ -30,9 +35,7 @@ def test_both_standbys_stream_from_disks_that_were_kept_during_writes():
     lab = f"kept-database-{os.getpid()}"
     try:
         expect(0, halab(lab, "run", "--from", "12", "--to", "12"))
-        # The first node's disk is copied first, so both standbys get ahead of it.
-        name = expect(0, on_first_node(lab, f"{PSQL} -c 'show cluster_name'"))
-        assert name == "pacemaker01\n"
+        expect(0, on_first_node(lab, SWITCH))
         expect(0, on_first_node(lab, WRITE))
         expect(0, halab(lab, "exec", "--root", "--", sys.executable, "-c", KEEP_AND_RESTORE))
         streaming = "select count(*) from pg_stat_replication where state = 'streaming'"
