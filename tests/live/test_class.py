@@ -112,7 +112,7 @@ def test_a_small_class_gets_its_points_and_is_not_graded_twice(tmp_path: Path) -
 @pytest.mark.slow
 def test_all_samples_get_their_points(tmp_path: Path) -> None:
     write_all(tmp_path / "in", list(SAMPLES))
-    grade(tmp_path, status=3)  # one student gets no grade
+    grade(tmp_path, "--labs=2", status=3)  # one student gets no grade
     assert points(tmp_path) == deserved(list(SAMPLES))
 
 
