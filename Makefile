@@ -109,7 +109,7 @@ test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock
 	@sh .ci/setup qemu-system-x86
 	$(PY) -m pytest $(SLOWEST) tests/install/test_laptop.py -m slow
 
-test-class: ## grade twenty hand-ins: right and wrong ones, of several editors, and hostile ones; also with Dask, and with JupyterHub
+test-class: ## grade many hand-ins: right and wrong ones, of several editors, and hostile ones; also with Dask, and with JupyterHub
 	@sh .ci/setup node-configurable-http-proxy
 	$(PY) -m pytest $(SLOWEST) tests/live/test_class.py tests/live/test_term.py tests/live/test_hub.py -m slow
 

@@ -82,3 +82,16 @@ def test_the_figures_of_the_readme_are_those_of_the_records() -> None:
     assert f"is back in {failover} " in readme
     assert f"takes at most {max(resets, key=float)} s " in readme
     assert f"uses {memory} of memory" in readme
+
+
+def test_a_command_of_the_manual_or_the_makefile_runs_each_slow_test():
+    makefile = (ROOT / "Makefile").read_text().replace("\\\n", "")
+    named = []
+    for line in (makefile + (ROOT / "docs/testing.md").read_text()).splitlines():
+        if re.search(r'-m "?slow', line):
+            named += [ROOT / path for path in re.findall(r"tests/[\w/.]+", line)]
+    slow = [
+        path for path in ROOT.glob("tests/*/*.py") if re.search(r"mark\.slow", path.read_text())
+    ]
+    assert slow
+    assert [path for path in slow if path not in named and path.parent not in named] == []
