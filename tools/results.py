@@ -115,8 +115,12 @@ def _cells(group: list[Measurement]) -> tuple[str, str, str]:
     """Gap, two holders and lost requests of one fault, as cells of the table."""
     if not group:
         return "", "", ""
-    gaps = [one.gap for one in group]
-    gap = f"{median(gaps):.1f} s ({p90(gaps):.1f})" if max(gaps) else "never"
+    # Some faults cost the page only in some drills. The median of all would hide those.
+    outages = [one for one in group if one.gap]
+    gaps = [one.gap for one in outages]
+    gap = f"{median(gaps):.1f} s ({p90(gaps):.1f})" if gaps else "never"
+    if 0 < len(outages) < len(group):
+        gap += f", {len(outages)} of {len(group)}"
     doubled = [one.double for one in group if one.double]
     of_all = f"{len(doubled)} of {len(group)}"
     if sum(one.doubled_to_the_end for one in group) * 2 > len(group):
@@ -125,7 +129,7 @@ def _cells(group: list[Measurement]) -> tuple[str, str, str]:
         held = f"{median(doubled):.1f} s, {of_all}"
     else:
         held = "never"
-    return gap, held, f"{median(one.lost for one in group):.0f}"
+    return gap, held, f"{median(one.lost for one in outages or group):.0f}"
 
 
 def _groups(measured: Iterable[Measurement]) -> Groups:

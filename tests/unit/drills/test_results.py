@@ -81,6 +81,14 @@ def test_the_table_has_a_row_for_each_fault_in_order() -> None:
     )
 
 
+def test_an_outage_in_few_drills_keeps_its_length_and_is_counted() -> None:
+    harmless = one(gap=0.0, lost=0)
+    assert "| 5.4 s (5.4), 1 of 10 | never | 100 |" in results.table(
+        [one(gap=5.4)] + [harmless] * 9
+    )
+    assert "| 3.6 s | never | never | 0 |" in results.table([harmless] * 10)
+
+
 def test_what_a_gap_is_made_of_is_told_for_lost_nodes() -> None:
     rows = results.parts(
         [one(), one(fencing=True, gap=6.0), one("move", predicted=None)]
