@@ -153,7 +153,9 @@ def _within(lab: Lab, work: Callable[[], Any], timeout: float) -> Any:
     os.close(writer)
     try:
         with os.fdopen(reader, "rb") as pipe:
-            assert select.select([pipe], [], [], timeout)[0], f"still running after {timeout} s"
+            if not select.select([pipe], [], [], timeout)[0]:
+                # No AssertionError: callers take that for a missing lab host, and go on.
+                raise subprocess.TimeoutExpired("work in the lab host", timeout)
             good, value = pickle.load(pipe)
     finally:
         for process in [*psutil.Process(child).children(recursive=True), psutil.Process(child)]:

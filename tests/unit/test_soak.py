@@ -1,5 +1,7 @@
 """The parts of `make soak` that need no lab."""
 
+import signal
+import subprocess
 from collections import Counter
 from pathlib import Path
 from types import SimpleNamespace
@@ -9,6 +11,7 @@ import pytest
 
 from halab.core.command import Result
 from halab.core.errors import DeadlinePassed
+from tests.live import livelab
 from tests.soak import __main__ as soak
 from tests.soak import invariants, operations
 from tests.soak.operations import OPERATIONS, World
@@ -120,3 +123,12 @@ def test_any_exception_of_an_operation_is_a_violation(
     monkeypatch.setitem(OPERATIONS, "fail", (fail, 1))
     assert soak.step(world(0), "fail", set()) is False
     assert "VIOLATED after fail" in capsys.readouterr().out
+
+
+def test_a_power_switch_that_hangs_is_a_violation(monkeypatch) -> None:
+    monkeypatch.setattr(livelab, "_enter", lambda lab: None)
+    node = SimpleNamespace(power_off=signal.pause, suspend=signal.pause)
+    lab = SimpleNamespace(node=lambda number: node)
+    live = SimpleNamespace(lab=lab, within=lambda work: livelab._within(lab, work, timeout=0.3))
+    with pytest.raises(subprocess.TimeoutExpired):
+        operations.a_node_lost(World(live, Path(), soak.chance(7, 0)))
