@@ -4,6 +4,7 @@ from contextlib import contextmanager
 
 from halab.core import _course
 from halab.core.paths import CHECKS
+from halab.core.timeouts import eventually
 from tests.mutants import alternative, edited, mutant
 from tests.mutants.two_nodes import configured
 
@@ -198,7 +199,9 @@ def a_backup_mount_below_drbd(lab):
     line = "/dev/disk/by-id/virtio-data /mnt ext4 ro,noload,nofail 0 0"
     server.check_output("echo %s >> /etc/fstab; sync", line)
     yield
-    server.check_output("sed -i /virtio-data/d /etc/fstab; umount /mnt; pcs resource cleanup")
+    server.check_output("sed -i /virtio-data/d /etc/fstab; umount /mnt")
+    # The check ends when it sees the mount. sbd may still hold the node's cluster back then.
+    eventually(lambda: server.run("pcs resource cleanup").ok, within="election", every=5)
     serving(lab)
 
 
