@@ -199,9 +199,15 @@ def a_backup_mount_below_drbd(lab):
     line = "/dev/disk/by-id/virtio-data /mnt ext4 ro,noload,nofail 0 0"
     server.check_output("echo %s >> /etc/fstab; sync", line)
     yield
-    server.check_output("sed -i /virtio-data/d /etc/fstab; umount /mnt")
+    server.check_output("sed -i /virtio-data/d /etc/fstab; ! mountpoint -q /mnt || umount /mnt")
     # The check ends when it sees the mount. sbd may still hold the node's cluster back then.
-    eventually(lambda: server.run("pcs resource cleanup").ok, within="election", every=5)
+    eventually(
+        lambda: server.run("pcs resource cleanup"),
+        lambda done: done.ok,
+        within="election",
+        every=5,
+        what="the node's controller accepts a clean-up",
+    )
     serving(lab)
 
 
