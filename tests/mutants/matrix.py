@@ -138,7 +138,8 @@ def table(lab: LabFacts, checks: list[str]) -> str:
     lines = [
         "# Checks by mutants",
         "",
-        f"Engine {lab.engine}, {lab.release}, {versions}. `make mutants` makes this page.",
+        f"Debian {lab.release}, {versions}. `make mutants` makes this page.",
+        "It runs on containers. Chapter 15 needs virtual machines, and `make mutants-vm`.",
         "",
         "A mutant is a mistake on a running cluster: exactly the checks named here noticed it.",
         "Another correct way leads to the same state: every check passed. Where the healthy",
