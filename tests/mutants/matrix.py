@@ -139,7 +139,7 @@ def table(lab: LabFacts, checks: list[str]) -> str:
         "# Checks by mutants",
         "",
         f"Debian {lab.release}, {versions}. `make mutants` makes this page.",
-        "It runs on containers. Chapter 15 needs virtual machines, and `make mutants-vm`.",
+        "The mutants run on containers; `make mutants-vm` tries chapter 15 on virtual machines.",
         "",
         "A mutant is a mistake on a running cluster: exactly the checks named here noticed it.",
         "Another correct way leads to the same state: every check passed. Where the healthy",
