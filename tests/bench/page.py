@@ -31,9 +31,9 @@ Rounds: {rounds}, in {minutes} minutes.
 - *Plain nodes*: a shell script mounts the root file system of our nodes, connects network
   namespaces to a bridge, and starts sshd in each. Plain nodes have neither libvirt nor systemd.
   They do not boot; our nodes do.
-- *Typed over SSH*: a program sends the commands of the chapters over SSH, as fast as the nodes
-  answer. There are no explanations and no checks. The chapters also break the cluster more often,
-  so they wait longer.
+- *Typed over SSH*: a program sends the chapters' main commands over SSH, as fast as the nodes
+  answer. It only builds the cluster, moves the website, and loses one node. The chapters also
+  explain, check, and plant faults that the student must find. So they work and wait longer.
 - *An empty notebook*: papermill runs one empty cell.
 - *An empty test*: pytest runs one test that does nothing.
 
