@@ -101,6 +101,14 @@ def test_may_differ(one: str, other: str) -> None:
     assert sanitised(one) == sanitised(other)
 
 
+def test_any_node_may_carry_out_the_test_fence_but_the_rest_is_compared():
+    (history,) = [text for text in committed() if "client=stonith_admin" in text]
+    one, other = (re.sub(r"(?<=delegate=)\w+", f"pacemaker0{n}", history) for n in (1, 2))
+    assert sanitised(one) == sanitised(other)
+    assert sanitised(one) != sanitised(one.replace("origin=pacemaker01", "origin=pacemaker02"))
+    assert sanitised(one) != sanitised(one.replace("successful", "failed"))
+
+
 def test_either_node_may_serve_the_shop_but_one_must():
     (first,) = [text for text in committed() if "(systemd:orders)" in text]
     second = re.sub(r"(?<=pacemaker0)[12]", lambda digit: str(3 - int(digit[0])), first)
