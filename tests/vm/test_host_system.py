@@ -10,6 +10,7 @@ from collections.abc import Iterator
 import psutil
 import pytest
 
+from halab.core.paths import LabPaths
 from halab.core.timeouts import eventually
 from halab.grading.report import Report
 from tests.live.livelab import REPOSITORY, Live, labs
@@ -49,17 +50,19 @@ def live(machine: Live) -> Iterator[Live]:
         "HALAB_ENGINE": "vm",
         "HALAB_ACCEL": "tcg",
     }
-    one = Live(given, through=(*machine.lab.host.command_inside(), *there(given)))
+    one = Live(given, through=there(machine, given))
     try:
         yield one
     finally:
         one.close()
 
 
-def there(given: dict[str, str]) -> tuple[str, ...]:
-    """Return a command that runs another one with these settings and none of the outer lab's."""
+def there(machine: Live, given: dict[str, str]) -> tuple[str, ...]:
+    """Return a command that runs another one as the machine's root, with only these settings."""
+    # The student's side of the outer lab may not start a lab.
+    enter = machine.lab.host.command_inside(as_root=True)
     options = ("--unset=HALAB_INSIDE", "--unset=HALAB_TIMEOUT_SCALE", "-C", str(REPOSITORY))
-    return ("env", *options, *(f"{key}={value}" for key, value in given.items()))
+    return (*enter, "env", *options, *(f"{key}={value}" for key, value in given.items()))
 
 
 def facts(machine: Live) -> Facts:
@@ -105,9 +108,8 @@ def test_the_nodes_are_machines_of_its_libvirtd(machine: Live, live: Live, befor
     done = live.halab("ssh", "pacemaker02", command, timeout=TIME_LIMIT)
     assert done.ok, done
 
-    machine.lab.host.check_output(
-        "kill -KILL %s", json.loads((live.settings.folder / "process.json").read_text())["pid"]
-    )
+    holder = json.loads(LabPaths(live.settings.folder).process_record.read_text())
+    machine.lab.host.check_output("kill -KILL %s", holder["pid"])
     assert facts(machine)[0] == names  # they belong to the machine's libvirtd
     done = live.halab("up", timeout=TIME_LIMIT)
     assert done.ok, done.stderr
@@ -127,7 +129,7 @@ def test_the_chapters_for_host_system_pass_with_full_points(live: Live) -> None:
 def test_down_restores_the_machine(machine: Live, live: Live, before: Facts) -> None:
     # Another shell knows only the lab's name, not its settings.
     given = {"HALAB_NAME": live.name}
-    elsewhere = Live(given, through=(*machine.lab.host.command_inside(), *there(given)))
+    elsewhere = Live(given, through=there(machine, given))
     refused = elsewhere.halab("up", timeout=TIME_LIMIT)
     assert refused.status == 2 and "engine=vm" in refused.stderr
     done = elsewhere.halab("down", timeout=TIME_LIMIT)
