@@ -73,7 +73,7 @@ test: ## the quick proof: lint, unit tests, and chapters 01 to 05 on a real lab 
 	@$(MAKE) --no-print-directory --old-file=setup lint test-unit
 	$(PY) -m pytest --numprocesses 2 --dist loadfile -m quick tests/live tests/browser
 
-test-all: test test-live test-install ## `make test`, and all other tests but the slow ones
+test-all: test test-live test-install ## `make test`, the other tests on containers, and the installation tests; not the slow ones
 
 lint: setup ## style, types, and which package may import which
 	$(PY) -m ruff check . && $(PY) -m ruff format --check . && $(PY) -m mypy && $(dir $(PY))lint-imports
@@ -181,14 +181,15 @@ bench-pairs: ## compare the speed of this checkout with that of another one (OTH
 	@$(DOCKER)
 	$(PY) -m tests.bench.pairs $(OTHER)
 
-bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 40 minutes)
-	$(PY) -m tests.bench.classes --labs 1 --students 12
-	$(PY) -m tests.bench.classes --labs 4 --students 12
+bench-class: setup ## measure how many hand-ins this machine grades in an hour (takes about 30 minutes)
+	$(PY) -m tests.bench.classes --labs 1 --students 4
+	$(PY) -m tests.bench.classes --labs 2 --students 4
+	$(PY) -m tests.bench.classes --labs 2 --students 4 --dask
 
 bench-preview: setup ## measure the time and memory of `halab grade --dry-run` for 100 and 1000 students
 	$(PY) -m tests.bench.preview
 
-bench-profile: ## show which programs use the processors while halab works (takes about 6 minutes)
+bench-profile: ## show which programs use the processors while halab works (takes about 10 minutes)
 	@sh .ci/setup linux-perf
 	$(PY) -m tests.bench.profiles
 

@@ -40,7 +40,7 @@ Rounds: {rounds}, in {minutes} minutes.
 ## How to read the table
 
 - *Median* and *spread* cover all rounds. The spread is the range from the lowest value to the
-  highest.
+  highest. The image is built only once, so its time has no spread.
 - *Waits* are cells that only wait for the cluster. It forms a membership, elects a DC, detects a
   dead node, or starts and stops resources. How long this takes depends mostly on the timeouts of
   the protocols.
@@ -108,8 +108,8 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
 A class with mistakes takes longer: after a chapter with lost points, halab builds a new cluster.
 
-By default, halab runs two labs per core. Six labs per core were slower, but corosync lost no member
-and every verdict was right. We have not tested more labs, so we do not know when members get lost.
+By default, halab runs up to two labs per core. The table ends at three labs on two cores, so it does
+not show how many labs it takes until corosync loses members.
 
 ## Measure it yourself
 
@@ -119,8 +119,8 @@ and every verdict was right. We have not tested more labs, so we do not know whe
     .venv/bin/python -m tests.bench.verdicts 03 13 --record    # the exercises of these chapters
     make bench-pairs OTHER=../older             # ratios against another checkout; writes nothing
     make bench-profile                          # where the time goes
-    make bench-class                            # twelve hand-ins: in one lab, then in four
-    .venv/bin/python -m tests.bench.classes --students 60 --dask
+    make bench-class                            # four hand-ins: in one lab, in two, and with Dask
+    .venv/bin/python -m tests.bench.classes --students 60 --labs 3
 """
 
 
