@@ -108,8 +108,8 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
 A class with mistakes takes longer: after a chapter with lost points, halab builds a new cluster.
 
-By default, halab runs up to two labs per core. The table ends at three labs on two cores, so it does
-not show how many labs it takes until corosync loses members.
+By default, halab runs up to two labs per core. The table ends at three labs on two cores, so it
+does not show how many labs it takes until corosync loses members.
 
 ## Measure it yourself
 
