@@ -21,9 +21,10 @@ from halab.core.command import Result
 from halab.core.timeouts import eventually
 from halab.course import chain, exercises
 from halab.course.chapters import pick
-from halab.drills import until
+from halab.drills import faults, until
 from halab.grading import runner
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 from tests.live import hand_ins
 from tests.live.livelab import Live, finish, labs
 from tests.mutants import at_stage
@@ -266,17 +267,29 @@ def facts(lab: Lab) -> dict[str, object]:
     }
 
 
+def monitored(node: Node) -> set[str]:
+    """The resources whose recurring monitor is active on any node."""
+    return set(pacemaker.cib(node).xpath("//lrm_resource[lrm_rsc_op/@interval > 0]/@id"))
+
+
+@pytest.mark.inside
 def test_programs_and_functions_of_a_student_change_no_fact(live: Live) -> None:
-    node = live.lab.nodes[0]
-    before = live.within(lambda: facts(live.lab))
-    live.within(lambda: node.check_output(SHADOWS))
-    try:
-        after = live.within(lambda: facts(live.lab))
-        # The shadows work where they should: in a login shell, as in the student's own cells.
-        assert live.within(lambda: node.run("crm_mon -1", login=True).stdout) == "fake\n"
-    finally:
-        live.within(lambda: node.check_output(UNSHADOWED))
+    lab, node = live.lab, live.lab.nodes[0]
+    # The agents find the shadows too, so a monitor would fail. Maintenance cancels the monitors.
+    with faults.maintenance(lab):
+        eventually(lambda: not monitored(node), within="resource", what="no monitor runs")
+        until.idle(node)
+        before = facts(lab)
+        node.check_output(SHADOWS)
+        try:
+            after = facts(lab)
+            # The shadows work where they should: in a login shell, as in the student's own cells.
+            assert node.run("crm_mon -1", login=True).stdout == "fake\n"
+        finally:
+            node.check_output(UNSHADOWED)
+    eventually(lambda: monitored(node) == {"ClusterIP", "WebSite"}, within="resource")
     assert after == before
+    assert not pacemaker.status(node).failures
 
 
 def test_the_checks_do_not_ask_the_scheduler_of_a_node(live: Live, tmp_path: Path) -> None:
