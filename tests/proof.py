@@ -160,14 +160,23 @@ def speed() -> Iterator[Row]:
             of_chapters(name) | RUN,
             f".venv/bin/python -m tests.bench.verdicts --record {name[:2]}",
         )
-    for run in _data("tests/bench/CLASSES.json"):
+
+
+def classes() -> Iterator[Row]:
+    """The page of speed compares the classes, so they must all come from one commit."""
+    runs = _data("tests/bench/CLASSES.json")
+    if not runs:
+        yield Row("classes", "", "none is recorded", "make bench-class")
+    files = of_chapters("05") | RUN | of_packages("classes")
+    commits = {run["about"]["commit"] for run in runs}
+    for run in runs:
+        name = f"class of {run['students']} in {run['labs']} labs" + ", Dask" * run["dask"]
         options = f"--labs {run['labs']} --students {run['students']}" + " --dask" * run["dask"]
-        yield compared(
-            f"class of {run['students']} in {run['labs']} labs" + ", Dask" * run["dask"],
-            run["about"]["commit"],
-            of_chapters("05") | RUN | of_packages("classes"),
-            f".venv/bin/python -m tests.bench.classes {options}",
-        )
+        commit, renew = run["about"]["commit"], f".venv/bin/python -m tests.bench.classes {options}"
+        if len(commits) > 1:
+            yield Row(name, commit, "the classes come from different commits", renew)
+        else:
+            yield compared(name, commit, files, renew)
 
 
 def report(rows: list[Row]) -> str:
@@ -181,7 +190,7 @@ def report(rows: list[Row]) -> str:
 
 
 def main() -> int:
-    rows = [*mutants(), *incidents(), *long_runs(), *speed()]
+    rows = [*mutants(), *incidents(), *long_runs(), *speed(), *classes()]
     print(report(rows))
     return int(any(row.why for row in rows))
 

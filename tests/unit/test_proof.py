@@ -119,6 +119,7 @@ def test_each_declared_input_exists_and_each_command_is_known(monkeypatch):
     declared = set()
     monkeypatch.setattr(inputs, "first_change", lambda since, files, _: declared.update(files))
     rows = [*proof.mutants(), *proof.incidents(), *proof.long_runs(), *proof.speed()]
+    rows += proof.classes()
     assert declared and [name for name in declared if not (ROOT / name).exists()] == []
     targets = {row.renew.partition("make ")[2].partition(" ")[0] for row in rows} - {""}
     assert [one for one in targets if f"\n{one}:" not in (ROOT / "Makefile").read_text()] == []
@@ -139,6 +140,16 @@ def test_a_benchmark_that_ended_early_is_stale(monkeypatch, rounds, why):
     monkeypatch.setattr(proof, "_data", lambda path: record)
     monkeypatch.setattr(inputs, "first_change", lambda *_: "")
     assert next(proof.speed()).why == why
+
+
+@pytest.mark.parametrize(
+    ("commits", "stale"), [("", [True]), ("aa", [False, False]), ("ab", [True, True])]
+)
+def test_the_classes_must_exist_and_come_from_one_commit(monkeypatch, commits, stale):
+    runs = [{"labs": 1, "students": 4, "dask": False, "about": {"commit": c}} for c in commits]
+    monkeypatch.setattr(proof, "_data", lambda path: runs)
+    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
+    assert [bool(row.why) for row in proof.classes()] == stale
 
 
 @pytest.mark.parametrize(("end", "why"), [("", ""), (inputs.FAILED, "its run failed")])
