@@ -27,7 +27,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from tests.live import hand_ins
 from tests.live.livelab import Live, finish, labs
-from tests.mutants import at_stage
+from tests.mutants import at_stage, everywhere, stop_in_turn
 from tests.sampling import sample
 
 CHAPTERS = pick(None, "05")
@@ -328,10 +328,8 @@ def test_a_hanging_sshd_is_an_error_and_fails_no_check(live: Live, tmp_path: Pat
 def test_checks_wait_for_the_end_of_an_election(live: Live, tmp_path: Path) -> None:
     # `systemctl restart` would not do: a DC that is still stopping sends probes to nodes that are
     # back already, and may wait 300 s for an answer (pacemaker 3.0.0).
-    for verb in ("stop", "start"):
-        live.within(
-            lambda: live.lab.each(lambda node: node.check_output(f"systemctl {verb} pacemaker"))  # noqa: B023
-        )
+    live.within(lambda: stop_in_turn(live.lab))
+    live.within(lambda: everywhere(live.lab, "systemctl start pacemaker"))
     code, found = verdicts(live, tmp_path, "03", "05")
     assert code == 0, {name: verdict for name, verdict in found.items() if verdict != "passed"}
 

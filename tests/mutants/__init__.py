@@ -195,6 +195,16 @@ def everywhere(lab: Lab, command: str, *args: object) -> None:
     lab.each(lambda node: node.check_output(command, *args))
 
 
+def stop_in_turn(lab, units="pacemaker"):
+    """Stop these units on one node after the other.
+
+    If three nodes stop at once, the last may wait two minutes (`election-timeout`) for the vote of
+    a node that has left: pacemaker 3.0.0 counts the voters again only when a vote arrives.
+    """
+    for node in lab:
+        node.check_output(f"systemctl stop {units}")
+
+
 @contextmanager
 def edited(nodes, path, script, then="true"):
     """Change a file on these nodes with sed(1) during the block, and run `then` each time."""

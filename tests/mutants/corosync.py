@@ -26,6 +26,7 @@ from tests.mutants import (
     everywhere,
     mutant,
     spare,
+    stop_in_turn,
 )
 
 FILE, KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"
@@ -110,7 +111,7 @@ def no_quorum_provider(lab: Lab) -> Iterator[None]:
     """The quorum provider is missing in corosync.conf: the cluster has members but no quorum, and
     pacemaker cannot start.
     """
-    everywhere(lab, "systemctl stop pacemaker")
+    stop_in_turn(lab)
     everywhere(
         lab,
         f"cp {FILE} /root/before.conf; sed -i -e /provider:/d {FILE}; systemctl restart corosync",
@@ -179,7 +180,7 @@ def an_old_transport(lab: Lab) -> Iterator[None]:
 def _restarted(lab: Lab, change: str) -> Iterator[None]:
     """Change corosync.conf on every node while the whole cluster is stopped; change it back."""
     for command in (change, f"cp /root/before.conf {FILE}"):
-        everywhere(lab, "systemctl stop pacemaker corosync")
+        stop_in_turn(lab, "pacemaker corosync")
         everywhere(lab, f"{command}; systemctl start corosync pacemaker")
         eventually(
             lambda: list(heal.problems(lab)),

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.drills import until
-from tests.mutants import alternative, edited, everywhere, mutant
+from tests.mutants import alternative, edited, everywhere, mutant, stop_in_turn
 from tests.mutants.pacemaker import configured
 
 STAGE = "09"
@@ -47,7 +47,8 @@ def corosync_with(lab, script):
 
 def restart(lab):
     """Restart the whole cluster, in an order that lets no node be fenced."""
-    for command in ("stop pacemaker", "restart corosync", "start pacemaker"):
+    stop_in_turn(lab)
+    for command in ("restart corosync", "start pacemaker"):
         everywhere(lab, f"systemctl {command}")
     until.all_ready(lab)
     until.runs(lab, spec(lab).web_resource)
