@@ -199,7 +199,7 @@ def stop_in_turn(lab, units="pacemaker"):
     """Stop these units on one node after the other.
 
     If three nodes stop at once, the last may wait two minutes (`election-timeout`) for the vote of
-    a node that has left: pacemaker 3.0.0 counts the voters again only when a vote arrives.
+    a node that has left: pacemaker 3.0.0 does not count again when a voter leaves.
     """
     for node in lab:
         node.check_output(f"systemctl stop {units}")
