@@ -198,8 +198,8 @@ def everywhere(lab: Lab, command: str, *args: object) -> None:
 def stop_in_turn(lab, units="pacemaker"):
     """Stop these units on one node after the other.
 
-    If three nodes stop at once, the last may wait two minutes (`election-timeout`) for the vote of
-    a node that has left: pacemaker 3.0.0 does not count again when a voter leaves.
+    If pacemaker 3.0.0 stops on three nodes at once, the last may wait for the vote of a node that
+    has left. That lasts until corosync's members change, or two minutes (`election-timeout`).
     """
     for node in lab:
         node.check_output(f"systemctl stop {units}")
