@@ -120,7 +120,7 @@ test-vm: ## check that emulated machines give the same verdicts as containers, a
 STORAGE := HALAB_ENGINE=vm HALAB_NODES=2 HALAB_DISKS=true
 incidents-vm: ## prove the incident of chapter 15, on virtual machines (slow without KVM)
 	@$(STORAGE) sh .ci/setup
-	$(STORAGE) $(PY) -m tests.incidents trieste
+	$(STORAGE) $(PY) -m tests.incidents trieste $(if $(AGAIN),--again)
 
 mutants-vm: ## try the mutants of chapter 15, on virtual machines (slow without KVM)
 	@$(STORAGE) sh .ci/setup
@@ -142,11 +142,11 @@ exercises: setup ## leave every exercise blank, one at a time, and verify that i
 twice: setup ## interrupt every cell of the chapters, run it again and a second time, and demand full points (CHAPTER=12: only this one)
 	$(PY) -m pytest $(SLOWEST) tests/live/test_twice.py -m slow $(if $(CHAPTER),-k $(CHAPTER)-)
 
-mutants: setup ## break a running cluster in every known way, and verify that the checks notice; continues after an interruption (STAGE=05: only after chapter 05; AGAIN=1: everything again)
+mutants: setup ## break a running cluster in every known way, and verify that the checks notice; continues after an interruption (STAGE=05: only after chapter 05; AGAIN=1: a sweep of all)
 	$(PY) -m tests.mutants.matrix --labs $(or $(LABS),2) $(if $(STAGE),--stage $(STAGE)) $(if $(AGAIN),--again)
 
-incidents: setup ## prove each incident: its symptom shows, its check fails, and passes after its repair (NAMES="a b": only these)
-	$(PY) -m tests.incidents $(NAMES)
+incidents: setup ## prove each new or changed incident: its symptom shows, its check fails, and passes after its repair (NAMES="a b": these; AGAIN=1: a sweep of all)
+	$(PY) -m tests.incidents $(NAMES) $(if $(AGAIN),--again)
 
 exam: setup ## grade solutions of the exam with crm and with pcs on three draws, and solutions for other tasks
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_exam.py -m slow
@@ -167,7 +167,7 @@ upstream: setup ## run the cluster tests of crmsh and pacemaker themselves again
 
 ##@ Measure
 
-proof: setup ## list each recorded result, and fail if its inputs have changed since; needs no lab
+proof: setup ## say which mutants and incidents must run again after a change, and how old the measurements are; needs no lab
 	@$(PY) -m tests.proof
 
 drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption

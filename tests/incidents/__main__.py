@@ -1,14 +1,14 @@
 """`make incidents`: prove each incident on a real lab, with the commands that a student types.
 
-    python -m tests.incidents [NAME…] [--labs N] [--seed N]
+    python -m tests.incidents [NAME…] [--labs N] [--seed N] [--again]
 
 For each incident: it starts, so its symptom shows; the check fails, and names no cause; the
 reference repair runs; the check passes; and the debriefing quotes the logs. Good results go to
-RESULT.json. Exit status: 1 if an incident does not behave like this.
+RESULT.json. Without names, only the incidents run that have no result with their present code.
+Exit status: 1 if an incident does not behave like this.
 """
 
 import argparse
-import json
 import os
 import random
 import shlex
@@ -16,17 +16,13 @@ import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from threading import Lock
 
 from halab.core.command import python
 from halab.core.settings import load
 from halab.course._incident_files import catalogue, filled, find
+from tests.incidents import RESULTS, digest
 from tests.sampling import ON_CONTAINERS, sample
 from tools import inputs
-
-RESULT = Path(__file__).parent / "RESULT.json"
-_writing = Lock()
 
 
 def halab(lab, *words, timeout=7200):
@@ -59,7 +55,7 @@ def expect(status, done):
 
 def prove(lab, name, seed):
     """Return what was measured. Raises AssertionError."""
-    commit, began = inputs.commit(), time.monotonic()
+    began = time.monotonic()
     expect(0, halab(lab, "incident", "start", name, f"--seed={seed}"))
     start = time.monotonic() - began
     before = expect(1, halab(lab, "incident", "check"))
@@ -69,12 +65,7 @@ def prove(lab, name, seed):
     debriefing = expect(0, halab(lab, "incident", "debrief"))
     assert "pointed to it:\n  none" not in debriefing, debriefing
     seen = [line.partition("seen: ")[2] for line in before.splitlines() if "seen: " in line]
-    return {
-        "seed": seed,
-        "start_seconds": round(start, 1),
-        "before_repair": seen[0],
-        "commit": commit,
-    }
+    return {"seed": seed, "start_seconds": round(start, 1), "before_repair": seen[0]}
 
 
 def work(lab, names, seed):
@@ -85,6 +76,7 @@ def work(lab, names, seed):
             expect(0, halab(lab, "reset", "08"))  # so that each start is timed from kept disks
         while names:
             name, began = names.pop(0), time.monotonic()
+            code, commit = digest(find(name)), inputs.commit()
             try:
                 found = prove(lab, name, seed)
             except AssertionError as error:
@@ -94,9 +86,7 @@ def work(lab, names, seed):
                 halab(lab, "incident", "give-up", "--stay")
                 continue
             print(f"ok    {name} ({time.monotonic() - began:.0f} s): {found}", flush=True)
-            with _writing:
-                results = json.loads(RESULT.read_text()) if RESULT.exists() else {}
-                RESULT.write_text(json.dumps(results | {name: found}, indent=1, sort_keys=True))
+            RESULTS.save(name, code, commit, **found)
     finally:
         halab(lab, "down", "--yes")
     return good
@@ -108,10 +98,16 @@ def main():
     parser.add_argument("--labs", type=int, default=2)
     parser.add_argument("--seed", type=int, default=random.randrange(10_000))
     parser.add_argument("--sample", action="store_true", help="one, chosen by the last commit")
+    parser.add_argument("--again", action="store_true", help="begin a sweep: repeat them all")
     asked = parser.parse_args()
     names = asked.names or [name for name in catalogue() if find(name).after in ON_CONTAINERS]
     if asked.sample:
         names = sample([name for name in names if find(name).after == "07-fencing"], 1)
+    elif asked.again:
+        RESULTS.begin_sweep(names)
+    elif not asked.names:
+        names = RESULTS.stale({name: digest(find(name)) for name in names})
+        print(f"{len(names)} to try; --again (make incidents AGAIN=1) repeats all", flush=True)
     labs = [f"incidents-{os.getpid()}-{k}" for k in range(min(asked.labs, len(names)))]
     with ThreadPoolExecutor(asked.labs) as pool:
         return 0 if all(list(pool.map(lambda lab: work(lab, names, asked.seed), labs))) else 1

@@ -4,7 +4,6 @@ The checks of chapters 06 and 07 that inject a fault take most of the time of a 
 these chapters runs only those of them that it can affect.
 """
 
-import hashlib
 import inspect
 import json
 from functools import cache
@@ -13,7 +12,7 @@ from types import FunctionType, ModuleType
 
 from halab.core.paths import CHECKS
 from halab.grading.code import code_of
-from tests import listing
+from tests import listing, results
 from tests.mutants import ALTERNATIVES, FIRST, Mutant, graded_at
 
 #: Folders whose code is followed function by function.
@@ -87,25 +86,28 @@ def standing_lines(name: str) -> set[str]:
 def digest(one: Mutant) -> str:
     """Return a digest of the code that decides a mutant's result.
 
-    This is the code of the mutant and of the checks that run with it, with the functions and
-    constants of `tests/mutants` and `checks/` that they use. Comments, docstrings and the hints of
-    the checks do not count. halab's own code does not count either: it has its own tests.
+    This is the mutant, the checks that it must turn red, and the comparison of verdicts. Another
+    correct way has no such checks, so those of its chapters count. Each counts with the functions
+    and constants of `tests/mutants` and `checks/` that it uses, but without comments, docstrings
+    and the hints in its marker. halab's own code does not count: it has its own tests.
     """
-    names = checks_for(one)
-    return _digest({json.dumps(one.expected, sort_keys=True)}, [one.apply], names)
+    checks = sorted(one.fails | one.warns | one.errors)
+    if one.name in ALTERNATIVES:
+        checks = [name for name in at_stage(one.stage) if name[:2] in one.chapters]
+    code = {json.dumps(one.expected, sort_keys=True), *code_of(one.apply, FOLLOWED)}
+    return _digest(code, checks)
 
 
 def digest_of_checks(stage: str) -> str:
     """Return a digest of the code of all checks of a stage."""
-    return _digest(set(), [], at_stage(stage))
+    return _digest(set(), at_stage(stage))
 
 
-def _digest(code: set[str], functions: list, checks: list[str]) -> str:
+def _digest(code: set[str], checks: list[str]) -> str:
+    comparing = results.functions_in(Path(__file__).with_name("__main__.py"))
+    code |= {text for name, text in comparing.items() if name != "arguments"}
     for name in checks:
         _, function, arguments = _check(name)
         deciding = {key: arguments[key] for key in arguments if key not in WORDS}
-        code |= {name, json.dumps(deciding, sort_keys=True)}
-        functions = [*functions, function]
-    for function in functions:
-        code |= code_of(function, FOLLOWED)
-    return hashlib.sha256("\n".join(sorted(code)).encode()).hexdigest()[:12]
+        code |= {f"{name} {json.dumps(deciding, sort_keys=True)}", *code_of(function, FOLLOWED)}
+    return results.digest(code)

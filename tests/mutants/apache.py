@@ -25,6 +25,7 @@ from tests.mutants.pacemaker import (
 )
 from tests.mutants.virtual_ip import ignore_failures
 
+CHAPTERS = ("04", "05")
 PAGE = "/var/www/html/index.html"
 
 

@@ -7,6 +7,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from tests.mutants import alternative, mutant, spare
 
+CHAPTERS = ("04", "05")
 NETWORKD = "systemd-networkd.service"
 UNIT = """[Unit]
 Description={name}

@@ -2,8 +2,8 @@
 
     python -m tests.mutants.matrix [--stage 05…] [--labs N] [--again] [--record]
 
-Each good result is kept at once (`tests.mutants.results`), so a call goes on where the last one
-ended, and repeats only the mutants whose code, or whose checks, have changed since.
+Each good result is kept at once (`tests.results`), so a call goes on where the last one
+ended, and repeats only what a change can have altered (`tests.mutants.affected.digest`).
 The labs take the next mutant from one queue. Their names begin with HALAB_NAME, or `mutants`.
 
 Exit status: 1 when the checks did not notice a mutant as declared, when no mutant turns some check
@@ -14,7 +14,7 @@ import argparse
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -24,13 +24,16 @@ from halab.core.settings import load
 from halab.course import chain, chapters
 from halab.grading.report import LabFacts, Report
 from tests import listing
-from tests.mutants import ALTERNATIVES, MUTANTS, affected, at_stage, graded_at, results, stages
+from tests.mutants import ALTERNATIVES, MUTANTS, affected, at_stage, graded_at, stages
+from tests.results import Results
 from tests.sampling import ON_CONTAINERS
+from tools import inputs
 
 TABLE = Path(__file__).parent / "MATRIX.md"
-#: Stage -> how often the healthy cluster is graded. No check may change its verdict.
-#: From chapter 06 on the checks inject faults, so each grading takes minutes.
-HEALTHY = dict.fromkeys(stages(), 3) | {"05": 20}
+#: How often the healthy cluster is graded. No check may change its verdict.
+HEALTHY = 3
+#: Stage -> the same in a sweep. The checks of later chapters inject faults, and take minutes.
+IN_A_SWEEP = {"05": 20}
 #: Exit status of `halab exec` after Ctrl-C.
 INTERRUPTED = 130
 #: Stage -> what is left to try: names of mutants, and `healthy-STAGE`.
@@ -45,14 +48,9 @@ def codes(stage: str) -> dict[str, str]:
     return found
 
 
-def stale(codes: dict[str, str], kept: dict[str, dict[str, str]]) -> list[str]:
-    """Return what has no result with its present code."""
-    return [name for name, code in codes.items() if kept.get(name, {}).get("code") != code]
-
-
-def commits(names: Iterable[str], kept: dict[str, dict[str, str]]) -> str:
-    """Return the commits of these results, as text."""
-    return ", ".join(sorted({kept.get(name, {}).get("commit", "") for name in names} - {""}))
+def results(release: str) -> Results:
+    """Return the results on nodes of this Debian release."""
+    return Results(Path(__file__).parent / "noticed" / f"{release}.json")
 
 
 def _halab_on(lab: str) -> Callable[..., int]:
@@ -66,8 +64,10 @@ def _halab_on(lab: str) -> Callable[..., int]:
     return halab
 
 
-def try_on_lab(lab: str, work: Work, good: Callable[[str], None], options: list[str]) -> int:
-    """Run the chapters up to each stage on a lab, and try mutants until none is left.
+def try_on_lab(
+    lab: str, work: Work, good: Callable[[str], None], options: list[str], sweep: bool = False
+) -> int:
+    """Bring a lab to the end of each stage, and try mutants until none is left.
 
     Calls `good` with the name of each mutant that was noticed as declared. `options` are added to
     the command of `tests.mutants`. Returns the worst exit status. A lab that is no longer healthy
@@ -76,22 +76,23 @@ def try_on_lab(lab: str, work: Work, good: Callable[[str], None], options: list[
     """
     halab = _halab_on(lab)
     worst = 0
-    first = "01"
     try:
         for stage, names in work.items():
+            ready = False
+            times = IN_A_SWEEP.get(stage, HEALTHY) if sweep else HEALTHY
             while not names.empty():
-                if first == "01":  # also for what an earlier call or a broken lab left behind
-                    halab("down")
-                if first <= stage:
-                    code = _reach(halab, first, stage)
+                if not ready:
+                    halab("down")  # also for what an earlier call or a broken lab left behind
+                    # The chapter itself runs whole, because some checks grade its drills.
+                    code = halab("reset", stage) or halab("run", "--from", stage, "--to", stage)
                     if code:
                         return code
-                    first = f"{int(stage) + 1:02d}"
+                    ready = True
                 try:
                     name = names.get_nowait()
                 except Empty:  # another lab was faster
                     break
-                what = [name] if name in MUTANTS else ["--healthy", str(HEALTHY[stage])]
+                what = [name] if name in MUTANTS else ["--healthy", str(times)]
                 command = [sys.executable, "-m", "tests.mutants", "--stage", stage]
                 code = halab("exec", "--root", "--", *command, *what, *options)
                 worst = max(worst, code)
@@ -100,17 +101,10 @@ def try_on_lab(lab: str, work: Work, good: Callable[[str], None], options: list[
                 elif code == INTERRUPTED:
                     return code
                 elif code != 1:  # also after a signal, which may have left the mistake in place
-                    first = "01"
+                    ready = False
         return worst
     finally:
         halab("down")
-
-
-def _reach(halab: Callable[..., int], first: str, stage: str) -> int:
-    """Run the chapters up to a stage. An optional one does not need all that come before it."""
-    if chapters._records()[chapters.named(stage)].optional:
-        return halab("reset", stage) or halab("run", "--from", stage, "--to", stage)
-    return halab("run", "--from", first, "--to", stage)
 
 
 def without_mutant(checks: list[str]) -> list[str]:
@@ -133,7 +127,7 @@ def without_effect() -> list[str]:
 def table(lab: LabFacts, checks: list[str]) -> str:
     """Return the matrix as Markdown: which mutants turn each check red, and what each mutant is."""
     versions = ", ".join(f"{name} {lab.versions[name]}" for name in ("corosync", "pacemaker"))
-    kept = results.load(lab.release)
+    kept = results(lab.release)
     missing = []
     lines = [
         "# Checks by mutants",
@@ -143,22 +137,21 @@ def table(lab: LabFacts, checks: list[str]) -> str:
         "",
         "A mutant is a mistake on a running cluster: exactly the checks named here noticed it.",
         "Another correct way leads to the same state: every check passed. Where the healthy",
-        "cluster was graded several times, every check passed each time.",
+        f"cluster was graded, every check passed {HEALTHY} times or more.",
         "",
-        "| chapters | mutants | other correct ways | healthy, graded | last tried | commits |",
-        "|---|---|---|---|---|---|",
+        "A sweep tries everything. After it, a mutant is retried only when it changes, or a check",
+        "that it turns red. So each result speaks of its own commit, which `noticed/` names.",
+        "",
+        "| chapters | mutants | other correct ways | commits |",
+        "|---|---|---|---|",
     ]
     for stage in stages():
         names = at_stage(stage)
-        missing += [name for name in stale(codes(stage), kept) if name in MUTANTS]
+        missing += kept.stale(codes(stage))
         others = sum(name in ALTERNATIVES for name in names)
-        days = [kept[name]["day"] for name in names if name in kept]
         chapters = ", ".join(name[:2] for name in graded_at(stage))
-        healthy = f"{HEALTHY[stage]} times" if f"healthy-{stage}" in kept else "not yet"
-        lines.append(
-            f"| {chapters} | {len(names) - others} | {others} | {healthy} | "
-            f"{max(days, default='never')} | {commits(codes(stage), kept)} |"
-        )
+        history = kept.history(codes(stage))
+        lines.append(f"| {chapters} | {len(names) - others} | {others} | {history} |")
     if missing:
         lines += ["", f"Not tried since their last change: {', '.join(missing)}."]
     lines += ["", "| check | turned red by |", "|---|---|"]
@@ -185,9 +178,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--labs", type=int, default=2, help="labs side by side; each needs about half a core"
     )
-    parser.add_argument(
-        "--again", action="store_true", help="forget the results first, and so repeat everything"
-    )
+    parser.add_argument("--again", action="store_true", help="begin a sweep: repeat everything")
     parser.add_argument(
         "--record",
         action="store_true",
@@ -199,14 +190,14 @@ def arguments() -> argparse.Namespace:
 def main() -> int:
     """Try what has no result yet. Returns the exit status."""
     asked = arguments()
-    release = load().release
+    kept, commit = results(load().release), inputs.commit()
     wanted = {stage: codes(stage) for stage in asked.stage}
     code = {name: digest for found in wanted.values() for name, digest in found.items()}
     if asked.again:
-        results.forget(release, code)
+        kept.begin_sweep(code)
     work: Work = {}
     for stage, found in wanted.items():
-        names = stale(found, results.load(release))
+        names = kept.stale(found)
         print(f"end of chapter {stage}: {len(names)} of {len(found)} to try", flush=True)
         work[stage] = Queue()
         for name in names:
@@ -223,7 +214,8 @@ def main() -> int:
     one_lab = partial(
         try_on_lab,
         work=work,
-        good=lambda name: results.save(release, name, code[name]),
+        sweep=asked.again,
+        good=lambda name: kept.save(name, code[name], commit),
         options=["--messages", "record"] if asked.record else [],
     )
     with ThreadPoolExecutor(len(labs)) as pool:
@@ -232,7 +224,7 @@ def main() -> int:
     checks = listing.ids()
     problems = [f"no mutant turns {check} red" for check in without_mutant(checks)]
     problems += [f"the mutant {name} turns no check red" for name in without_effect()]
-    problems += [f"no good result yet: {name}" for name in stale(code, results.load(release))]
+    problems += [f"no good result yet: {name}" for name in kept.stale(code)]
     print(*problems, sep="\n")
     report = chain.RUNS / "latest" / "report.json"
     if report.exists():

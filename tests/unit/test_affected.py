@@ -1,6 +1,4 @@
-"""The checks that a mutant can affect, and the digest of the code that decides its result."""
-
-import pytest
+"""The checks that a mutant can affect."""
 
 from tests.mutants import MUTANTS, affected
 
@@ -22,22 +20,3 @@ def test_a_mutant_runs_the_checks_of_the_fault_that_it_affects_and_of_no_other()
 
 def test_another_correct_way_must_pass_all_checks_of_its_chapter() -> None:
     assert affected.checks_for(MUTANTS["values-of-its-own"]) == affected.at_stage("06")
-
-
-def test_a_digest_depends_on_the_mutant_and_on_each_check_that_runs_with_it(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    threshold = MUTANTS["no-threshold"]
-    stays = MUTANTS["a-favourite-that-outweighs-stickiness"]
-    before = affected.digest(threshold), affected.digest(stays)
-    original = affected._check
-
-    def changed(name: str) -> tuple:
-        module, function, arguments = original(name)
-        if name.endswith("/stays"):
-            arguments = arguments | {"points": 99}
-        return module, function, arguments
-
-    monkeypatch.setattr(affected, "_check", changed)
-    assert affected.digest(threshold) == before[0]
-    assert affected.digest(stays) != before[1]

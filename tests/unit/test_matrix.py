@@ -3,7 +3,6 @@
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 from queue import Queue
 
 import pytest
@@ -11,7 +10,7 @@ import pytest
 from halab.grading import runner
 from halab.grading.report import LabFacts
 from tests import listing
-from tests.mutants import ALTERNATIVES, GRADED, MUTANTS, graded_at, matrix, results, stages
+from tests.mutants import ALTERNATIVES, GRADED, MUTANTS, graded_at, matrix, stages
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +47,7 @@ def test_a_mutant_names_only_checks_that_are_graded_at_its_stage() -> None:
 
 def test_every_chapter_is_graded_at_some_stage() -> None:
     assert {chapter for stage in stages() for chapter in graded_at(stage)} == set(runner.chapters())
-    assert set(stages()) <= set(GRADED) == set(matrix.HEALTHY)
+    assert set(stages()) <= set(GRADED)
 
 
 @pytest.fixture
@@ -86,8 +85,9 @@ def test_a_lab_tries_what_is_left_and_keeps_each_good_result(asked: list[str]) -
     assert good == ["healthy-05", "two-node"]
     assert asked == [
         "down",
-        "run --from 01 --to 05",
-        "exec --root -- tests.mutants --stage 05 --healthy 20",
+        "reset 05",
+        "run --from 05 --to 05",
+        "exec --root -- tests.mutants --stage 05 --healthy 3",
         "exec --root -- tests.mutants --stage 05 standby",
         "exec --root -- tests.mutants --stage 05 two-node",
         "down",
@@ -99,10 +99,7 @@ def test_a_lab_that_is_no_longer_healthy_is_replaced(asked: list[str]) -> None:
     work = {"06": queue("no-threshold", "failures-ignored")}
     assert matrix.try_on_lab("mutants1", work, print, []) == 3
     assert [command for command in asked if "exec" not in command] == [
-        "down",
-        "run --from 01 --to 06",
-        "down",
-        "run --from 01 --to 06",
+        *2 * ["down", "reset 06", "run --from 06 --to 06"],
         "down",
     ]
 
@@ -111,7 +108,7 @@ def test_a_lab_is_replaced_when_a_signal_has_ended_a_mutant(asked: list[str]) ->
     STATUS["no-threshold"] = -2
     good: list[str] = []
     matrix.try_on_lab("mutants1", {"06": queue("no-threshold", "standby")}, good.append, [])
-    assert good == ["standby"] and asked.count("run --from 01 --to 06") == 2
+    assert good == ["standby"] and asked.count("reset 06") == 2
 
 
 def test_a_lab_whose_chapters_fail_leaves_the_rest_to_others(asked: list[str]) -> None:
@@ -119,22 +116,12 @@ def test_a_lab_whose_chapters_fail_leaves_the_rest_to_others(asked: list[str]) -
     work = {"06": queue("no-threshold")}
     assert matrix.try_on_lab("mutants1", work, print, []) == 3
     assert work["06"].qsize() == 1
-    assert asked == ["down", "run --from 01 --to 06", "down"]
+    assert asked == ["down", "reset 06", "down"]
 
 
-def test_a_result_counts_until_its_code_changes(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    monkeypatch.setattr(results, "FOLDER", tmp_path)
-    assert matrix.stale({"two-node": "a", "standby": "b"}, results.load("trixie")) == [
-        "two-node",
-        "standby",
-    ]
-    results.save("trixie", "two-node", "a")
-    results.save("trixie", "standby", "old")
-    assert matrix.stale({"two-node": "a", "standby": "b"}, results.load("trixie")) == ["standby"]
-    results.forget("trixie", ["two-node"])
-    assert list(results.load("trixie")) == ["standby"]
+def test_a_sweep_grades_the_healthy_cluster_more_often(asked: list[str]) -> None:
+    matrix.try_on_lab("mutants1", {"05": queue("healthy-05")}, print, [], sweep=True)
+    assert "exec --root -- tests.mutants --stage 05 --healthy 20" in asked
 
 
 def test_the_table_says_which_mutants_turn_each_check_red() -> None:

@@ -1,39 +1,126 @@
-"""`make proof` calls a record stale if, and only if, something that decides it has changed."""
+"""`make proof` asks again for what a change can alter, and for nothing else."""
 
+import ast
 import json
+import shutil
 import subprocess
+import sys
 
 import pytest
 
 from halab.core.paths import ROOT
 from tests import proof
+from tests.mutants import ALTERNATIVES, MUTANTS
+from tests.results import Results
 from tools import inputs
 
-CHECK = '''"""A module."""
-@pytest.mark.check(points=1, hint="look", more="here", read="ip(8)")
-def test_one():
-    """A title"""
-    assert 1  # why
-@check(2, "first hint", "second hint", "a manual", "one")
-def test_two(): ...
-'''
-CELLS = [
-    {"cell_type": "markdown", "source": ["Some prose."]},
-    {
-        "cell_type": "code",
-        "source": ["crm status"],
-        "outputs": ["Online"],
-        "metadata": {"halab": {"undo": "crm erase"}},
-    },
-]
-FILES = {
-    "checks/test.py": CHECK,
-    "notebooks/01.ipynb": json.dumps({"cells": CELLS}),
-    "notebooks/a.toml": 'ticket = "It is down."\nfault = "reboot"\n',
-    "notebooks/map.md": "A map.",
-    "halab/script.sh": "exit 0",
-    "pyproject.toml": 'version = "0.3.0"',
-}
+DIGESTS = """
+import json
+from halab.course._incident_files import catalogue
+from tests import incidents
+from tests.mutants import matrix, stages
+found = {f"incident {name}": incidents.digest(one) for name, one in catalogue().items()}
+for stage in stages():
+    found |= matrix.codes(stage)
+print(json.dumps(found))
+"""
+
+
+def digests(root):
+    return json.loads(subprocess.check_output([sys.executable, "-c", DIGESTS], cwd=root))
+
+
+@pytest.fixture(scope="module")
+def before():
+    return digests(ROOT)
+
+
+class Copy:
+    """A copy of the project, to edit."""
+
+    def __init__(self, root, before):
+        self.root, self.before = root, before
+        shutil.copy(ROOT / "pyproject.toml", root)
+        left_out = shutil.ignore_patterns("unit", "golden")
+        for folder in ("halab", "checks", "notebooks", "tests", "tools"):
+            shutil.copytree(ROOT / folder, root / folder, ignore=left_out)
+
+    def replace(self, file, old, new):
+        (path,) = self.root.glob(file)
+        assert old in path.read_text()
+        path.write_text(path.read_text().replace(old, new))
+
+    def switch_off(self, file, name):
+        """Let a function return at once."""
+        (path,) = self.root.glob(file)
+        lines = path.read_text().splitlines()
+        (function,) = [f for f in ast.parse(path.read_text()).body if vars(f).get("name") == name]
+        lines.insert(function.body[0].lineno - 1, "    return []")
+        path.write_text("\n".join(lines))
+
+    def outdated(self):
+        return {name for name, code in digests(self.root).items() if code != self.before[name]}
+
+
+@pytest.fixture
+def copy(tmp_path, before):
+    return Copy(tmp_path, before)
+
+
+def turning_red(*checks):
+    return {name for name, one in MUTANTS.items() if one.fails & set(checks)}
+
+
+def test_wording_and_other_parts_of_halab_outdate_nothing(copy):
+    copy.replace("checks/**/test_01_environment.py", "forwarding is off", "nothing is passed on")
+    copy.replace("checks/**/test_01_environment.py", "Every node runs", "All nodes run")
+    copy.replace("checks/**/outcome.py", "looking at the service", "watching the service")
+    copy.replace("halab/course/_incident_service.py", "your ticket is on its way", "ready")
+    copy.replace("notebooks/incidents/aarhus.toml", 'ticket = """', 'ticket = """Help! ')
+    copy.replace("tests/mutants/environment.py", "has lost its default route", "has no gateway")
+    copy.replace("halab/grading/export.py", "\n\n\ndef ", "\n\nX = 1\n\n\ndef ")
+    assert copy.outdated() == set()
+
+
+def test_a_check_or_its_helper_outdates_its_mutants_and_its_chapters_alternatives(copy):
+    copy.switch_off("checks/**/test_01_environment.py", "test_forwarding")
+    copy.switch_off("checks/**/packets.py", "dropping_rule")
+    mutants = turning_red("01-environment/forwarding", "02-corosync/packets")
+    others = {name for name in ALTERNATIVES if {"01", "02"} & set(MUTANTS[name].chapters)}
+    assert "no-forwarding" in mutants and "secauth" in others and "a-group" not in others
+    assert copy.outdated() == mutants | others | {"healthy-05"}
+
+
+def test_a_mutant_or_an_incident_outdates_itself_and_what_contains_it(copy):
+    copy.switch_off("tests/mutants/environment.py", "no_gateway")
+    copy.replace("notebooks/incidents/bergen.toml", "resource clear", "resource unban")
+    assert copy.outdated() == {"no-gateway", "incident bergen", "incident bristol"}
+
+
+def test_the_comparison_outdates_every_mutant(copy):
+    copy.switch_off("tests/mutants/__main__.py", "differences")
+    assert copy.outdated() == {name for name in copy.before if not name.startswith("incident ")}
+
+
+def test_the_judge_outdates_every_incident(copy):
+    copy.switch_off("checks/**/outcome.py", "_remains")
+    assert copy.outdated() == {name for name in copy.before if name.startswith("incident ")}
+
+
+def test_results_say_where_their_sweep_ran_and_what_was_retried(monkeypatch, tmp_path):
+    results, codes = Results(tmp_path / "results.json"), {"one": "1", "two": "2", "new": "3"}
+    results.save("one", "1", "older")
+    monkeypatch.setattr(inputs, "commit", lambda: "aaa")
+    results.begin_sweep(["one", "two"])
+    assert results.stale(codes) == ["one", "two", "new"] and results.history(codes) == ""
+    results.save("one", "1", "aaa")
+    results.save("two", "outdated", "aaa")
+    assert results.stale(codes) == ["two", "new"] and results.history(codes) == "swept on aaa"
+    assert proof.tried("all", results, codes, "make it").why == "2 of 3 to try: two, new"
+    results.save("two", "2", "bbb")
+    results.save("new", "3", "bbb")
+    assert results.stale(codes) == []
+    assert results.history(codes) == "swept on aaa; 2 retried on bbb"
 
 
 def git(root, *words):
@@ -41,104 +128,39 @@ def git(root, *words):
     subprocess.run(["git", *name, *words], cwd=root, check=True, capture_output=True)
 
 
-@pytest.fixture
-def root(tmp_path):
-    for name, text in FILES.items():
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        (tmp_path / name).write_text(text)
+def test_a_record_names_its_commit_and_ages(tmp_path):
+    assert inputs.commit(tmp_path) == ""
+    (tmp_path / "halab").mkdir()
+    (tmp_path / "halab/script.sh").write_text("exit 0")
     git(tmp_path, "init")
     git(tmp_path, "add", ".")
     git(tmp_path, "commit", "-m", "first")
-    return tmp_path
+    first = inputs.commit(tmp_path)
+    (tmp_path / "halab/page.md").write_text("Prose.")
+    assert inputs.commit(tmp_path) == first and inputs.is_present(first, tmp_path)
+    (tmp_path / "halab/script.sh").write_text("exit 1")
+    assert inputs.commit(tmp_path) == f"{first}-dirty"
+    git(tmp_path, "commit", "-am", "second")
+    assert not inputs.is_present(first, tmp_path)
+    assert inputs.age(first, tmp_path) == "0 days and 1 commit old"
+    assert inputs.age("1234567", tmp_path) == ""
 
 
-def why(root, commit):
-    return proof.compared("a record", commit, set(inputs.PRODUCT), "make it", root).why
-
-
-def replace(root, old, new):
-    (name,) = [name for name, text in FILES.items() if old in text]
-    (root / name).write_text(FILES[name].replace(old, new))
-    return name
-
-
-@pytest.mark.parametrize(
-    "old",
-    ["A module", "look", "A title", "why", "second hint", "prose", "Online", "It is", "map", "0.3"],
-)
-def test_prose_outputs_and_the_version_stale_nothing(root, old):
-    commit = inputs.commit(root)
-    replace(root, old, "other")
-    assert why(root, commit) == "" and inputs.commit(root) == commit
-
-
-@pytest.mark.parametrize(
-    ("old", "new"),
-    [
-        ("assert 1", "assert 0"),
-        ("points=1", "points=2"),
-        ('"one"', '"three"'),
-        ("def test_two", "def ("),
-        ("crm status", "pcs status"),
-        ("crm erase", "true"),
-        ("reboot", "halt"),
-        ("exit 0", "exit 1"),
-    ],
-)
-def test_a_change_of_code_stales_a_record_before_and_after_its_commit(root, old, new):
-    commit = inputs.commit(root)
-    name = replace(root, old, new)
-    assert why(root, commit) == f"changed: {name}"
-    assert "uncommitted" in why(root, inputs.commit(root))
-    git(root, "commit", "-am", "second")
-    assert (why(root, commit), why(root, inputs.commit(root))) == (f"changed: {name}", "")
-
-
-def test_a_new_or_lost_file_stales_only_the_records_that_name_its_folder(root):
-    commit = inputs.commit(root)
-    (root / "halab/script.sh").rename(root / "halab/new.sh")
-    assert why(root, commit) == "changed: halab/new.sh"
-    assert inputs.first_change(commit, ["checks"], root) == ""
-
-
-def test_a_record_without_a_known_commit_is_stale(root):
-    assert "no commit" in why(root, "") and "lacks" in why(root, "1234567")
-
-
-def test_a_copy_without_git_names_no_commit(tmp_path):
-    assert inputs.commit(tmp_path) == ""
-
-
-def test_the_inputs_of_a_chapter_are_those_on_its_way():
-    found = inputs.of_chapters("14")
-    assert {"notebooks/01-environment.ipynb", "checks/pair.py", "checks/further.py"} <= found
-    assert not {"notebooks/07-fencing.ipynb", "checks/drbd.py"} & found
-
-
-def test_each_declared_input_exists_and_each_command_is_known(monkeypatch):
-    declared = set()
-    monkeypatch.setattr(inputs, "first_change", lambda since, files, _: declared.update(files))
-    rows = [*proof.mutants(), *proof.incidents(), *proof.long_runs(), *proof.speed()]
-    rows += proof.classes()
-    assert declared and [name for name in declared if not (ROOT / name).exists()] == []
+def test_a_measurement_never_fails_for_its_age(monkeypatch):
+    monkeypatch.setattr(inputs, "age", lambda commit: "900 days and 9000 commits old")
+    rows = [*proof.long_runs(), *proof.speed(), *proof.classes()]
+    assert [row for row in rows if row.why or "900 days" not in row.about] == []
     targets = {row.renew.partition("make ")[2].partition(" ")[0] for row in rows} - {""}
     assert [one for one in targets if f"\n{one}:" not in (ROOT / "Makefile").read_text()] == []
 
 
-@pytest.mark.parametrize(("changed", "again"), [("", False), ("halab/grading/runner.py", True)])
-def test_mutants_with_a_valid_digest_are_stale_after_a_change_of_halab(monkeypatch, changed, again):
-    kept = {"one": {"code": "123", "commit": "abcdef0"}}
-    monkeypatch.setattr(proof.results, "load", lambda release: kept)
-    monkeypatch.setattr(proof.matrix, "codes", lambda stage: {"one": "123"})
-    monkeypatch.setattr(inputs, "first_change", lambda *_: changed)
-    assert {(bool(row.why), "AGAIN=1" in row.renew) for row in proof.mutants()} == {(again, again)}
-
-
-@pytest.mark.parametrize(("rounds", "why"), [(2, "it has fewer than 3 rounds"), (3, "")])
-def test_a_benchmark_that_ended_early_is_stale(monkeypatch, rounds, why):
-    record = {"about": {"commit": "abcdef0", "rounds": rounds}, "failures": {}}
+@pytest.mark.parametrize(
+    ("rounds", "failures", "why"),
+    [(2, {}, "it has fewer than 3 rounds"), (3, {"up": "timeout"}, "its run failed"), (3, {}, "")],
+)
+def test_a_benchmark_that_failed_or_ended_early_is_no_proof(monkeypatch, rounds, failures, why):
+    record = {"about": {"commit": "abcdef0", "rounds": rounds}, "failures": failures}
     monkeypatch.setattr(proof, "_data", lambda path: record)
-    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
     assert next(proof.speed()).why == why
 
 
@@ -148,7 +170,6 @@ def test_a_benchmark_that_ended_early_is_stale(monkeypatch, rounds, why):
 def test_the_classes_must_exist_and_come_from_one_commit(monkeypatch, commits, stale):
     runs = [{"labs": 1, "students": 4, "dask": False, "about": {"commit": c}} for c in commits]
     monkeypatch.setattr(proof, "_data", lambda path: runs)
-    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
     assert [bool(row.why) for row in proof.classes()] == stale
 
 
@@ -157,14 +178,13 @@ def test_the_page_of_a_run_that_failed_is_no_proof(monkeypatch, tmp_path, end, w
     (tmp_path / "tests/soak").mkdir(parents=True)
     (tmp_path / "tests/soak/RESULT.md").write_text(f"Commit abcdef0, 60 minutes.\n{end}")
     monkeypatch.setattr(proof, "ROOT", tmp_path)
-    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
-    row = proof._of_page("soak", "soak", set(), "make soak")
-    assert (row.commit, row.why) == ("abcdef0", why)
+    row = proof._of_page("soak", "soak")
+    assert (row.about, row.why) == ("abcdef0, not in this clone", why)
 
 
-def test_the_report_names_the_command_only_for_a_stale_record():
+def test_the_report_names_the_command_only_for_what_must_run():
     rows = [
         proof.Row("soak", "abc", "", "make soak"),
-        proof.Row("drills", "", "old", "make drills"),
+        proof.Row("drills", "", "it names no commit", "make drills"),
     ]
     assert "make drills" in proof.report(rows) and "make soak" not in proof.report(rows)

@@ -3,7 +3,6 @@ import pytest
 from halab.grading.report import Chapter, Check, Report
 from tests import proof
 from tests.vm import record
-from tools import inputs
 
 FACTS = {"name": "x", "image_digest": "", "instance": "", "start": "", "versions": {}}
 ALL = {"05-apache/page": "passed", "07-fencing/key": "passed"}
@@ -17,7 +16,6 @@ def test_the_page_is_that_of_the_record():
 def keep(monkeypatch, tmp_path):
     monkeypatch.setattr(record, "RESULT", tmp_path / "RESULT.json")
     monkeypatch.setattr(record, "PAGE", tmp_path / "RESULT.md")
-    monkeypatch.setattr(inputs, "first_change", lambda *_: "")
 
     def keep(lab, verdicts, status=0, **other):
         checks = [Check(id=name, title="", verdict=one) for name, one in verdicts.items()]
@@ -58,12 +56,3 @@ def test_a_run_in_another_kind_of_lab_is_no_proof(keep):
     keep(record.FIRST, ALL)
     keep("vm", ALL, engine="lxc")
     assert proof.verdicts_in("vm").why == "it ran with other settings"
-
-
-def test_the_machines_template_stales_only_the_labs_of_machines(keep, monkeypatch):
-    template = "halab/templates/vm.xml.j2"
-    monkeypatch.setattr(inputs, "first_change", lambda _, files, __: template * (template in files))
-    keep(record.FIRST, ALL)
-    keep("vm", ALL)
-    assert proof.verdicts_in("vm").why == f"changed: {template}"
-    assert proof.verdicts_in(record.FIRST).why == ""

@@ -1,7 +1,7 @@
 """Chapters 01 to 07 on containers and on emulated machines: each check gives the same verdict.
 
 Both Debian releases and both kinds of bridge are tried. Then, on the machines, what containers
-cannot do. A lab whose record still holds (`make proof`) does not run again.
+cannot do. A lab with a good record of the present code does not run again.
 """
 
 import json
@@ -11,7 +11,6 @@ from collections.abc import Iterator
 import pytest
 
 from halab.grading.report import Report
-from tests import proof
 from tests.live.livelab import Live, labs
 from tests.live.test_journey import newest
 from tests.vm import record
@@ -58,8 +57,9 @@ def run(lab: Live, name: str) -> None:
 def test_the_verdicts_are_the_same_as_on_containers(
     name: str, request: pytest.FixtureRequest
 ) -> None:
-    if not proof.verdicts_in(name).why:
-        pytest.skip("its record still holds; without its entry in RESULT.json it runs again")
+    kept = record.load()
+    if not record.problem(name, kept) and inputs.is_present(kept[name]["commit"]):
+        pytest.skip("its record is of this code; without its entry in RESULT.json it runs again")
     if name == "vm":
         run(request.getfixturevalue("machines"), name)
     else:
