@@ -7,6 +7,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Interface
 from socket import AF_INET
 
+import bridged
 import pytest
 from diagnosis import invisible_character
 
@@ -19,6 +20,11 @@ from halab.lab.node import Node
 #: Prints the page at an address. Every node has Python; curl may have been removed.
 FETCH = """import sys, urllib.request
 print(urllib.request.urlopen(sys.argv[1], timeout=4).read().decode())"""
+TOO_WIDE = (
+    "a NAT rule on the host also matches packets that cross the bridge, so in chapter 02 the nodes "
+    "could reject each other; match the outgoing interface\n`nft flush chain ip halab postrouting; "
+    "nft add rule ip halab postrouting oifname eth0 masquerade; conntrack -F` on the host"
+)
 
 
 @pytest.mark.check(
@@ -336,7 +342,7 @@ def test_forwarding(lab: Lab) -> None:
     read="nft(8), NAT statements",
 )
 def test_way_out(lab: Lab) -> None:
-    """Every node reaches the outside world, which sees only the host's address"""
+    """Every node reaches the outside world through NAT, and the other nodes without it"""
     _outside_server_answers(lab, 80)
     url = f"http://{lab.settings.outside_address}/"
     want = f"hello {lab.settings.uplink_address}"
@@ -348,6 +354,14 @@ def test_way_out(lab: Lab) -> None:
         expected=f"the server outside answers {want!r}",
         command=f"curl {url}",
     )
+    translated = bridged.translated(lab)
+    with hinted(lambda: TOO_WIDE):
+        require(
+            not translated,
+            expected="packets between the nodes keep their source address",
+            observed={name: f"its packets get {address}" for name, address in translated.items()},
+            command="nft list ruleset",
+        )
 
 
 @pytest.mark.check(

@@ -145,6 +145,15 @@ def test_members(lab: Lab) -> None:
                 "or ciphers\ncopy authkey and corosync.conf from one node to all others, then "
                 "`systemctl restart corosync` on each: a copy alone changes nothing"
             )
+        for address in (lab.settings.host_address, lab.settings.uplink_address):
+            if f"Packet rejected from {address}:" in errors:
+                return (
+                    "corosync rejects its neighbours' packets, because the host's NAT gives them "
+                    f"the host's address, {address}; correct the exercise `nat` of chapter 01, and "
+                    "run only that cell again\n`nft flush chain ip halab postrouting; nft add rule "
+                    "ip halab postrouting oifname eth0 masquerade; conntrack -F` on the host; the "
+                    "last command makes the kernel forget its old translations"
+                )
         if "Packet rejected" in errors:
             return (
                 "corosync rejects packets from an address that is not in its nodelist\ncorrect "

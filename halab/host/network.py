@@ -211,6 +211,9 @@ class Network(LabNetwork):
                 leaving = f'ip saddr {s.subnet} oifname != "{s.bridge}"'
             rules += RULES % (TABLE, leaving)
         self.host.check_output("nft -f -", input=rules.encode())
+        if self.settings.capabilities.private_host:
+            # A connection in use keeps the translation that an earlier rule gave it.
+            self.host.run("conntrack -F")
 
     # -- faults (halab.drills.faults) ----------------------------------------------------------
 

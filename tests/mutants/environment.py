@@ -249,6 +249,33 @@ def no_translation(lab: Lab) -> Iterator[None]:
     lab.network.set_masquerading(True)
 
 
+def _nat_rule(lab: Lab, rule: str) -> Iterator[None]:
+    """Replace the NAT rule. Corosync's running connections stay as they are."""
+    chain = "ip halab postrouting"
+    lab.host.check_output("nft %s", f"flush chain {chain}; add rule {chain} {rule}")
+    yield
+    lab.network.set_masquerading(True)
+
+
+@mutant("01/way_out", "01/resolver")
+def everything_translated(lab: Lab) -> Iterator[None]:
+    """The masquerade rule has no match, so it also translates packets between the nodes."""
+    yield from _nat_rule(lab, "masquerade")
+
+
+@mutant("01/way_out", "01/resolver")
+def translated_by_source(lab: Lab) -> Iterator[None]:
+    """The masquerade rule matches only the source, as in many guides for routers."""
+    yield from _nat_rule(lab, f"ip saddr {lab.settings.subnet} masquerade")
+
+
+@alternative
+def translated_by_destination(lab: Lab) -> Iterator[None]:
+    """The masquerade rule matches what leaves the nodes' network, as libvirt's own rule does."""
+    subnet = lab.settings.subnet
+    yield from _nat_rule(lab, f"ip saddr {subnet} ip daddr != {subnet} masquerade")
+
+
 @mutant("01/way_out", "01/resolver")
 def no_gateway(lab: Lab) -> Iterator[None]:
     """A node has lost its default route."""

@@ -98,3 +98,4 @@ def test_what_leaves_is_translated_and_only_a_lab_host_of_our_own_is_made_to_for
         said.count("nft delete table bridge halab_faults") == 2
     )  # no fault outlives its lab, or is there when one is mended
     assert [line[-1] for line in said if "ip_forward" in line] == forwarding
+    assert ("conntrack -F" in said) == bool(forwarding)  # never the machine's own connections
