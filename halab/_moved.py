@@ -339,11 +339,11 @@ LEFT = {
     "halab.drills.campaign": "tools",
     "halab.drills.inputs": "tools",  # the campaign imports it
     "halab.drills.results": "tools",
-    "halab.drills.fence_drill": "checks",
-    "halab.drills.ledger": "checks",
-    "halab.drills.token_timeout": "checks",
-    "halab.drills.two_node": "checks",
-    "halab.lab.fencing_setup": "checks",
+    "halab.drills.fence_drill": "checks/ch07_fencing",
+    "halab.drills.ledger": "checks/ch06_drills",
+    "halab.drills.token_timeout": "checks/ch06_drills",
+    "halab.drills.two_node": "checks/ch07_fencing",
+    "halab.lab.fencing_setup": "checks/ch07_fencing",
 }
 
 

@@ -332,7 +332,7 @@ def cells() -> Iterator[tuple[str, str]]:
 
 
 #: A program that runs on the nodes, and so calls nothing on the machine.
-ON_NODES = ROOT / "checks" / "at_boot.py"
+ON_NODES = ROOT / "checks" / "common" / "at_boot.py"
 
 
 def called() -> dict[str, set[str]]:
@@ -345,7 +345,7 @@ def called() -> dict[str, set[str]]:
         elif not magic.startswith("%%"):
             python = "\n".join(line for line in text.splitlines() if not line.startswith("%"))
             found[where] = set().union(*Calls(where, ast.parse(python)).found.values())
-    for path in sorted([*(ROOT / "halab").rglob("*.py"), *(ROOT / "checks").glob("*.py")]):
+    for path in sorted([*(ROOT / "halab").rglob("*.py"), *(ROOT / "checks").rglob("*.py")]):
         if path == ON_NODES:
             continue
         name = ".".join(path.relative_to(ROOT).with_suffix("").parts[1:])

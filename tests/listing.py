@@ -1,23 +1,15 @@
 """List the checks from their modules, including those that a module imports."""
 
 import inspect
-import sys
-from importlib import import_module
 from types import ModuleType
 
+from halab.core import _course
 from halab.grading import runner
 
 
 def modules() -> dict[str, ModuleType]:
     """Return chapter -> its module in checks/."""
-    found = {}
-    sys.path.insert(0, str(runner.CHECKS))
-    try:
-        for name in runner.chapters():
-            found[name] = import_module(f"test_{name.replace('-', '_')}")
-    finally:
-        sys.path.remove(str(runner.CHECKS))
-    return found
+    return {name: _course.code(runner._module(name)) for name in runner.chapters()}
 
 
 def checks(module: ModuleType) -> dict[str, tuple[str, dict]]:

@@ -43,7 +43,7 @@ KEPT = ROOT / "build" / "drills"
 #: Describes the labs of the campaign, in the same folder.
 ABOUT = "about.json"
 LAST_CHAPTER = _course.with_service().name[:2]
-fencing_setup = _course.code(CHECKS / "fencing_setup.py")
+fencing_setup = _course.code(CHECKS / "ch07_fencing/fencing_setup.py")
 
 #: (fault, with fencing)
 Job = tuple[str, bool]

@@ -1,14 +1,15 @@
 """The record of each chapter, and the course's own code. halab knows no chapter by name.
 
 A chapter is `NN-name.ipynb`, its record `NN-name.toml`, its checks `test_NN_name.py` and, if it
-needs code of its own, `chapter_NN.py`. Ours lie in `notebooks/` and `checks/`. A teacher's lie
-together in the folder that the setting `course` names.
+needs code of its own, `chapter_NN.py`. Ours lie in `notebooks/` and in a folder of `checks/`. A
+teacher's lie together in the folder that the setting `course` names.
 """
 
 import json
 import sys
 from dataclasses import fields
 from functools import lru_cache
+from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
@@ -16,6 +17,7 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
+from halab import _checks
 from halab.core import _toml
 from halab.core.capabilities import Capabilities
 from halab.core.errors import UsageError
@@ -113,7 +115,10 @@ class Record(BaseModel):
     @property
     def code(self) -> Path:
         """The chapter's own module; it need not exist."""
-        folder = CHECKS if self.folder == NOTEBOOKS else self.folder
+        folder = self.folder
+        if folder == NOTEBOOKS:  # a copy of the course may have a chapter at the top of `checks/`
+            ours = _checks.folder_of(self.name)
+            folder = ours if ours.is_dir() else CHECKS
         return folder / f"chapter_{self.name[:2]}.py"
 
 
@@ -171,11 +176,15 @@ def with_service() -> Record:
 
 
 def code(path: Path) -> ModuleType:
-    """Import a module of the course. It may import those beside it, and those in `checks/`."""
+    """Import a module of the course. A teacher's may import those beside it, and released names."""
+    _checks.offer_bare_names(_checks.top_of(path), CHECKS)  # to later imports, as in a notebook
+    if _checks.is_ours(path):
+        return import_module(_checks.name_of(path))
     name = path.stem
     known = sys.modules.get(name)
     if known and getattr(known, "__file__", None) == str(path):
         return known
+    _checks.yield_to(path.parent)
     spec = spec_from_file_location(name, path)
     assert spec and spec.loader
     module = sys.modules[name] = module_from_spec(spec)

@@ -3,7 +3,7 @@
     python -m halab.course._incident_service ACTION NAME SEED
 
 The lab's broker starts this program, and its client reads one line: a text. The course says what
-counts as solved (`checks/outcome.py`).
+counts as solved (`checks/incidents/outcome.py`).
 """
 
 import shlex
@@ -29,7 +29,7 @@ from halab.lab.lab import Lab, current
 
 def outcome() -> ModuleType:
     """The part of the course that knows its service."""
-    return _course.code(CHECKS / "outcome.py")
+    return _course.code(CHECKS / "incidents/outcome.py")
 
 
 def script(text: str, values: dict[str, str]) -> bytes:

@@ -51,7 +51,7 @@ class Text:
 
     def _repr_html_(self) -> str:
         def picture(timeline: str) -> str:
-            return _course.code(CHECKS / "incident_timeline.py").html(timeline)
+            return _course.code(CHECKS / "incidents/incident_timeline.py").html(timeline)
 
         return render("text.html.j2", blocks=self.blocks, picture=picture)
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from halab.drills.history import History
     from halab.lab.lab import Lab
 
-#: What the course measures for one token (`checks/token_timeout.py`).
+#: What the course measures for one token (`checks/ch06_drills/token_timeout.py`).
 Trade = Any
 
 

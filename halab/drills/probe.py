@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from halab.lab.node import Node
 
 __all__ = ["Probe", "ask"]
-#: A probe that ends adds its monotonic start and its history to these lists (`checks/story.py`).
+#: A probe that ends adds its monotonic start and its history to these lists, for `story.py`.
 _collectors: list[list[tuple[float, History]]] = []
 
 

@@ -2,40 +2,22 @@
 
     python -I -B halab/grading/checker.py FOLDER … -- ARGUMENT …
 
-A FOLDER has helper modules of the checks; the ARGUMENTs are pytest's. Python searches the
-standard library and the virtual environment first and the FOLDERs last, so that a `json.py` among
-the checks replaces nothing. In a FOLDER only NAME.py counts: Python itself would prefer a folder
-NAME or a compiled NAME. `halab` is the package that this file belongs to. The working
-directory, its parents and the folder above this package are not searched.
+A FOLDER has modules that checks import by bare names (`halab._checks`); the ARGUMENTs are pytest's.
+Python searches the standard library and the virtual environment first and the FOLDERs last, so that
+a `json.py` among the checks replaces nothing. `halab` is the package that this file belongs to. The
+working directory, its parents and the folder above this package are not searched.
 """
 
 import gc
 import os
 import sys
 from importlib import import_module
-from importlib.machinery import ModuleSpec, PathFinder
-from importlib.util import module_from_spec, spec_from_file_location
+from importlib.machinery import PathFinder
+from importlib.util import module_from_spec
 from pathlib import Path
 
 #: What pytest and the checks import later. Imported early, these modules need not be compiled.
 PRELOADED = ("halab.access.ssh", "halab.cluster.effective", "unittest")
-
-
-class Helpers:
-    """Finds `NAME.py` in the folders, and nothing else (importlib.abc.MetaPathFinder)."""
-
-    def __init__(self, folders: list[str]) -> None:
-        self.folders = folders
-
-    def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
-        """The helper module of this name, or None; `path` is that of a package, which has none."""
-        if path is not None:
-            return None
-        for folder in self.folders:
-            file = Path(folder, f"{name}.py")
-            if file.is_file():
-                return spec_from_file_location(name, file)
-        return None
 
 
 def main() -> int:
@@ -46,24 +28,33 @@ def main() -> int:
     _import_halab()
     import pytest
 
-    from halab.grading import evidence, plugin
+    from halab import _checks
+    from halab.grading import _collection, evidence, plugin
 
     for name in PRELOADED:
         import_module(name)
     gc.freeze()
     gc.enable()
-    sys.meta_path.append(Helpers(folders))
+    _checks.offer_bare_names(*(Path(os.path.abspath(folder)) for folder in folders))
     # From here on Python compiles each module itself: a .pyc file may not match its source.
     sys.pycache_prefix = os.devnull
-    return pytest.main(arguments, plugins=[plugin, evidence])
+    return pytest.main(arguments, plugins=[_collection, plugin, evidence])
 
 
 def _import_halab() -> None:
     """Import this package without a search: an installed package could be another version."""
-    spec = PathFinder.find_spec("halab", [str(Path(__file__).parent.parent.parent)])
+    # pytest drops each ".." from the paths of the checks, and ours must match those.
+    spec = PathFinder.find_spec("halab", [str(Path(os.path.abspath(__file__)).parents[2])])
     assert spec and spec.loader
     sys.modules["halab"] = module_from_spec(spec)
     spec.loader.exec_module(sys.modules["halab"])
+
+
+def __getattr__(name: str) -> object:
+    """The released name `Helpers`. As a program, this file cannot import halab at its top."""
+    if name != "Helpers":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return import_module("halab._checks").BareNames
 
 
 if __name__ == "__main__":

@@ -14,13 +14,18 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from halab import _checks
+
 #: What may have a docstring, of the things that checks consist of.
 DOCUMENTED = (ast.FunctionDef, ast.ClassDef, ast.Module)
 
 
 @cache
 def code_of(function: Callable, folders: tuple[Path, ...]) -> frozenset[str]:
-    """Return the code of a function, and of everything that it uses in these folders."""
+    """Return the code of a function, and of everything that it uses in these folders.
+
+    `checks/` stands for our folders in it, too.
+    """
     todo: list[Any] = [function]
     seen, code = set(), set()
     while todo:
@@ -41,12 +46,13 @@ def _part(value: Any, folders: tuple[Path, ...]) -> tuple[str, list[Any]]:
     """
     module = inspect.getmodule(value)
     file = Path(getattr(module, "__file__", None) or "/")
-    if module is None or file.parent not in folders:
+    if module is None or _checks.top_of(file) not in folders:
         return "", []
     tree = ast.parse(textwrap.dedent(inspect.getsource(value)))
-    lines = [_plain(tree)]
+    found = list(_used(_plain(tree), vars(module)))
+    lines = [_with_released_prefixes(tree, vars(module))]
     used: list[Any] = []
-    for one in _used(tree, vars(module)):
+    for one in found:
         if callable(one) or isinstance(one, ModuleType):
             used.append(one)
         else:
@@ -65,6 +71,14 @@ def _used(tree: ast.AST, names: dict) -> Iterator[object]:
             module = names.get(node.value.id)
             if isinstance(module, ModuleType):
                 yield vars(module).get(node.attr)
+
+
+def _with_released_prefixes(tree: ast.Module, names: dict) -> str:
+    """Return code as it read before its modules were split, so that stored digests still match."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Name) and isinstance(module := names.get(node.id), ModuleType):
+            node.id = _checks.split_from(module) or node.id
+    return ast.unparse(tree)
 
 
 def _constant(value: object) -> str:
@@ -86,7 +100,7 @@ def _members(value: object) -> list[str]:
     return sorted(map(_constant, value))
 
 
-def _plain(tree: ast.Module) -> str:
+def _plain(tree: ast.Module) -> ast.Module:
     """Return code without comments, docstrings, and the decorators of its functions.
 
     A mutant's decorator holds its declaration, and a check's its marker: both count by their value.
@@ -96,4 +110,4 @@ def _plain(tree: ast.Module) -> str:
             node.body = node.body[1:] or [ast.Pass()]
         if isinstance(node, ast.FunctionDef):
             node.decorator_list = []
-    return ast.unparse(tree)
+    return tree

@@ -1,6 +1,6 @@
 """The pytest plugin that turns checks into verdicts.
 
-A check is a test in `checks/test_NN_chapter.py`. The first line of its docstring is its title; one
+A check is a test in a `test_NN_chapter.py`. The first line of its docstring is its title; one
 marker has the rest:
 
     @pytest.mark.check(points=2, needs=("members",), hint="…", more="…", read="corosync.conf(5)")
@@ -38,6 +38,7 @@ from pathlib import Path
 
 import pytest
 
+from halab import _checks
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import _course, _facts, _steps, answers
@@ -419,7 +420,7 @@ def mark_of(item: pytest.Item) -> dict:
 
 
 def _held_back(item: pytest.Item) -> bool:
-    return item.path.parent not in _public(item.config.rootpath)
+    return _checks.top_of(item.path) not in _public(item.config.rootpath)
 
 
 @cache

@@ -1,14 +1,14 @@
 """Run the checks with pytest in a separate process: a notebook's kernel cannot change a verdict.
 
-`checks/` has one module per chapter. An instructor's folder (`halab check --checks DIR`) adds to
+`checks/` has one folder per chapter. An instructor's folder (`halab check --checks DIR`) adds to
 them: its modules are named in the same way, and its checks count as held back.
 `checks/held-back.toml` says how many held-back checks exist, so that a score without them says
 so.
 
 A file that somebody adds to a folder changes no verdict. The process loads no conftest.py, no
 configuration of pytest, no variable of the caller except HALAB_*, and no module from the working
-directory (`halab.grading.checker`). Checks import their helpers from `checks/`. Held-back checks
-import theirs from the instructor's folder first, so that `checks/` cannot replace them.
+directory (`halab.grading.checker`). Our checks import their helpers by qualified names, and a
+teacher's find the teacher's files first, so neither can replace the other's (`halab._checks`).
 
 Two things remain, which is why a check in the student's own lab is advice. Anyone who owns the
 machine can edit `checks/`, `halab/` and the virtual environment. And root on a node can answer
@@ -28,6 +28,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO
 
+from halab import _checks
 from halab.core import _course, _steps, _toml
 from halab.core.command import PATH
 from halab.core.errors import LabError, StudentError, UsageError, unknown
@@ -75,8 +76,15 @@ def chapters(folder: Path | None = None) -> list[str]:
     """The names of the chapters that have checks, in order: `01-environment`, …"""
     folders = [folder] if folder else [CHECKS, *_course.own_folders()]
     modules = [path for one in folders for path in one.glob("test_*.py")]
-    names = sorted(path.stem.removeprefix("test_") for path in modules)
+    if CHECKS in folders:
+        modules += filter(_is_of_its_folder, CHECKS.glob("*/test_*.py"))
+    names = sorted({path.stem.removeprefix("test_") for path in modules})
     return [name.replace("_", "-") for name in names]
+
+
+def _is_of_its_folder(module: Path) -> bool:
+    """Whether this is the one module of checks that a chapter's folder has."""
+    return module.parent == _checks.folder_of(module.stem.removeprefix("test_"))
 
 
 def run(
@@ -101,7 +109,7 @@ def run(
     another drill uses the lab. Raises StudentError when the lab's network redirects packets.
     Raises LabError when the checker broke; the verdicts reached so far stay in `path`.
     """
-    for folder in (CHECKS, *_course.own_folders()):
+    for folder in (CHECKS, *map(_checks.folder_of, names), *_course.own_folders()):
         _refuse_package(folder)
     argv = _command(_files(names, more), path, more, only)
     argv += [f"--halab-keep={keep}"] if keep else []
@@ -171,8 +179,8 @@ def _refuse_package(folder: Path) -> None:
 
 def _command(files: list[Path], report: Path, more: Path | None, only: Iterable[str]) -> list[str]:
     """The command that runs pytest on these files."""
-    helpers = [CHECKS] if more is None else [more.resolve(), CHECKS]
-    helpers += _course.own_folders()
+    helpers = [] if more is None else [more.resolve()]
+    helpers += [*_course.own_folders(), CHECKS]
     words: list[object] = [
         sys.executable,
         "-I",
@@ -272,8 +280,9 @@ def _files(names: Iterable[str], more: Path | None) -> list[Path]:
 def _module(chapter: str) -> Path:
     """The file with the checks of a chapter: ours, or one in a teacher's folder."""
     file = f"test_{chapter.replace('-', '_')}.py"
-    own = [folder / file for folder in _course.own_folders() if (folder / file).exists()]
-    return own[0] if own else CHECKS / file
+    folders = [*_course.own_folders(), CHECKS / _checks.folder_of(chapter).name]
+    found = [folder / file for folder in folders if (folder / file).exists()]
+    return found[0] if found else CHECKS / file
 
 
 def _count_not_run(report: Report, names: list[str]) -> None:

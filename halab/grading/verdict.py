@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from halab import _checks
 from halab.cluster.errors import Unobserved
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
 from halab.grading.expect import Mismatch, describe
@@ -81,10 +82,10 @@ def _duplicate_addresses(lab: Lab) -> dict[str, str]:
 
 
 def _from_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
-    """Whether the check or a module beside it made the assertion: a library's is no finding."""
+    """Whether the check or one of its helpers made the assertion: a library's is no finding."""
     if call.excinfo is None:
         return False
-    folder = Path(call.excinfo.traceback[-1].path).parent
+    folder = _checks.top_of(Path(call.excinfo.traceback[-1].path))
     return folder in (item.path.parent, item.config.rootpath)
 
 

@@ -16,6 +16,7 @@ import pytest
 
 from halab.core.paths import CHECKS, NOTEBOOKS, PACKAGE
 from halab.core.settings import PREFIX
+from tests import teachers
 from tests.live.livelab import REPOSITORY, Live
 
 
@@ -29,7 +30,7 @@ def execute(*argv: object, cwd: Path, **env: str) -> str:
         env=clean | env,
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=600,
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
@@ -110,6 +111,26 @@ def test_an_installed_halab_grades_chapter_01(
     assert (tmp_path / "runs" / "latest" / "report.json").is_file()
     assert "01-environment: 16 of 16 points" in halab("check", "01")
     assert files(environment) - before == set()
+
+
+@pytest.mark.parametrize("source", ["checkout", "wheel"])
+def test_teachers_chapters_get_their_points_with_their_own_helpers_and_with_ours(
+    source: str, request: pytest.FixtureRequest, new_lab: Callable[..., Live], tmp_path: Path
+) -> None:
+    home = Path(sys.prefix) if source == "checkout" else request.getfixturevalue("environment")
+    folder = REPOSITORY if source == "checkout" else tmp_path
+    for name, helpers in {"own": teachers.OWN_HELPERS, "ours": teachers.OUR_HELPERS}.items():
+        lab = new_lab(course=teachers.course(tmp_path / name, helpers))
+        halab = home / "bin" / "halab"
+        report = json.loads(execute(halab, "run", "--from", "50", "--json", cwd=folder, **lab.env))
+        assert {one["name"]: one["points"] for one in report["chapters"]} == {"50-motd": 3}
+        execute(halab, "down", cwd=folder, **lab.env)
+
+
+def test_the_wheel_installs_one_package(wheel: Path) -> None:
+    with zipfile.ZipFile(wheel) as archive:
+        tops = {name.partition("/")[0] for name in archive.namelist()}
+    assert {top for top in tops if not top.endswith(".dist-info")} == {"halab"}
 
 
 def files(folder: Path) -> set[Path]:

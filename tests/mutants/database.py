@@ -21,7 +21,7 @@ AFTER_ROLES = f"12/address 12/streaming 12/synchronous {DRILL}"
 
 
 def chapter():
-    return _course.code(CHECKS / "chapter_12.py")
+    return _course.code(CHECKS / "ch12_database/chapter_12.py")
 
 
 def standby(lab):

@@ -18,7 +18,7 @@ AFTER_PAGE = (
 
 
 def spec(lab):
-    return _course.code(CHECKS / "chapter_09.py").specification(lab.settings)
+    return _course.code(CHECKS / "ch09_exam/chapter_09.py").specification(lab.settings)
 
 
 def spares(lab):

@@ -28,7 +28,7 @@ def fault_of(lab, name, victim=None):
 @contextmanager
 def started_again(lab, exercise, other_seed=False):
     """Start the incident of an exercise. Afterwards the record has the solved attempt again."""
-    name, seed = _course.code(CHECKS / "chapter_08.py").drawn(lab.settings, exercise)
+    name, seed = _course.code(CHECKS / "ch08_incidents/chapter_08.py").drawn(lab.settings, exercise)
     before = record.attempts(lab.settings.paths)
     incident.start(name, seed=seed + other_seed)
     yield

@@ -14,7 +14,7 @@ RESTART = "systemctl reset-failed corosync-qdevice; systemctl restart corosync-q
 
 
 def chapter():
-    return _course.code(CHECKS / "chapter_13.py")
+    return _course.code(CHECKS / "ch13_membership/chapter_13.py")
 
 
 @contextmanager

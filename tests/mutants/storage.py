@@ -24,7 +24,7 @@ MONITOR = "Disk-monitor-interval-29s"
 
 
 def serving(lab):
-    return _course.code(CHECKS / "shop.py").serving(lab)
+    return _course.code(CHECKS / "ch15_storage/shop.py").serving(lab)
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from urllib.parse import unquote, urlsplit
 import nbformat
 import pytest
 
-from checks.chapter_08 import POOLS
+from halab._checks.ch08_incidents.chapter_08 import POOLS
 from halab.core.errors import HalabError
 from halab.course import chapters, exercises
 from halab.course._incident_files import find

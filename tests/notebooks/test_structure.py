@@ -52,7 +52,7 @@ def test_the_chapters_are_numbered_without_a_gap() -> None:
 
 def test_every_chapter_has_its_checks() -> None:
     assert [p.stem for p in NOTEBOOKS] == [
-        p.stem.removeprefix("test_").replace("_", "-") for p in sorted(CHECKS.glob("test_*.py"))
+        p.stem.removeprefix("test_").replace("_", "-") for p in sorted(CHECKS.rglob("test_*.py"))
     ]
 
 

@@ -66,7 +66,7 @@ def texts(path):
     [
         "halab/**/*.py",
         "halab/templates/*.j2",
-        "checks/*.py",
+        "checks/*/*.py",
         "notebooks/*.*",
         "docs/*.md",
         "CONTRIBUTING.md",

@@ -7,7 +7,6 @@ from types import ModuleType
 
 import pytest
 
-from halab.grading import runner
 from tests import listing
 
 
@@ -17,9 +16,8 @@ def modules() -> dict[str, ModuleType]:
 
 
 @pytest.fixture
-def at_boot(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    monkeypatch.syspath_prepend(runner.CHECKS)
-    return import_module("at_boot")
+def at_boot() -> ModuleType:
+    return import_module("halab._checks.common.at_boot")
 
 
 @pytest.mark.parametrize(

@@ -9,16 +9,12 @@ from types import SimpleNamespace
 import pytest
 from lxml import etree
 
-from halab.core import _course
+from halab._checks.ch10_operations import acl_rights, cib_backup, own_agent, own_alert
+from halab._checks.ch10_operations import chapter_10 as chapter
 from halab.core.command import quote
-from halab.core.paths import CHECKS
 from halab.grading.expect import Mismatch
 from tests import listing
 
-own_agent, chapter, own_alert, acl_rights, cib_backup = (
-    _course.code(CHECKS / f"{name}.py")
-    for name in ("own_agent", "chapter_10", "own_alert", "acl_rights", "cib_backup")
-)
 #: The CIB at the end of the chapter.
 CIB = (Path(__file__).parent / "captured/trixie/cib-operations.xml").read_text()
 checks = listing.modules()["10-operations"]

@@ -8,7 +8,7 @@ import pytest
 from halab.core import _course
 from halab.core.paths import CHECKS
 
-proxies = _course.code(CHECKS / "proxies.py")
+proxies = _course.code(CHECKS / "ch11_load_balancing/proxies.py")
 
 
 class Cluster:

@@ -4,11 +4,11 @@ import random
 import re
 import socket
 import struct
-import sys
 from types import SimpleNamespace
 
 import pytest
 
+from halab._checks.common import invariants
 from halab.cluster import pacemaker
 from halab.core import _course, timeouts
 from halab.core.errors import StudentError
@@ -19,7 +19,7 @@ from halab.lab.node import Node
 from tests import listing
 
 checks = listing.modules()["12-database"]
-writer, standbys = _course.code(CHECKS / "writer.py"), checks.standbys
+writer, standbys = _course.code(CHECKS / "ch12_database/writer.py"), checks.standbys
 hba, logins = standbys.hba, standbys.logins
 
 
@@ -188,8 +188,8 @@ def test_an_orphan_is_a_finding_with_the_hint_of_the_earlier_chapters(settings, 
         def holds(lab):
             pass
 
-        holds.pytestmark = getattr(sys.modules["invariants"], name).pytestmark
-        monkeypatch.setattr(sys.modules["invariants"], name, holds)
+        holds.pytestmark = getattr(invariants, name).pytestmark
+        monkeypatch.setattr(invariants, name, holds)
     monkeypatch.setattr(checks, "require_healthy", lambda *_: None)
     monkeypatch.setattr(Node, "state", "running")
     monkeypatch.setattr(pacemaker, "status", lambda _: SimpleNamespace(orphans=("Old",)))

@@ -14,7 +14,7 @@ from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from halab.lab.lab import Lab
 
-chapter = _course.code(CHECKS / "chapter_12.py")
+chapter = _course.code(CHECKS / "ch12_database/chapter_12.py")
 
 
 def nodes(out=()):

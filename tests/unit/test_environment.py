@@ -114,7 +114,7 @@ def test_the_lock_names_no_package_index() -> None:
 
 
 def test_every_imported_package_is_a_direct_dependency() -> None:
-    files = [*ROOT.glob("halab/**/*.py"), *ROOT.glob("checks/*.py"), *ROOT.glob("tests/**/*.py")]
+    files = [*ROOT.glob("halab/**/*.py"), *ROOT.glob("checks/*/*.py"), *ROOT.glob("tests/**/*.py")]
     found = re.findall(r"(?m)^ *(?:from|import) (\w+)", "\n".join(f.read_text() for f in files))
     ours = {"halab", "checks", "tests", *(f.stem for f in files)}
     distributions = metadata.packages_distributions()

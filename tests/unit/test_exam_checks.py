@@ -1,18 +1,17 @@
 """What the exam's checks conclude from the nodes' answers."""
 
 import random
-import sys
 from types import SimpleNamespace
 
 import pytest
 
+from halab._checks.common import fence_delays
 from halab.cluster import effective, pacemaker, stonith
 from halab.lab.lab import Lab
 from tests import listing
 
 checks = listing.modules()["09-exam"]
 pages = checks.exam_pages
-timing = sys.modules[checks.Outage.__module__]
 
 
 def test_votes_that_add_up_to_a_majority_are_not_one_vote_each():
@@ -65,7 +64,7 @@ def test_a_trial_asks_at_the_port_of_the_specification(printed, names, settings,
     ("gap", "load", "work"), [(9, 0.5, 5), (9, 1, 5), (24, 10, 2), (4.2, 1, 1), (2, 1, 1)]
 )
 def test_load_stretches_only_the_work_of_an_outage(gap, load, work):
-    assert timing.Outage("one", gap, "one", load=load).work(waited=4) == work
+    assert checks.Outage("one", gap, "one", load=load).work(waited=4) == work
 
 
 @pytest.mark.parametrize(
@@ -82,7 +81,7 @@ def test_load_stretches_only_the_work_of_an_outage(gap, load, work):
     ],
 )
 def test_the_longest_delay_of_a_fence_device(params, delay):
-    assert timing.device_delay(params, "two") == delay
+    assert fence_delays.device_delay(params, "two") == delay
 
 
 def test_no_parameter_of_a_fence_device_is_an_error():
@@ -91,7 +90,7 @@ def test_no_parameter_of_a_fence_device_is_an_error():
     for _ in range(500):
         names = ("pcmk_delay_base", "pcmk_delay_max", "delay")
         params = {name: "".join(draw.choices(parts, k=draw.randrange(6))) for name in names}
-        assert timing.device_delay(params, "two") >= 0
+        assert fence_delays.device_delay(params, "two") >= 0
 
 
 @pytest.mark.parametrize(
@@ -111,4 +110,4 @@ def test_a_level_says_which_fence_devices_act(levels, delay, monkeypatch):
         for name, wait in {"slow": "20", "fast": "1", "other": "0"}.items()
     }
     monkeypatch.setattr(stonith, "devices_for", lambda *_: ("fast", "slow"))
-    assert timing.fence_delay(None, pacemaker.parse(text, "cib"), devices, "two") == delay
+    assert fence_delays.fence_delay(None, pacemaker.parse(text, "cib"), devices, "two") == delay

@@ -14,7 +14,7 @@ from halab.lab.lab import Lab
 from tests import listing
 
 checks = listing.modules()["07-fencing"]
-tools = _course.code(CHECKS / "chapter_07.py")
+tools = _course.code(CHECKS / "ch07_fencing/chapter_07.py")
 DEVICE = {"pcmk_reboot_action": "off"}
 
 

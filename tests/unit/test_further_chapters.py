@@ -14,7 +14,8 @@ from halab.core.settings import Settings
 from halab.course import chapters
 
 lanes, writer, database = (
-    _course.code(CHECKS / f"{name}.py") for name in ("lanes", "writer", "chapter_12")
+    _course.code(CHECKS / f"{name}.py")
+    for name in ("common/lanes", "ch12_database/writer", "ch12_database/chapter_12")
 )
 FURTHER = ["10-operations", "11-load-balancing", "12-database", "13-membership"]
 

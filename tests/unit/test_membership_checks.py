@@ -7,15 +7,14 @@ from types import SimpleNamespace
 import pytest
 from hypothesis import given
 
+from halab._checks.common import corosync_conf, health
 from halab.cluster import corosync
-from halab.core import _course
-from halab.core.paths import CHECKS
 from halab.lab.lab import Lab
 from tests import listing
 from tests.damage import PROPERTY, damaged
 
 checks = listing.modules()["13-membership"]
-device, either = checks.quorum_device, checks.either_member
+device = checks.quorum_device
 CAPTURED = Path(__file__).parent / "captured" / "trixie"
 CLIENT, SERVER, QUORUM, FILE = (
     (CAPTURED / name).read_text()
@@ -65,11 +64,11 @@ def test_a_cluster_without_a_name_is_a_finding(monkeypatch):
 
 def test_a_section_has_neither_comments_nor_the_options_of_other_sections():
     text = "quorum {\n device {\n tls: off\n net {\n # tls: on\n host: ::1\n }\n }\n}\n"
-    assert either.parse_section(text, "quorum.device.net") == [("host", "::1")]
+    assert corosync_conf.parse_section(text, "quorum.device.net") == [("host", "::1")]
 
 
 def test_the_settings_include_those_of_the_device():
-    settings = either.parse_settings("quorum.device.net.port (str) = 5404\n")
+    settings = checks.member_boot.parse_settings("quorum.device.net.port (str) = 5404\n")
     assert settings["quorum.device.net.port"] == "5404"
 
 
@@ -89,15 +88,15 @@ def test_the_server_of_the_device_is_not_the_cluster(line, starts):
 
 
 def test_the_invariants_ask_only_members_but_look_at_all_addresses(settings, monkeypatch):
-    further, lab, asked = _course.code(CHECKS / "further.py"), Lab(settings), {}
+    lab, asked = Lab(settings), {}
 
     def note(test, lab):
         asked[test.__name__] = [node.number for node in lab]
 
-    monkeypatch.setattr(further, "require_invariant", note)
-    further.require_invariants(lab, lab[1], lab[3])
+    monkeypatch.setattr(health, "require_invariant", note)
+    health.require_invariants(lab, lab[1], lab[3])
     assert (asked["test_one_holder_each"], asked["test_agreement"]) == ([1, 2, 3], [1, 3])
-    further.require_invariants(lab)
+    health.require_invariants(lab)
     assert asked["test_agreement"] == [1, 2, 3]
 
 
@@ -108,4 +107,4 @@ def test_the_parsers_take_any_text(text):
     assert all(number.isdigit() for number in device.parse_clients(text))
     assert re.fullmatch(r"\d+( of \d+)?|no answer", device.parse_votes(text))
     assert device.parse_own_votes(text).isdigit()
-    assert all(value in text for _, value in either.parse_section(text, "nodelist.node"))
+    assert all(value in text for _, value in corosync_conf.parse_section(text, "nodelist.node"))

@@ -10,7 +10,7 @@ from halab.core import _course
 from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import Settings
 
-checks = _course.code(CHECKS / "test_06_drills.py")
+checks = _course.code(CHECKS / "ch06_drills/test_06_drills.py")
 #: The timeout that a monitor without its own has after chapter 05, in ms.
 INHERITED = 240_000
 

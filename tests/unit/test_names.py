@@ -11,7 +11,7 @@ from pathlib import Path
 from types import ModuleType
 
 import halab
-from halab.core import _course
+from halab import _checks
 from halab.core.paths import CHECKS, ROOT
 
 GOLDEN = Path(__file__).parent / "golden" / "names.txt"
@@ -33,7 +33,7 @@ def imported(module, name):
     if module == "halab":
         return getattr(halab, name)
     if not module.startswith("halab."):
-        return getattr(_course.code(CHECKS / f"{module}.py"), name)
+        return getattr(_checks.released(module), name)
     return getattr(__import__(module, fromlist=[name]), name)
 
 
@@ -58,7 +58,7 @@ def signature(found):
         return ": a module"
     if isinstance(found, type) and issubclass(found, Enum):
         return ": " + ", ".join(found.__members__)
-    if not found.__module__.startswith(("halab", "trouble")):
+    if not found.__module__.startswith("halab"):
         return f": {found.__module__}.{found.__name__}"
     parameters = inspect.signature(found).parameters.values()
     bare = [one.replace(annotation=one.empty) for one in parameters]
@@ -92,9 +92,9 @@ def test_the_pages_show_only_keywords_that_exist():
 def test_the_page_for_checks_is_short_and_covers_most_imports_of_our_checks():
     names = {path for path, _, _ in listed(CHECK)}
     covered = []
-    for path in CHECKS.glob("*.py"):
+    for path in CHECKS.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
-            if isinstance(node, ast.ImportFrom) and node.module.startswith("halab"):
+            if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("halab"):
                 covered += [f"{node.module}.{one.name}" in names for one in node.names]
     assert sum(covered) > len(covered) * 2 / 3
     assert len(rows(*CHECK)) <= 30

@@ -1,4 +1,4 @@
-"""When an incident counts as solved (checks/outcome.py), on a cluster that the test describes."""
+"""When an incident counts as solved (outcome.py), on a cluster that the test describes."""
 
 import subprocess
 from dataclasses import replace
@@ -13,11 +13,12 @@ from halab.core.command import quote
 from halab.core.errors import HalabError, LabError
 from halab.core.paths import CHECKS
 from halab.core.timeouts import CHECK_WAITS, WAITS, seconds
+from halab.grading import runner
 from halab.grading.report import Chapter, Check, Report
 from tests import listing
 from tests.unit.classes.facts import FACTS
 
-outcome = _course.code(CHECKS / "outcome.py")
+outcome = _course.code(CHECKS / "incidents/outcome.py")
 BASIC, FURTHER = "07-fencing", "12-database"
 NAMES = ("one", "two", "three")
 HEALTHY = Status("one", True, NAMES, (), (), {"WebSite": ("one",)}, (), (), ())
@@ -122,8 +123,8 @@ def lab(monkeypatch):
     monkeypatch.setattr(outcome, "ask", lambda url, timeout: made.page)
     monkeypatch.setattr(outcome, "all_ready", lambda lab: made.ready)
     monkeypatch.setattr(outcome, "happens", made.happens)
-    monkeypatch.setattr(outcome.os, "getloadavg", lambda: (made.load, 0, 0))
-    monkeypatch.setattr(outcome.os, "cpu_count", lambda: 2)
+    monkeypatch.setattr(outcome.outages.os, "getloadavg", lambda: (made.load, 0, 0))
+    monkeypatch.setattr(outcome.outages.os, "cpu_count", lambda: 2)
     monkeypatch.setattr(outcome.settled, "views", lambda lab: None if made.at_work else {})
     monkeypatch.setattr(outcome.pacemaker, "digest", made.digest)
     monkeypatch.setattr(outcome, "crash_each", made.crash_each)
@@ -326,7 +327,7 @@ def test_each_quiet_check_exists(lab):
     assert {"02-corosync", "07-fencing/enabled"} <= set(lab.checked)
     for name in lab.checked:
         chapter, _, check = name.partition("/")
-        text = (CHECKS / f"test_{chapter.replace('-', '_')}.py").read_text()
+        text = runner._module(chapter).read_text()
         assert not check or f"def test_{check}(" in text
 
 

@@ -1,6 +1,5 @@
 """Which rule a check names when the packets of corosync do not arrive."""
 
-import sys
 from types import ModuleType
 
 import pytest
@@ -28,8 +27,7 @@ POLICY = "chain input {\n\ttype filter hook input priority filter; policy drop;\
 
 @pytest.fixture(scope="module")
 def packets() -> ModuleType:
-    listing.modules()
-    return sys.modules["packets"]
+    return listing.modules()["02-corosync"].packets
 
 
 @pytest.mark.parametrize(

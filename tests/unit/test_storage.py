@@ -7,15 +7,15 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 
+from halab._checks.ch15_storage import chapter_15 as tools
+from halab._checks.ch15_storage import drbd, sbd, shop
 from halab.core import _course
 from halab.core.errors import UsageError
-from halab.core.paths import CHECKS, NOTEBOOKS
+from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings, load
 from halab.course import _branches, chapters
 from tests.damage import PROPERTY, damaged
 
-drbd, shop, tools = (_course.code(CHECKS / f"{name}.py") for name in ("drbd", "shop", "chapter_15"))
-sbd = _course.code(CHECKS / "sbd.py")
 NAME = "15-storage"
 EVENTS, ALONE, SHOW, DUMP = (
     (Path(__file__).parent / "captured" / "trixie" / f"{name}.txt").read_text()

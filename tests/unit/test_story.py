@@ -16,8 +16,8 @@ from halab.desk.drill_timeline import describe
 from halab.drills.history import History, Sample
 from halab.lab.observations import Observation
 
-story = _course.code(CHECKS / "story.py")
-Writer = _course.code(CHECKS / "writer.py").Writer
+story = _course.code(CHECKS / "common/story.py")
+Writer = _course.code(CHECKS / "ch12_database/writer.py").Writer
 LAB = SimpleNamespace(virtual_ip="127.0.0.1")
 
 

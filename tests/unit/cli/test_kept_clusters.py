@@ -264,7 +264,7 @@ def test_chapter_08_keeps_the_incident_that_it_ends(engine, monkeypatch):
         found.append(record.Attempt(name="aarhus", seed=1, started=0))
     build(engine, "half repaired")
     monkeypatch.setattr(incident, "_run", lambda *words: ok("incident", *words))
-    _course.code(CHECKS / "chapter_08.py").begin(current(), "nantes", 3)
+    _course.code(CHECKS / "ch08_incidents/chapter_08.py").begin(current(), "nantes", 3)
     assert kept(engine) == ["mine", "half repaired"]
     ok("incident", "leave")
     assert disks(engine) == ["mine"] * 3

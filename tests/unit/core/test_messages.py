@@ -49,7 +49,7 @@ def test_a_line_of_a_command_loses_its_prefix():
 
 def test_each_command_of_incidents_that_a_message_names_becomes_a_function():
     commands = set()
-    for path in (*PACKAGE.rglob("*.py"), *CHECKS.glob("*.py")):
+    for path in (*PACKAGE.rglob("*.py"), *CHECKS.rglob("*.py")):
         commands |= set(re.findall(r"`halab incident [\w -]+`", path.read_text()))
     commands.discard("`halab incident list`")
     assert len(commands) >= 7

@@ -34,7 +34,7 @@ CLASS = [Settings(**Variant.of(f"student{k}").model_dump()) for k in range(60)]
 
 
 def chapter(number):
-    return _course.code(CHECKS / f"chapter_{number}.py")
+    return _course.code(next(CHECKS.rglob(f"chapter_{number}.py")))
 
 
 def test_there_are_enough_on_three_levels_in_all_areas():
@@ -237,7 +237,7 @@ def test_a_hand_in_that_gives_up_finds_the_repair_nowhere(opened, settings):
 
 
 class Course:
-    """Stands for checks/outcome.py, and notes what it was asked for."""
+    """Stands for checks/incidents/outcome.py, and notes what it was asked for."""
 
     def __init__(self):
         self.verdict, self.now, self.asked = (False, "the verdicts", "the cause"), "broken", []

@@ -18,7 +18,7 @@ from halab.course._incident_files import catalogue, filled
 from tests.damage import PROPERTY, damaged
 from tests.debriefings import MARKUP, STORED, WITH_MARKUP
 
-TIMELINE = _course.code(CHECKS / "incident_timeline.py")
+TIMELINE = _course.code(CHECKS / "incidents/incident_timeline.py")
 
 
 @pytest.mark.parametrize("width", [40, 80])
@@ -84,7 +84,7 @@ def test_a_damaged_debriefing_can_be_read(text):
 
 
 def test_the_specification_is_a_list_of_eleven():
-    exam = _course.code(CHECKS / "chapter_09.py")
+    exam = _course.code(CHECKS / "ch09_exam/chapter_09.py")
     spec = exam.specification(Settings())
     text = exam.formatted(spec)
     numbers = lxml.html.fromstring(text._repr_html_()).xpath("//ol/@start")

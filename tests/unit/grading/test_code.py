@@ -2,6 +2,9 @@
 
 import ast
 
+from halab._checks.ch05_apache import test_05_apache as apache
+from halab._checks.ch13_membership import test_13_membership as membership
+from halab.core.paths import CHECKS
 from halab.grading import code
 from tests.mutants import MUTANTS, affected
 
@@ -13,10 +16,22 @@ def test_the_code_of_a_mutant_includes_the_helpers_and_constants_that_it_uses() 
     assert "def configured(" in text  # from another module
 
 
+def test_the_code_of_a_check_includes_its_helpers_in_every_folder_of_checks() -> None:
+    """Otherwise a regrade would keep the verdict of a helper that has changed."""
+    text = "\n".join(code.code_of(apache.test_resource, (CHECKS,)))
+    assert "def test_resource(" in text and "def require_managed(" in text
+    assert "def require_on_every_node(" not in text  # halab's own
+
+
+def test_a_split_module_keeps_its_released_name_in_the_code_that_stored_digests_have() -> None:
+    text = "\n".join(code.code_of(membership.split, (CHECKS,)))
+    assert "either_member.fencing_problem(" in text and "survivor.fencing_problem(" not in text
+
+
 def test_comments_and_docstrings_do_not_count() -> None:
     one = ast.parse('def f():\n    """One."""\n    return 1  # why')
     other = ast.parse("def f():\n    return 1")
-    assert code._plain(one) == code._plain(other)
+    assert ast.dump(code._plain(one)) == ast.dump(code._plain(other))
 
 
 def test_the_members_of_a_set_count() -> None:

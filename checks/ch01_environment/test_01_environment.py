@@ -1,0 +1,437 @@
+"""Chapter 01: three machines on one bridge, with names, addresses and a way out."""
+
+import json
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Interface
+from socket import AF_INET
+
+import pytest
+
+from halab.access.http import listens
+from halab.core.errors import LabError
+from halab.grading.expect import hinted, require, require_on_every_node, require_soon
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.diagnosis import invisible_character
+from . import bridged
+
+#: Prints the page at an address. Every node has Python; curl may have been removed.
+FETCH = """import sys, urllib.request
+print(urllib.request.urlopen(sys.argv[1], timeout=4).read().decode())"""
+TOO_WIDE = (
+    "a NAT rule on the host also matches packets that cross the bridge, so in chapter 02 the nodes "
+    "could reject each other; match the outgoing interface\n`nft flush chain ip halab postrouting; "
+    "nft add rule ip halab postrouting oifname eth0 masquerade; conntrack -F` on the host"
+)
+
+
+@pytest.mark.check(
+    points=1,
+    hint=(
+        "on the host: `ip link add` creates the bridge, `ip link set … up` switches it on, `ip "
+        "addr del` removes an address that does not belong there"
+    ),
+    more="run the first cell below the heading The bridge again",
+    read="ip-link(8)",
+)
+def test_bridge(lab: Lab) -> None:
+    """The bridge is up with the host's address, the host's only address in this network"""
+    settings = lab.settings
+    faults = lab.network.faults([])
+    require(
+        not faults,
+        expected=f"{settings.bridge} is a bridge, and up",
+        observed=faults,
+        command=f"ip -d link show dev {settings.bridge}",
+    )
+    want = f"{settings.host_address}/{settings.subnet.prefixlen} on {settings.bridge}"
+    found = [
+        f"{address}{place}"
+        for address, place in lab.network.addresses.items()
+        if IPv4Address(address) in settings.subnet
+    ]
+    require(
+        found == [want],
+        expected=f"the host has {want}, and no other address in this network",
+        observed=found,
+        command="ip -4 addr",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    hint="a node is not defined or not started: `node.define()`, then `node.start()`",
+    more="`lab.node(NAME).start()` in a notebook, or `halab up` in the terminal of your machine",
+    read="virsh(1), define and start",
+)
+def test_running(lab: Lab) -> None:
+    """Every node runs"""
+    states = lab.each(lambda node: node.state)
+    wrong = {name: state for name, state in states.items() if state != "running"}
+    require(not wrong, expected="every node is running", observed=wrong, command="virsh list --all")
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("bridge", "running"),
+    hint=(
+        "a cable is not in the bridge or not up; it has the name of its node, and `ip link` on the "
+        "host shows where it ends"
+    ),
+    more="`ip link set NODE master $BRIDGE up` on the host, for each node listed above",
+    read="bridge(8), ip-link(8)",
+)
+def test_plugged(lab: Lab) -> None:
+    """Every node's cable is plugged into the bridge and is up"""
+    openvswitch = lab.settings.bridge_type == "openvswitch"
+    require_soon(
+        lambda: lab.network.faults(node.name for node in lab),
+        lambda faults: not faults,
+        expected=f"every node plugged into {lab.settings.bridge}",
+        command="ovs-vsctl show" if openvswitch else "bridge link",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("running",),
+    hint=(
+        "compare the observed addresses with /etc/network/interfaces on that node, which a boot "
+        "reads; `none` means that eth0 is down or has no address: look at its entry and at `auto`; "
+        "node k has the last number 9 + k"
+    ),
+    more=(
+        "`ip link set eth0 up; ip addr flush dev eth0; ifdown eth0; ifup eth0` on its console "
+        "(`halab console NODE`)"
+    ),
+    read="interfaces(5)",
+)
+def test_addresses(lab: Lab) -> None:
+    """Every node has its own address and no other address in this network, except the virtual IP"""
+    prefix = lab.settings.subnet.prefixlen
+
+    def in_this_network(address: str) -> bool:
+        return IPv4Address(address) in lab.settings.subnet and address != str(lab.virtual_ip)
+
+    def addresses(node: Node) -> list[str]:
+        seen = node.seen_addresses
+        if seen is None:
+            raise LabError(f"the addresses of {node.name} cannot be seen", fix="halab status")
+        return sorted(f"{a}{place}" for a, place in seen.items() if in_this_network(a))
+
+    def wrong() -> dict[str, list[str]]:
+        found = {node: addresses(node) for node in lab}
+        return {
+            node.name: seen
+            for node, seen in found.items()
+            if seen != [f"{node.address}/{prefix} on eth0"]
+        }
+
+    require_soon(
+        wrong,
+        lambda found: not found,
+        within="boot",
+        expected=(
+            f"each node has its own address with /{prefix} on eth0, and no other address in this "
+            "network"
+        ),
+        command="ip -4 addr",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    needs=("addresses",),
+    hint=(
+        "correct /etc/network/interfaces where observed and expected differ; an address that `ip "
+        "addr add` added is gone after a reboot"
+    ),
+    more=(
+        "/etc/network/interfaces needs `auto eth0`, and `iface eth0 inet static` with `address` "
+        "and `gateway`"
+    ),
+    read="interfaces(5)",
+)
+def test_addresses_at_boot(lab: Lab) -> None:
+    """Every node gets its address and gateway from its configuration file at boot"""
+    want = f"ADDRESS/{lab.settings.subnet.prefixlen} via {lab.settings.host_address}"
+
+    def at_boot(node: Node) -> str:
+        configured = _configured_by_networkd(node) or _configured_by_ifupdown(node)
+        return configured.replace(str(node.address), "ADDRESS")
+
+    with hinted(lambda: invisible_character(lab, "/etc/network/interfaces")):
+        require_on_every_node(
+            lab,
+            at_boot,
+            want,
+            expected=f"eth0 comes up with the node's {want}",
+            command="ifquery --list; ifquery eth0",
+        )
+
+
+def _configured_by_networkd(node: Node) -> str:
+    """The address and gateway of eth0 in systemd-networkd's files; empty if it has none of them,
+    or does not run.
+
+    Its answer also has addresses that others have set, as `foreign` (networkctl(1), --json).
+    """
+    # Without the second condition, networkctl would start systemd-networkd through D-Bus.
+    answer = node.run(
+        "systemctl -q is-enabled systemd-networkd && systemctl -q is-active systemd-networkd && "
+        "networkctl --json=short status eth0"
+    )
+    link = json.loads(answer.stdout) if answer.ok else {}
+    addresses, gateways = [], []
+    for address in link.get("Addresses", ()):
+        if address["Family"] == AF_INET and address["ConfigSource"] != "foreign":
+            addresses.append(f"{_dotted(address['Address'])}/{address['PrefixLength']}")
+    for route in link.get("Routes", ()):
+        is_default = route["Family"] == AF_INET and route["DestinationPrefixLength"] == 0
+        if is_default and route["ConfigSource"] != "foreign":
+            gateways.append(_dotted(route.get("Gateway", ())))
+    if not addresses:
+        return ""
+    return f"{' '.join(addresses)} via {' '.join(gateways) or 'no gateway'}"
+
+
+def _dotted(address: Iterable[int]) -> str:
+    return ".".join(map(str, address))
+
+
+def _configured_by_ifupdown(node: Node) -> str:
+    """The address and gateway of eth0 in /etc/network/interfaces, and whether a boot sets them."""
+    lines = node.run("ifquery eth0").stdout.splitlines()
+    options = dict(line.split(": ", 1) for line in lines if ": " in line)
+    address = options.get("address", "no address").partition("/")[0]
+    interface = f"{address}/{options.get('netmask', 'no netmask')}"
+    with suppress(ValueError):  # anything that is no address is reported as it is
+        interface = str(IPv4Interface(interface))
+    routes = re.findall(r"default via (\S+)", " ".join(options.values()))
+    gateway = options.get("gateway") or "".join(routes[:1]) or "no gateway"
+    configured = f"{interface} via {gateway}"
+    if node.run("ifquery --list | grep -qx eth0").ok:
+        return configured
+    if not node.run("ifquery --list --allow=hotplug | grep -qx eth0").ok:
+        return f"{configured}, but eth0 is not marked auto"
+    # udev brings up what is marked allow-hotplug (interfaces(5)). A container has no udev.
+    if node.run("systemctl -q is-active systemd-udevd").ok:
+        return configured
+    return f"{configured}, but eth0 is marked allow-hotplug, and this node has no udev"
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    needs=("addresses",),
+    hint="/etc/hostname is wrong, or the node was not rebooted since it was changed",
+    more="`hostnamectl hostname NAME`, with the node's name",
+    read="hostname(5)",
+)
+def test_hostnames(lab: Lab) -> None:
+    """Every node has its own hostname, now and after a reboot"""
+
+    def wrong(node: Node) -> str:
+        now, *in_file = node.check_output("uname -n; cat /etc/hostname").split()
+        if now == node.name and in_file == [node.name]:
+            return ""
+        return f"uname -n prints {now}, /etc/hostname has {' '.join(in_file) or 'nothing'}"
+
+    require_on_every_node(
+        lab,
+        wrong,
+        "",
+        expected="uname -n and /etc/hostname are the node's name",
+        command="uname -n; cat /etc/hostname",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    partial=True,
+    needs=("addresses",),
+    hint=(
+        "/etc/hosts has no line or a wrong line for a name: the address comes first, then the "
+        "name, and node k has the last number 9 + k; the file must be the same on all nodes"
+    ),
+    more=(
+        "on that node, delete each wrong line, and `echo 'ADDRESS NAME' >> /etc/hosts` for each "
+        "missing name; localhost is 127.0.0.1"
+    ),
+    read="hosts(5), getent(1)",
+)
+def test_names(lab: Lab) -> None:
+    """Every node resolves every node's name to its address, without a name server"""
+    want = {node.name: [str(node.address)] for node in lab}
+    want["localhost"] = ["127.0.0.1"]
+    lookup = (
+        "for n in %s; do echo $n $(getent -s files ahostsv4 $n | cut -d ' ' -f 1 | sort -u); done"
+        % " ".join(want)
+    )
+
+    def resolved(node: Node) -> dict[str, list[str]]:
+        lines = [line.split() for line in node.run(lookup).stdout.splitlines()]
+        return {name: addresses for name, *addresses in lines}
+
+    with hinted(lambda: invisible_character(lab, "/etc/hosts")):
+        require_on_every_node(
+            lab,
+            resolved,
+            want,
+            expected=(
+                f"the names of {len(lab.nodes)} nodes and localhost in /etc/hosts, with one "
+                "address each"
+            ),
+            command="getent -s files ahostsv4 NAME",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("names",),
+    hint="one of the two nodes does not answer: is it plugged into the bridge?",
+    more=(
+        "ping its address first: `ip neigh` shows whether its network card answers; `sysctl "
+        "net.ipv4.icmp_echo_ignore_all` must be 0"
+    ),
+    read="ping(8)",
+)
+def test_each_reaches_each(lab: Lab) -> None:
+    """Every node reaches every node by name"""
+    names = " ".join(node.name for node in lab)
+    ping = "for n in %s; do ping -q -c 1 -W 2 $n >/dev/null 2>&1 || echo $n; done" % names
+    require_on_every_node(
+        lab,
+        lambda node: node.run(ping, timeout=60).stdout.split(),
+        [],
+        expected="every name answers",
+        command="ping -c 1 NAME",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    hint="forwarding is off: `sysctl -w net.ipv4.ip_forward=1`",
+    more="the host forwards, not a node: use `%%host`, or `halab exec -- bash`",
+    read="ip-sysctl in the kernel's documentation",
+)
+def test_forwarding(lab: Lab) -> None:
+    """The host forwards packets"""
+    require(
+        lab.network.forwarding,
+        expected="net.ipv4.ip_forward is 1",
+        observed="0",
+        command="sysctl net.ipv4.ip_forward",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("addresses", "forwarding"),
+    hint=(
+        "the host does not translate what leaves through eth0: compare the rule that `nft list "
+        "ruleset` shows there with the task; or the node has no route (`ip route`)"
+    ),
+    more=(
+        "`ip route` on the node must name the host as gateway; `nft add rule ip halab postrouting "
+        "oifname eth0 masquerade` on the host"
+    ),
+    read="nft(8), NAT statements",
+)
+def test_way_out(lab: Lab) -> None:
+    """Every node reaches the outside world through NAT, and the other nodes without it"""
+    _outside_server_answers(lab, 80)
+    url = f"http://{lab.settings.outside_address}/"
+    want = f"hello {lab.settings.uplink_address}"
+    require_on_every_node(
+        lab,
+        lambda node: node.run("python3 -c %s %s", FETCH, url).stdout.strip() or "no answer",
+        want,
+        within="http",
+        expected=f"the server outside answers {want!r}",
+        command=f"curl {url}",
+    )
+    translated = bridged.translated(lab)
+    with hinted(lambda: TOO_WIDE):
+        require(
+            not translated,
+            expected="packets between the nodes keep their source address",
+            observed={name: f"its packets get {address}" for name, address in translated.items()},
+            command="nft list ruleset",
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("way_out",),
+    hint=(
+        "/etc/resolv.conf must have one line `nameserver ADDRESS`, without any other sign, with "
+        "the address of the server outside"
+    ),
+    more="`echo nameserver $OUTSIDE > /etc/resolv.conf` on that node",
+    read="resolv.conf(5)",
+)
+def test_resolver(lab: Lab) -> None:
+    """Every node resolves an outside name through its name server, within two seconds"""
+    _outside_server_answers(lab, 53)
+    want = str(lab.settings.outside_address)
+    lookup = "timeout 2 getent -s dns ahostsv4 www.example.org"
+
+    def resolved(node: Node) -> str:
+        words = node.run(lookup).stdout.split()
+        return words[0] if words else "no answer within 2 s"
+
+    with hinted(lambda: invisible_character(lab, "/etc/resolv.conf")):
+        require_on_every_node(
+            lab,
+            resolved,
+            want,
+            expected=f"a name server resolves www.example.org to {want}",
+            command=lookup,
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("addresses",),
+    hint="/etc/apt/sources.list must name the lab's repository",
+    more=(
+        "its only line is `deb [trusted=yes] http://GATEWAY/ ./`, where GATEWAY is the host's "
+        "address on the bridge"
+    ),
+    read="apt-get(8)",
+)
+def test_packages(lab: Lab) -> None:
+    """apt-get update works on every node"""
+    _server_answers("127.0.0.1", 80)  # the package server: no student can cut this connection
+    options = "-o Acquire::http::Timeout=5 -o Acquire::Retries=0 -o APT::Update::Error-Mode=any"
+    update = f"apt-get {options} update >/dev/null 2>&1 && apt-cache policy corosync | grep -q %s"
+    require_on_every_node(
+        lab,
+        lambda node: node.run(update, lab.settings.host_address).ok or "it failed",
+        True,
+        expected="apt-get update reaches the lab's repository",
+        command="apt-get update && apt-cache policy corosync",
+    )
+
+
+def _outside_server_answers(lab: Lab, port: int) -> None:
+    """Raise LabError unless the server outside answers the host on this port.
+
+    A host whose uplink is down cannot ask: that is the student's doing, and the check finds it.
+    """
+    uplink = lab.network.links.get("eth0")
+    if uplink and uplink.up:
+        _server_answers(lab.settings.outside_address, port)
+
+
+def _server_answers(address: object, port: int) -> None:
+    """Raise LabError unless the lab's own server answers: else a node's failure proves nothing."""
+    if not listens(address, port):
+        raise LabError(
+            f"the lab's server at {address}, port {port}, does not answer", fix="halab up"
+        )

@@ -1,0 +1,96 @@
+"""What chapter 02 does behind its cells."""
+
+import re
+from contextlib import suppress
+
+from halab.cluster import corosync
+from halab.core.command import Result
+from halab.core.errors import DeadlinePassed
+from halab.core.timeouts import eventually
+from halab.drills import until
+from halab.grading.expect import attempt, describe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.second_run import END_PACEMAKER
+from ..common.trouble import Trouble
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """The nodes that do not see all members."""
+    everyone = [node.number for node in lab]
+    found: dict[str, object] = {}
+    for name, seen in lab.each(lambda node: attempt(node, corosync.joined)).items():
+        if seen != everyone:
+            found[name] = f"sees members {describe(seen)}"
+    return found
+
+
+def restored(lab: Lab) -> None:
+    """Kept disks have booted, and started pacemaker. This chapter ends without it."""
+    lab.each(lambda node: node.check_output(END_PACEMAKER))
+
+
+def start_over(lab: Lab) -> None:
+    """Stop the cluster, and remove corosync's configuration and key."""
+    restored(lab)
+    clear = "systemctl stop corosync; rm -f /etc/corosync/corosync.conf /etc/corosync/authkey"
+    lab.each(lambda node: node.run(clear))
+
+
+def quorum_with(node: Node, votes: int) -> bool:
+    """Wait until the node counts so many votes, and return whether it has quorum then."""
+
+    def settled(seen: Result) -> bool:
+        # The votes and their flag change a moment before the verdict in the exit status does.
+        flagged = re.search(r"Flags:.*Quorate", seen.stdout) is not None
+        return bool(re.search(rf"Total votes: +{votes}\b", seen.stdout)) and flagged == seen.ok
+
+    return eventually(
+        lambda: node.run("corosync-quorumtool -s"),
+        settled,
+        within="membership",
+        what=f"{node.name} counts {votes} votes",
+    ).ok
+
+
+def votes_needed(node: Node) -> int | None:
+    """How many votes quorum needs."""
+    return corosync.needed(node)
+
+
+def all_members(lab: Lab) -> None:
+    """Wait until every node sees all nodes as members."""
+    for node in lab:
+        until.members(node, *(other.number for other in lab))
+
+
+def _not_encrypted(lab: Lab) -> dict[str, object]:
+    encrypts = corosync.encrypts(corosync.cmap(lab.nodes[0]))
+    return missing(lab) if encrypts else {"encryption": "off"}
+
+
+def _another_key(lab: Lab) -> None:
+    first, second = lab.nodes[:2]
+    key = corosync.key_file(second)
+    second.check_output("corosync-keygen -k %s && systemctl restart corosync", key)
+    until.members(first, *(node.number for node in lab if node is not second))
+    log = "journalctl --unit corosync --lines 20 | grep -qE 'Digest does not match|decrypt'"
+    eventually(lambda: first.run(log).ok, within="membership", what="corosync encrypts")
+
+
+def _same_key(lab: Lab) -> bool:
+    first, second = lab.nodes[:2]
+    with suppress(DeadlinePassed):  # a node that the student has just restarted needs a moment
+        eventually(lambda: not missing(lab), within=3)
+    path = corosync.key_file(first)
+    key = first.get(path)
+    broken = second.get(path) != key or bool(missing(lab))
+    if broken:
+        second.put(key, path, 0o400)
+        second.check_output("systemctl restart corosync")
+    all_members(lab)
+    return broken
+
+
+trouble = Trouble("lonely", _not_encrypted, _another_key, _same_key)

@@ -1,0 +1,56 @@
+"""What chapter 03 does behind its cells."""
+
+from halab.cluster import pacemaker
+from halab.core.errors import StudentError
+from halab.drills import until
+from halab.grading.expect import attempt, describe
+from halab.lab.lab import Lab
+
+from ..common.second_run import END_PACEMAKER
+from ..common.trouble import Trouble
+
+CIB = "/var/lib/pacemaker/cib/cib.xml"
+SHORT_ELECTION = """<crm_config><cluster_property_set id="cib-bootstrap-options">
+<nvpair id="cib-bootstrap-options-dc-deadtime" name="dc-deadtime" value="1s"/>
+</cluster_property_set></crm_config>"""
+MAINTENANCE = "crm_attribute --type crm_config --name maintenance-mode"
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """The nodes that do not see all nodes ready."""
+    everyone = tuple(node.name for node in lab)
+    found: dict[str, object] = {}
+    views = lab.each(lambda node: attempt(node, lambda one: pacemaker.status(one).ready))
+    for name, seen in views.items():
+        if isinstance(seen, StudentError):
+            found[name] = seen
+        elif seen != everyone:
+            found[name] = f"sees ready {describe(seen)}"
+    return found
+
+
+def start_over(lab: Lab) -> None:
+    """Stop pacemaker, and give it an empty configuration with a short first election."""
+    if missing(lab):
+        lab.each(lambda node: node.check_output(END_PACEMAKER))
+    else:  # it may run resources, and has to stop them
+        lab.each(lambda node: node.check_output("systemctl stop pacemaker", timeout=120))
+    empty = lab.nodes[0].check_output("cibadmin --empty")
+    write = f"rm -f /var/lib/pacemaker/cib/*; install -o hacluster -g haclient -m 600 <(cat) {CIB}"
+    cib = empty.replace("<crm_config/>", SHORT_ELECTION).encode()
+    lab.each(lambda node: node.check_output("bash -c %s", write, input=cib))
+
+
+def _begin_maintenance(lab: Lab) -> None:
+    lab.nodes[1].check_output(f"{MAINTENANCE} --update true")
+    until.idle(lab.nodes[0])
+
+
+def _end_maintenance(lab: Lab) -> bool:
+    first = lab.nodes[0]
+    forgotten = pacemaker.truth(first.run(f"{MAINTENANCE} --query --quiet").stdout.strip())
+    first.check_output(f"{MAINTENANCE} --delete")
+    return forgotten
+
+
+trouble = Trouble("forgotten", missing, _begin_maintenance, _end_maintenance)

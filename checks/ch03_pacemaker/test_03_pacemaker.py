@@ -1,0 +1,310 @@
+"""Chapter 03: pacemaker on all nodes, one DC, a valid configuration."""
+
+import pytest
+
+from halab.cluster import causes, effective, pacemaker, trial
+from halab.cluster.pacemaker import Element
+from halab.core.errors import StudentError
+from halab.grading.expect import (
+    all_equal,
+    hinted,
+    require,
+    require_on_every_node,
+    require_soon,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.diagnosis import pacemaker_error, quoting
+from ..common.facts import boot_problem, service_state
+
+#: The cluster may wait so many milliseconds before it acts (Pacemaker Explained, transition-delay).
+LONGEST_DELAY = 5000
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
+#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+RESTS_ON = {
+    "service": ("02-corosync/service",),
+    "online": ("02-corosync/members",),
+    "dc": ("02-corosync/quorum",),
+}
+
+
+def _status(node: Node) -> pacemaker.Status | None:
+    try:
+        return pacemaker.status(node)
+    except StudentError:
+        return None
+
+
+def _dc(node: Node) -> str:
+    """The name of the DC if it has quorum; otherwise what is missing."""
+    status = _status(node)
+    if status is None or status.dc is None:
+        return "no DC"
+    return status.dc if status.quorum else f"{status.dc}, without quorum"
+
+
+@pytest.mark.check(
+    points=1,
+    hint=(
+        "pacemaker was not started on that node, or it ended; it needs a running corosync: "
+        "`systemctl status corosync pacemaker` shows both"
+    ),
+    more=(
+        "`systemctl start corosync pacemaker`; `journalctl -u pacemaker -n 30` says why it ended; "
+        "if the service stays `deactivating`, it waits for a resource to stop (`crm_mon -1rf` on "
+        "another node), or up to five minutes for nodes that were restarted at the same time"
+    ),
+    read="pacemakerd(8)",
+)
+def test_service(lab: Lab) -> None:
+    """pacemaker runs as a service on every node"""
+    require_on_every_node(
+        lab,
+        lambda node: service_state(node, "pacemaker"),
+        "active",
+        within="daemon",
+        expected="the service is active",
+        command="systemctl is-active pacemaker",
+        must_answer=True,
+    )
+
+
+@pytest.mark.check(
+    points=3,
+    needs=("service",),
+    hint=(
+        "if `observed` quotes a journal, begin with that error; otherwise `crm_mon -1` shows which "
+        "node is in standby, in maintenance or offline; after a start, wait for dc-deadtime first"
+    ),
+    more=(
+        "`crm node online NAME` ends standby, and `crm node ready NAME` ends maintenance; "
+        "`crm_node --force --remove NAME` removes a node that does not exist; for a node that is "
+        "offline, read `journalctl -u corosync -u pacemaker -p err` there"
+    ),
+    read="crm_mon(8)",
+)
+def test_online(lab: Lab) -> None:
+    """Every node sees all nodes online and ready to run resources"""
+    want = tuple(node.name for node in lab)
+
+    def online(node: Node) -> tuple[str, ...]:
+        status = _status(node)
+        if status is None:
+            return ()
+        strangers = [f"{name} (no member)" for name in status.known if name not in want]
+        return (*status.ready, *strangers)
+
+    with quoting(lab, pacemaker_error):
+        require_on_every_node(
+            lab,
+            online,
+            want,
+            within="election",
+            expected=f"online, no standby, no maintenance: {', '.join(want)}",
+            command="crm_mon -1",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("online",),
+    hint=(
+        "if the DC has no quorum, see chapter 02; if there is no common DC yet: a first start "
+        "waits for dc-deadtime, then the election takes seconds, two minutes at most"
+    ),
+    more=(
+        "if `crm_mon` on one node disagrees with all others, pacemaker may hang on that node: "
+        "`systemctl restart pacemaker` there"
+    ),
+    read="crmadmin(8)",
+)
+def test_dc(lab: Lab) -> None:
+    """All nodes agree on one DC, and it has quorum"""
+    names = {node.name for node in lab}
+    with quoting(lab, pacemaker_error):
+        require_soon(
+            lambda: lab.each(_dc),
+            lambda seen: all_equal(seen) and set(seen.values()) <= names,
+            within="election",
+            expected="every node names the same DC, with quorum",
+            command="crm_mon -1 --output-as=xml",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("online",),
+    hint=(
+        "the configuration still has the errors under `observed`: if `crm` refuses a command, it "
+        "saves nothing, and its first line names the wrong option or value"
+    ),
+    more=(
+        "if fencing is on without a fence device: `crm configure property stonith-enabled=false`, "
+        "until there is one; correct a misspelt name with `crm configure edit`"
+    ),
+    read="crm_verify(8)",
+)
+def test_verified(lab: Lab, cib: Element) -> None:
+    """The configuration is valid"""
+
+    def errors(node: Node) -> list[str]:
+        """What crm_verify calls an error. It also ends with 78 for a warning, such as one about a
+        deprecated attribute that still works.
+        """
+        answer = node.run("crm_verify -L -V")
+        lines = answer.stderr.splitlines()
+        found = [line.split("error: ")[-1].strip() for line in lines if "error: " in line]
+        if answer.ok or found or any("warning: " in line for line in lines):
+            return found
+        return [f"crm_verify ended with {answer.status}"]
+
+    require_on_every_node(
+        lab, errors, [], expected="crm_verify finds no error", command="crm_verify -L -V"
+    )
+    unknown = effective.unknown_names(lab.nodes[0], cib)
+    with hinted(
+        lambda: (
+            "pacemaker ignores a name that it does not know: correct or delete it with "
+            "`crm configure edit`"
+        )
+    ):
+        require(
+            not unknown,
+            expected="pacemaker knows every cluster option and every default",
+            observed=unknown,
+            command="crm configure show type:property type:rsc_defaults",
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("online",),
+    hint=(
+        "`ignore` and `freeze` let a minority continue: then both halves of a split cluster hold "
+        "the address"
+    ),
+    more="`crm configure property no-quorum-policy=stop`",
+    read="Pacemaker Explained, cluster options",
+)
+def test_no_quorum_policy(lab: Lab, cib: Element) -> None:
+    """A partition without quorum stops its resources"""
+    node = lab.nodes[0]
+    status = pacemaker.status(node)
+    others = (*status.devices, *status.orphans)
+    running = {name: where for name, where in status.places.items() if name not in others}
+
+    def kept(cib: Element) -> list[str]:
+        return trial.kept_without_quorum(node, cib, running)
+
+    seen = kept(cib)
+    with hinted(lambda: causes.advice(cib, lambda other: not kept(other))):
+        require(
+            not seen,
+            expected="without quorum, pacemaker's scheduler stops every resource",
+            observed=f"it would not stop {', '.join(seen)}",
+            command="crm configure show; crm_simulate --live-check --run --quorum false",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("online",),
+    hint="a setting was changed, perhaps for a test, and not set back",
+    more=(
+        "`crm configure show type:property` shows the cluster's options, `crm configure show "
+        "type:node` and `crm_mon -1A` the attributes of the nodes"
+    ),
+    read="Pacemaker Explained, cluster options",
+)
+def test_unhindered(lab: Lab, cib: Element) -> None:
+    """No option keeps the cluster from managing its resources"""
+    node, names = lab.nodes[0], [node.name for node in lab]
+
+    def hindrances(cib: Element) -> list[str]:
+        found = trial.hindrances(node, cib, names)
+        delay = effective.options(node, cib).get("transition-delay", "0")
+        if pacemaker.milliseconds(delay) > LONGEST_DELAY:
+            found.append(f"the cluster waits {delay} before it does anything")
+        return found
+
+    seen = hindrances(cib)
+
+    def better(cib: Element) -> bool:
+        return seen[0] not in hindrances(cib)
+
+    with hinted(lambda: causes.advice(cib, better)):
+        require(
+            not seen,
+            expected="the cluster starts a new resource on any node, and stops a deleted one",
+            observed=seen,
+            command="crm configure show type:property type:node; crm_mon -1A",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("online",),
+    hint=(
+        "the nodes have different CIBs: compare `cibadmin --query | head -n 1`; the highest "
+        "admin_epoch, epoch and num_updates wins, not the newest date"
+    ),
+    more=(
+        "on the node whose CIB is to be dropped: `systemctl stop pacemaker && rm "
+        "/var/lib/pacemaker/cib/cib*`, then start it again"
+    ),
+    read="cibadmin(8)",
+)
+def test_same_cib(lab: Lab) -> None:
+    """Every node has the same configuration"""
+
+    def digests() -> dict[str, str]:
+        found = lab.each(pacemaker.digest)
+        saved = lab.each(lambda node: pacemaker.digest(node, saved=True))
+        return found | {f"{name}'s disk": digest for name, digest in saved.items()}
+
+    def unsaved() -> str:
+        """A hint for a node that does not save what it has."""
+        found = digests()
+        for name in [node.name for node in lab]:
+            if found[name] != found[f"{name}'s disk"]:
+                return (
+                    f"{name} does not save the configuration: `journalctl -u pacemaker | grep -i "
+                    "disk` there says why; /var/lib/pacemaker/cib belongs to hacluster:haclient"
+                )
+        return ""
+
+    with hinted(unsaved):
+        require_soon(
+            digests,
+            all_equal,
+            within="membership",
+            expected="the same configuration on every node",
+            command="cibadmin --query --scope configuration | sha256sum",
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    needs=("service",),
+    hint=(
+        "the next boot would not start pacemaker: `systemctl enable pacemaker`, or correct what "
+        "the message names"
+    ),
+    more=(
+        "`systemctl cat pacemaker` shows the unit with its drop-ins; `systemctl is-enabled "
+        "pacemaker` must print enabled"
+    ),
+    read="systemctl(1), systemd.unit(5)",
+)
+def test_starts_at_boot(lab: Lab) -> None:
+    """pacemaker starts at boot on every node"""
+    require_on_every_node(
+        lab,
+        lambda node: boot_problem(node, "pacemaker.service"),
+        "",
+        expected="the next boot starts pacemaker.service",
+        command="systemctl is-enabled pacemaker; systemctl cat pacemaker",
+    )

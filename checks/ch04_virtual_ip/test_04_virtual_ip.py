@@ -1,0 +1,349 @@
+"""Chapter 04: one address, held by one node, managed by the cluster."""
+
+import re
+
+import pytest
+
+from halab.access.addresses import Sight
+from halab.cluster import causes, effective, pacemaker, scheduler
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import (
+    hinted,
+    holder_names,
+    holders,
+    require,
+    require_on_every_node,
+    require_soon,
+    require_steady,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import agents
+from ..common.facts import require_managed, same_address, starts_at_boot
+from ..common.invariants import (  # noqa: F401
+    test_agreement,
+    test_all_ready,
+    test_no_cores,
+    test_no_failures,
+    test_no_orphans,
+    test_one_holder_each,
+)
+from ..common.recovery import require_recovery
+
+#: Unlike `crm configure primitive`, this also replaces a resource, and keeps its constraints.
+DEFINE = (
+    "echo primitive ClusterIP ocf:heartbeat:IPaddr2 params ip=$VIP cidr_netmask=24 "
+    "op monitor interval=30s | crm configure load update -"
+)
+#: What adds an address: ip-address(8) with its short forms, ifconfig(8), and keepalived.conf(5).
+ADDS_ADDRESS = (
+    r"\bip\s+(-f(amily)?\s+\S+\s+|-\S+\s+)*a(d|dd|ddr|ddress)?\s+(a|add|r|replace|c|change)\s"
+    r"|\bifconfig\s|\bvirtual_ipaddress\b"
+)
+#: The same in an interface as ifquery(8) prints it, and in a file of systemd.network(5).
+HAS_ADDRESS = r"^address:\s*|^Address\s*=\s*"
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
+#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+RESTS_ON = {
+    "resource": ("03-pacemaker/service",),
+    "holder_is_the_clusters": ("02-corosync/members",),
+    "not_at_boot": ("01-environment/running",),
+}
+
+
+@pytest.mark.check(
+    points=2,
+    hint=(
+        "compare agent, ip, watched and managed with what is expected; the agent's own error is in "
+        "brackets, where `findif` means a wrong `nic` or `cidr_netmask`"
+    ),
+    more=f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`",
+    read="ocf_heartbeat_IPaddr2(7)",
+)
+def test_resource(lab: Lab) -> None:
+    """The cluster manages the virtual IP with IPaddr2 and monitors it"""
+    want = {"agent": "ocf:heartbeat:IPaddr2", "ip": str(lab.virtual_ip)}
+    require_managed(lab, "ClusterIP", want, validate=True, define=DEFINE)
+
+
+@pytest.mark.check(
+    points=3,
+    hint=(
+        "if no node holds it, `crm_mon -1rf` says why; if several nodes hold it, `crm_mon -1` on "
+        "each of them shows whether the cluster started it there"
+    ),
+    more=(
+        "`crm_mon -1` names the node that may have it; on other nodes `ip addr del` it, with the "
+        "prefix and device that `ip -4 addr` shows"
+    ),
+    read="ip-address(8)",
+)
+def test_one_holder(lab: Lab) -> None:
+    """Exactly one node holds the virtual IP, now and a moment later, as seen from outside"""
+    command = f"ip -4 addr | grep {lab.virtual_ip}, on every node"
+
+    def one(sights: dict[str, Sight]) -> bool:
+        others = [Sight.NOT_HELD] * (len(sights) - 1)
+        return sorted(sights.values()) == [Sight.HELD, *others]
+
+    with hinted(lambda: same_address(lab)):
+        require_soon(
+            lambda: holders(lab),
+            one,
+            within="resource",
+            expected=f"one node holds {lab.virtual_ip}",
+            command=command,
+        )
+        require_steady(
+            lambda: holders(lab),
+            one,
+            expected=f"one node holds {lab.virtual_ip}, all the time",
+            command=command,
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("resource", "one_holder"),
+    hint=(
+        "a node's pacemaker does not name the real holder: compare `crm_mon -1` on that node with "
+        "the others"
+    ),
+    more=(
+        "`crm resource refresh ClusterIP` makes the cluster probe again; if crm_mon on a node "
+        "disagrees with its addresses, do not trust crm_mon"
+    ),
+    read="crm_mon(8)",
+)
+def test_holder_is_the_clusters(lab: Lab) -> None:
+    """Every node's pacemaker reports the address on the node that really holds it"""
+
+    def disagreement() -> dict[str, object]:
+        held = tuple(holder_names(lab))
+        reported = lab.each(lambda node: pacemaker.status(node).resources.get("ClusterIP", ()))
+        differing = {f"{name} says": where for name, where in reported.items() if where != held}
+        return {"held by": held, **differing} if differing else {}
+
+    require_soon(
+        disagreement,
+        lambda found: not found,
+        within="resource",
+        expected="every node names the holder",
+        command="crm_mon -1 and ip -4 addr",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("one_holder",),
+    hint=(
+        "if a card other than the holder's answers, another machine claims this address; if none "
+        "answers, look at the holder's cable and interface"
+    ),
+    more=(
+        "`arping -r -c 2 -i $BRIDGE $VIP` on the host prints the cards that answer; find their "
+        "machines with `ip neigh`"
+    ),
+    read="arping(8)",
+)
+def test_arp(lab: Lab) -> None:
+    """Exactly one machine on the bridge answers for the address: its holder"""
+
+    def cards() -> dict[str, list[str]]:
+        held = holder_names(lab)
+        return {
+            "answering": sorted(lab.arp()),
+            "the holder's": [node.mac for node in lab if node.name in held],
+        }
+
+    require_soon(
+        cards,
+        lambda seen: len(seen["answering"]) == 1 and seen["answering"] == seen["the holder's"],
+        within="resource",
+        expected="one hardware address, the holder's",
+        command=f"arping -I {lab.settings.bridge} {lab.virtual_ip}",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("one_holder",),
+    hint=(
+        "`cidr_netmask` must be the network's, and `nic` is best left out; if someone added the "
+        "address a second time by hand, `ip addr del` it"
+    ),
+    more=f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`",
+    read="ocf_heartbeat_IPaddr2(7)",
+)
+def test_well_placed(lab: Lab) -> None:
+    """The holder has the address on eth0, with the network's prefix"""
+    prefix = lab.settings.subnet.prefixlen
+
+    def place() -> str:
+        held = holder_names(lab)
+        if not held:
+            return "nowhere"
+        addresses = lab.node(held[0]).seen_addresses or {}
+        return str(addresses.get(str(lab.virtual_ip), "nowhere"))
+
+    require_soon(
+        place,
+        lambda seen: seen == f"/{prefix} on eth0",
+        within="resource",
+        expected=f"{lab.virtual_ip}/{prefix} on eth0",
+        command=f"ip -4 addr | grep {lab.virtual_ip}",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("resource",),
+    hint=(
+        "the `resource-stickiness` in force is less than 50: it is not set, or misspelt, its rule "
+        "no longer applies, or a set of defaults with a higher score replaces it"
+    ),
+    more=(
+        "`crm configure rsc_defaults resource-stickiness=100`; `crm_resource --resource ClusterIP "
+        "--meta --get-parameter resource-stickiness` prints the value in force"
+    ),
+    read="Pacemaker Explained, meta-attributes",
+)
+def test_stickiness(lab: Lab, cib: Element) -> None:
+    """A resource prefers to stay where it is"""
+    node = lab.nodes[0]
+
+    def moves(cib: Element) -> str:
+        """Where the address would go for a wish of 50; empty if it stays."""
+        alone = scheduler.unplaced(cib)
+        for primitive in alone.iter("primitive"):
+            if primitive.get("id") != "ClusterIP":  # no other resource may hold it back
+                scheduler.set_meta(primitive, {"resource-stickiness": "0"})
+        for place in lab:
+            wish = scheduler.liked(alone, "ClusterIP", place.name, 50)
+            for operation in scheduler.simulate(node, wish).operations:
+                if operation.resource == "ClusterIP" and operation.task == "start":
+                    return operation.node
+        return ""
+
+    def advice() -> str:
+        if not pacemaker.status(node).resources.get("ClusterIP"):
+            return "ClusterIP does not run, so it has no node to stay on\nlet it start first"
+        return causes.advice(cib, lambda other: not moves(other))
+
+    seen = moves(cib)
+    with hinted(advice):
+        require(
+            not seen,
+            expected="ClusterIP stays, even if a location score of 50 prefers another node",
+            observed=f"pacemaker's scheduler would move it to {seen}",
+            command="crm configure show type:rsc_defaults; crm configure show ClusterIP",
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    hint="the node itself adds the address at boot: only the cluster may add it",
+    more=(
+        "remove the address from what is named under observed; `ifquery --list` names the "
+        "interfaces that come up at boot, and `systemctl cat UNIT` shows a unit"
+    ),
+    read="interfaces(5), ifquery(8), systemd.unit(5)",
+)
+def test_not_at_boot(lab: Lab) -> None:
+    """No node adds the virtual IP by itself at boot"""
+    address = rf"(?<![\d.]){re.escape(str(lab.virtual_ip))}(?![\d.])"
+    require_on_every_node(
+        lab,
+        lambda node: starts_at_boot(node, address, f"{ADDS_ADDRESS}|({HAS_ADDRESS}){address}"),
+        [],
+        expected=f"nothing that starts at boot adds {lab.virtual_ip}",
+        command=f"grep -rF {lab.virtual_ip} /etc /usr/local /root",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("resource", "one_holder"),
+    hint=(
+        "no single setting explains this: look at `on-fail` of its monitors, at the cluster's "
+        "options and at the attributes of the nodes"
+    ),
+    more=(
+        "`crm configure show` and `crm_mon -1A` show them; if nothing starts at all, ask "
+        "`crm_verify -L -V`"
+    ),
+    read="Pacemaker Explained, operations",
+)
+def test_recovers(lab: Lab, cib: Element) -> None:
+    """If the address is lost, the cluster restores it, according to pacemaker's scheduler"""
+    _require_one_instance(lab, cib)
+    require_recovery(lab, cib, "ClusterIP")
+    _require_clean_stop(lab, cib)
+
+
+def _require_one_instance(lab: Lab, cib: Element) -> None:
+    """The cluster would start the address only once, whatever holds a second one back today."""
+    node = lab.nodes[0]
+    known = effective.resources(node, cib, node.name)
+    names = [name for name, one in known.items() if one.params.get("ip") == str(lab.virtual_ip)]
+    fresh = scheduler.simulate(node, scheduler.all_restarted(scheduler.unplaced(cib)))
+    starts = [op.resource for op in fresh.operations if op.task == "start" and op.resource in names]
+    with hinted(lambda: same_address(lab)):
+        require(
+            len(starts) <= 1,
+            expected=f"the cluster starts {lab.virtual_ip} only once, also after a failover",
+            observed=f"it can start {len(starts)} instances: {', '.join(sorted(starts))}",
+            command="crm configure show",
+        )
+
+
+def _require_clean_stop(lab: Lab, cib: Element) -> None:
+    """The agent's stop removes the address. Otherwise the next failover leaves two holders."""
+
+    def left(node: Node) -> list[str]:
+        parameters = effective.resources(node, cib, node.name)["ClusterIP"].params
+        return [f"it stays on {device}" for device in agents.left_after_stop(node, parameters)]
+
+    hint = (
+        "the agent reports a stop but leaves the address, so a failover would give it two holders\n"
+        f"if ClusterIP has lvs_support: `rm /run/resource-agents/{lab.virtual_ip}` on that node; "
+        "otherwise compare its IPaddr2 with that of another node"
+    )
+    with hinted(lambda: hint):
+        require_on_every_node(
+            lab,
+            left,
+            [],
+            within="now",
+            expected="after a trial start and stop of ClusterIP, the address is gone",
+            command="crm configure show ClusterIP",
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("resource",),
+    hint=(
+        "the constraint under `observed` still ties the address to a node; `crm resource clear` "
+        "removes only one that `crm resource move` created"
+    ),
+    more=(
+        "`crm configure delete NAME` removes a constraint that you wrote; `crm resource clear "
+        "ClusterIP` removes one that `crm resource move` created"
+    ),
+    read="crm_resource(8), --clear",
+)
+def test_no_leftovers(lab: Lab, cib: Element) -> None:
+    """No constraint ties the address to a node"""
+    ties = effective.locations(lab.nodes[0], cib, "ClusterIP")
+    # In a group, Apache's preferences count for the address too. Chapter 05 judges them.
+    apaches = [one["id"] for one in pacemaker.constraints(cib) if one.get("rsc") == "WebSite"]
+    ties = [name for name in ties if name not in apaches]
+    require(
+        not ties,
+        expected="no location constraint on ClusterIP",
+        observed=ties,
+        command="crm configure show type:location",
+    )

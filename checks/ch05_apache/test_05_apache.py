@@ -1,0 +1,428 @@
+"""Chapter 05: Apache where the address is, after the address, managed by the cluster alone."""
+
+import copy
+import re
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+
+import pytest
+
+from halab.access.http import ask
+from halab.cluster import causes, effective, pacemaker, scheduler, trial
+from halab.cluster.errors import Unobserved
+from halab.cluster.pacemaker import Element
+from halab.core import _course
+from halab.grading.expect import (
+    describe,
+    hinted,
+    holder_names,
+    require,
+    require_on_every_node,
+    require_soon,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import apache_trial
+from ..common.facts import STARTS_APACHE, require_managed, service_state, starts_at_boot
+from ..common.invariants import (  # noqa: F401
+    test_agreement,
+    test_all_ready,
+    test_no_cores,
+    test_no_failures,
+    test_no_orphans,
+    test_one_holder_each,
+    test_runs_with_the_address,
+)
+from ..common.recovery import failure_of, require_recovery
+
+#: Unlike `crm configure primitive`, this also replaces a resource, and keeps its constraints.
+DEFINE = (
+    "echo primitive WebSite ocf:heartbeat:apache params configfile=/etc/apache2/apache2.conf "
+    "statusurl=http://127.0.0.1/server-status op monitor interval=1min "
+    "| crm configure load update -"
+)
+#: The agents with which the cluster lets systemd run Apache.
+THROUGH_SYSTEMD = re.compile(r"(systemd|service|lsb):apache2(\.service)?")
+#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+READ_ONLY = True
+#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+RESTS_ON = {
+    "resource": ("03-pacemaker/service",),
+    "systemd_lets_go": ("01-environment/running",),
+    "tidy": ("02-corosync/members", "04-virtual-ip/no_orphans"),
+}
+
+
+@pytest.mark.check(
+    points=2,
+    hint=(
+        "compare watched and managed with what is expected; if only managed is wrong, `crm_mon "
+        "-1rf` shows whether a stop failed: then correct its `timeout`, and run `crm resource "
+        "cleanup`"
+    ),
+    more=f"`{DEFINE}` replaces the definition",
+    read="ocf_heartbeat_apache(7)",
+)
+def test_resource(lab: Lab) -> None:
+    """The cluster manages Apache and monitors it"""
+    require_managed(lab, "WebSite", {"agent": "ocf:heartbeat:apache"}, define=DEFINE)
+
+
+@pytest.mark.check(
+    points=2,
+    hint=(
+        "every node needs Apache, but only the cluster may start it: `observed` says what is wrong "
+        "on which node"
+    ),
+    more=(
+        "on that node, `systemctl disable --now UNIT` for each unit under `observed`, such as "
+        "apache2, or remove the line from the script; `systemctl list-dependencies --reverse "
+        "apache2` names other units that want it; if Apache is missing, `apt-get install apache2` "
+        "first"
+    ),
+    read="systemctl(1)",
+)
+def test_systemd_lets_go(lab: Lab) -> None:
+    """systemd does not start Apache on any node"""
+
+    def wrong(node: Node) -> list[str]:
+        """What starts Apache besides the cluster."""
+        found = [f"{name} starts it at boot" for name in starts_at_boot(node, STARTS_APACHE)]
+        state = service_state(node, "apache2")
+        if state not in ("inactive", "failed") and not _runs_the_unit(node):
+            found.append(f"it is {state} in systemd")
+        if not node.run("command -v apache2").ok:
+            found.append("it is not installed")
+        return found
+
+    require_on_every_node(
+        lab,
+        wrong,
+        [],
+        expected="nothing but the cluster starts Apache",
+        command="systemctl status apache2; systemctl list-dependencies --reverse apache2",
+    )
+
+
+def _runs_the_unit(node: Node) -> bool:
+    """Has the cluster itself asked systemd to run Apache on this node?"""
+    with suppress(Unobserved):
+        active = pacemaker.status(node).resources
+        for name, resource in effective.resources(node, pacemaker.cib(node), node.name).items():
+            if THROUGH_SYSTEMD.fullmatch(resource.agent) and node.name in active.get(name, ()):
+                return True
+    return False
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("runs_with_the_address",),
+    hint=(
+        "if the page names another node, look at index.html on the holder; if there is no page, "
+        "`curl -i http://$VIP/` on the host shows what a client gets"
+    ),
+    more=(
+        "try `curl http://127.0.0.1/` on the holder: if only that works, look at Listen in "
+        "/etc/apache2/ports.conf"
+    ),
+    read="curl(1)",
+)
+def test_page(lab: Lab) -> None:
+    """The page at the virtual IP comes from the holder, which names itself"""
+
+    def view() -> dict[str, object]:
+        return {
+            "the page names": ask(f"http://{lab.virtual_ip}/", 2),
+            "the address is on": holder_names(lab),
+        }
+
+    require_soon(
+        view,
+        lambda seen: [seen["the page names"]] == seen["the address is on"],
+        within="http",
+        expected="the holder's page",
+        command=f"curl http://{lab.virtual_ip}/",
+    )
+
+
+# Not imported by name: a check's place in this module is its place in the report.
+test_pages_differ = apache_trial.test_pages_differ
+test_every_node_could_serve = apache_trial.test_every_node_could_serve
+
+
+#: The nodes of the address and of Apache; None: it does not run.
+Placement = tuple[str | None, str | None]
+ANYWHERE = "any node"
+
+
+@dataclass(frozen=True)
+class WhatIf:
+    """A change of the configuration, and where pacemaker must run the address and Apache then."""
+
+    case: str
+    change: Callable[[Element], Element]
+    want: Placement
+
+
+def _what_ifs(names: list[str], holder: str | None) -> list[WhatIf]:
+    """The cases. `holder` has the address now: it stays there unless Apache draws it away."""
+
+    def only(resource: str, name: str) -> Callable[[Element], Element]:
+        return lambda cib: scheduler.only_on(cib, resource, name)
+
+    def stopped(resource: str) -> Callable[[Element], Element]:
+        return lambda cib: scheduler.stopped(cib, resource)
+
+    first, second = names[:2]
+    spare = next(name for name in names if name != holder)
+    return [
+        *(
+            WhatIf(f"if ClusterIP may run on {name} only", only("ClusterIP", name), (name, name))
+            for name in names
+        ),
+        WhatIf(
+            f"if ClusterIP may run on {first} only, and WebSite on {second} only",
+            lambda cib: only("WebSite", second)(only("ClusterIP", first)(cib)),
+            (first, None),
+        ),
+        WhatIf("if ClusterIP is stopped", stopped("ClusterIP"), (None, None)),
+        WhatIf("if WebSite is stopped", stopped("WebSite"), (ANYWHERE, None)),
+        WhatIf(f"if WebSite may run on {spare} only", only("WebSite", spare), (spare, spare)),
+    ]
+
+
+def _told(what_if: WhatIf, placement: Placement) -> str:
+    """Say where both resources would run: "if ClusterIP is stopped: ClusterIP nowhere, …"."""
+    address, apache = (f"on {node}" if node else "nowhere" for node in placement)
+    return f"{what_if.case}: ClusterIP {address}, WebSite {apache}"
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("all_ready", "no_failures", "resource"),
+    hint=(
+        "the colocation is missing or wrong: WebSite comes first, the score is INFINITY, and no "
+        "other colocation may contradict it"
+    ),
+    more=(
+        "first delete a wrong one with `crm configure delete ID`; then `crm configure colocation "
+        "website-with-ip INFINITY: WebSite ClusterIP`"
+    ),
+    read="Pacemaker Explained, colocation",
+)
+def test_colocation(lab: Lab, cib: Element) -> None:
+    """Apache must run where the address is, according to pacemaker's scheduler"""
+    status = pacemaker.status(lab.nodes[0])
+    now = status.places
+    if not status.quorum:
+        raise Unobserved("the cluster may start resources", "no quorum")
+    if "ClusterIP" not in now:
+        raise Unobserved("the address of chapter 04", "no resource ClusterIP")
+
+    def placed(what_if: WhatIf, cib: Element) -> Placement:
+        changed = what_if.change(scheduler.unplaced(cib))
+        after = scheduler.simulate(lab.nodes[0], changed).after(now)
+        address, apache = after.get("ClusterIP"), after.get("WebSite")
+        return (ANYWHERE if address and what_if.want[0] == ANYWHERE else address), apache
+
+    what_ifs = _what_ifs([node.name for node in lab], now.get("ClusterIP"))
+    with ThreadPoolExecutor() as pool:
+        placements = list(pool.map(lambda what_if: placed(what_if, cib), what_ifs))
+    wrong = []
+    for what_if, placement in zip(what_ifs, placements, strict=True):
+        if placement != what_if.want:
+            wrong.append((what_if, placement))
+
+    def better(cib: Element) -> bool:
+        return all(placed(what_if, cib) == what_if.want for what_if, _ in wrong)
+
+    with hinted(lambda: causes.advice(cib, better)):
+        require(
+            not wrong,
+            expected=(
+                "Apache on the node of the address and nowhere else; the address runs without "
+                "Apache too"
+            ),
+            observed=_told(*wrong[0]) if wrong else "",
+            command="crm configure show type:colocation",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("all_ready", "no_failures", "resource", "runs_with_the_address"),
+    hint=(
+        "the order is missing or wrong: the address comes first and the kind is Mandatory; see "
+        "`crm configure show type:order`"
+    ),
+    more=(
+        "first delete a wrong one with `crm configure delete ID`; then `crm configure order "
+        "apache-after-ip Mandatory: ClusterIP WebSite`"
+    ),
+    read="Pacemaker Explained, ordering",
+)
+def test_order(lab: Lab, cib: Element) -> None:
+    """When the address fails, Apache stops before it and starts after it"""
+    failure = failure_of(lab, cib, "ClusterIP")
+    steps = [
+        ("WebSite", "stop"),
+        ("ClusterIP", "stop"),
+        ("ClusterIP", "start"),
+        ("WebSite", "start"),
+    ]
+
+    def recovery(cib: Element) -> scheduler.Transition:
+        return scheduler.simulate(lab.nodes[0], cib, *failure)
+
+    seen = recovery(cib)
+    complete = len(seen.operations) >= len(steps)
+    with hinted(lambda: causes.advice(cib, lambda other: recovery(other).in_order(*steps))):
+        require(
+            seen.in_order(*steps),
+            expected=f"one after the other: {', '.join(f'{task} {name}' for name, task in steps)}",
+            observed=f"{seen}, in another order" if complete else str(seen),
+            command=(
+                "crm configure show type:order; crm_simulate --live-check --run "
+                f"{' '.join(failure)}"
+            ),
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("resource", "runs_with_the_address"),
+    hint=(
+        "no single setting explains this: look at `on-fail` of its monitors, at the cluster's "
+        "options and at the attributes of the nodes"
+    ),
+    more=(
+        "`crm configure show` and `crm_mon -1A` show them; if nothing starts at all, ask "
+        "`crm_verify -L -V`"
+    ),
+    read="Pacemaker Explained, operations",
+)
+def test_recovers(lab: Lab, cib: Element) -> None:
+    """If Apache fails, the cluster starts it again, according to pacemaker's scheduler"""
+    require_recovery(lab, cib, "WebSite")
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("resource",),
+    hint=(
+        "set the default timeout of all operations, not that of one operation; a number without a "
+        "unit means seconds"
+    ),
+    more="`crm configure show type:op_defaults`; `crm configure op_defaults timeout=240s`",
+    read="Pacemaker Explained, operations",
+)
+def test_operation_defaults(lab: Lab) -> None:
+    """By default an operation may take at least 240 seconds, and at most one hour"""
+
+    def timeout(node: Node) -> bool | str:
+        plain = effective.resources(node, pacemaker.cib(node), node.name)[effective.PLAIN]
+        timeouts = [plain.timeout, *(monitor.timeout for monitor in plain.monitors)]
+        wrong = [one for one in timeouts if not 240_000 <= one <= 3_600_000]
+        return f"{wrong[0] / 1000:g} s" if wrong else True
+
+    require_on_every_node(
+        lab,
+        timeout,
+        True,
+        expected="op_defaults timeout of 240 s or more, one hour at most",
+        command="crm configure show type:op_defaults",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("resource",),
+    hint="the constraint under `observed` decides where Apache runs",
+    more="`crm configure delete ID` removes it",
+    read="crm_resource(8), --clear",
+)
+def test_no_leftovers(lab: Lab, cib: Element) -> None:
+    """No constraint ties Apache to a node, such as those that `move` and `ban` leave behind"""
+    constraints = {one["id"]: one for one in pacemaker.constraints(cib)}
+    from_cli = [name for name in constraints if name.startswith("cli-")]
+    own = [one for one in effective.locations(lab.nodes[0], cib, "WebSite") if one not in from_cli]
+    ties = [name for name in own if _outweigh_stickiness(lab, cib, [name])]
+    if not ties and len(own) > 1 and _outweigh_stickiness(lab, cib, own):
+        ties = own
+
+    def origin() -> str:
+        remedy = f"`crm configure delete {' '.join(from_cli + ties)}`"
+        if ties:
+            return f"{describe(ties)} would move Apache despite its stickiness\n{remedy}"
+        resources = sorted({constraints[name].get("rsc", "WebSite") for name in from_cli})
+        return (
+            f"`move` or `ban` left {describe(from_cli)}; it is no failure, so `crm resource "
+            "cleanup` does not remove it\n"
+        ) + " and ".join(f"`crm resource clear {name}`" for name in resources)
+
+    with hinted(origin):
+        require(
+            not from_cli and not ties,
+            expected="no cli-prefer or cli-ban, and no location that outweighs Apache's stickiness",
+            observed=sorted(from_cli + ties),
+            command="crm configure show type:location",
+        )
+
+
+def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
+    """Would these location constraints take Apache away from some node where it runs?"""
+    node = lab.nodes[0]
+    free = scheduler.managed(scheduler.unplaced(cib))
+    for option, value in trial.FREE.items():
+        scheduler.set_option(free, option, value)
+    for place in lab:
+        moved = scheduler.carried_out(node, scheduler.only_on(free, "WebSite", place.name))
+        tied = scheduler.unplaced(moved)
+        for location in cib.iter("rsc_location"):
+            if location.get("id") in locations:
+                next(tied.iter("constraints")).append(copy.deepcopy(location))
+        if ("WebSite", "stop", place.name) in scheduler.simulate(node, tied).operations:
+            return True
+    return False
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("resource",),
+    hint=(
+        "ClusterIP or WebSite failed or was stopped, or a resource is left from your own tests: "
+        "`crm_mon -1rf` shows which; if it says `not installed`, check that the file in "
+        "`configfile` exists"
+    ),
+    more=(
+        "`crm resource cleanup` or `crm resource start NAME`; for a leftover `crm --wait resource "
+        "stop NAME`, `crm configure delete NAME`"
+    ),
+    read="crm_resource(8), --cleanup",
+)
+def test_tidy(lab: Lab) -> None:
+    """ClusterIP and WebSite run, and the cluster has no other resources except fence devices"""
+    later = {name for record in _course.records().values() for name in record.resources}
+    later -= {"ClusterIP", "WebSite"}  # what remains belongs to other chapters
+
+    def resources(node: Node) -> dict[str, str]:
+        status = pacemaker.status(node)
+        failed_starts = [failure for failure in status.failures if "_start_" in failure]
+        stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
+        return {
+            name: "runs" if where else stopped
+            for name, where in status.resources.items()
+            if name not in status.devices and name not in later
+        }
+
+    require_on_every_node(
+        lab,
+        resources,
+        {"ClusterIP": "runs", "WebSite": "runs"},
+        within="resource",
+        expected="ClusterIP and WebSite, running",
+        command="crm_mon -1r",
+    )

@@ -1,0 +1,99 @@
+"""What chapter 06 does behind its cells."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from halab.cluster import corosync, effective, pacemaker, scheduler
+from halab.core.errors import MachineLacks
+from halab.core.timeouts import eventually
+from halab.drills import faults, until
+from halab.drills.probe import Probe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import web_site
+from ..common.second_run import serving
+from ..common.trouble import Trouble
+from . import token_timeout
+from .ledger import Ledger
+from .token_timeout import trade
+
+__all__ = [
+    "Ledger",
+    "bad_network",
+    "heir",
+    "missing",
+    "power_cut_except",
+    "serving",
+    "start_over",
+    "trade",
+    "trouble",
+]
+
+#: A directive of a module that Debian's Apache does not load by default.
+FILE, LINE = "/etc/apache2/conf-enabled/frames.conf", "Header set X-Frame-Options DENY\n"
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """The migration threshold, unless there is one."""
+    limit = effective.meta(lab.nodes[0], "WebSite", "migration-threshold")
+    return {} if limit else {"migration-threshold": limit}
+
+
+def start_over(lab: Lab) -> None:
+    """Set the token of chapter 02, and make the cluster healthy."""
+    lab.each(lambda node: node.run("rm -f %s", FILE))
+    token_timeout.set_token(lab, lab.settings.token)
+    faults.heal(lab)
+
+
+def heir(lab: Lab, lost: Node) -> Node:
+    """The node that would serve after the loss of this one, as pacemaker's scheduler says."""
+    first = lab.nodes[0]
+    plan = scheduler.simulate(first, pacemaker.cib(first), "--node-down", lost.name)
+    return lab.node(plan.after({})["WebSite"] or "")
+
+
+@contextmanager
+def power_cut_except(survivor: Node) -> Iterator[None]:
+    """Cut the power of all other nodes. At the end of the block, they boot at the same time."""
+    others = tuple(node for node in survivor.lab if node is not survivor)
+    with ExitStack() as dead:
+        for node in others:
+            dead.enter_context(faults.power_cut(node))
+        yield
+        survivor.lab.each(Node.start, others)
+
+
+def bad_network(lab: Lab, loss: int, delay: int) -> None:
+    """Let a spare node lose `loss` % of its packets, and delay the rest by `delay` ms, for 5 s."""
+    first = lab.nodes[0]
+    spare = next(node for node in lab if node.name != until.held(lab))
+    joins = token_timeout.joins(corosync.cmap(first))
+    try:
+        with Probe(lab, after=0) as probe, faults.disturbed(spare, loss=loss, delay=delay):
+            until.served(probe)
+            first.check_output("sleep 5")
+    except MachineLacks:
+        print("this machine's kernel has no netem: not tried")
+        return
+    stayed = token_timeout.joins(corosync.cmap(first)) == joins
+    print("every node stayed a member" if stayed else "a node lost its membership")
+
+
+def _syntax_error(lab: Lab) -> None:
+    holder = lab.node(until.held(lab))
+    lab.each(lambda node: node.put(LINE, FILE))
+    holder.check_output("killall --wait apache2; crm_resource --refresh --resource WebSite")
+    eventually(lambda: pacemaker.status(holder).failures, within="resource", what="the fault shows")
+    until.idle(holder)
+
+
+def _valid_syntax(lab: Lab) -> bool:
+    remove = "! apache2ctl configtest && rm %s"
+    broken = any(lab.each(lambda node: node.run(remove, FILE).ok).values())
+    faults.heal(lab)
+    return broken
+
+
+trouble = Trouble("restart", web_site.missing, _syntax_error, _valid_syntax)

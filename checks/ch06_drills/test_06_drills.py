@@ -1,0 +1,526 @@
+"""Chapter 06: what the cluster does when something breaks, found out by breaking it."""
+
+import os
+import time
+
+import pytest
+
+from halab.cluster import corosync, effective, pacemaker, scheduler
+from halab.cluster.pacemaker import Element
+from halab.core import _steps
+from halab.core.process import Process
+from halab.core.timeouts import full_waits
+from halab.drills import until
+from halab.grading.expect import describe, require, require_on_every_node
+from halab.lab import predictions
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from halab.lab.predictions import Registered
+
+from ..common.facts import watched
+from ..common.invariants import (  # noqa: F401
+    test_agreement,
+    test_all_ready,
+    test_no_cores,
+    test_no_failures,
+    test_no_orphans,
+    test_one_holder_each,
+    test_runs_with_the_address,
+)
+from . import injected, ledger, token_timeout
+from .injected import Cut, Injected, Move
+
+#: The checks that must have passed before a check injects a fault: the cluster is healthy.
+HEALTHY = (
+    "agreement",
+    "all_ready",
+    "no_failures",
+    "no_orphans",
+    "one_holder_each",
+    "runs_with_the_address",
+)
+
+# The limits that the chapter publishes, in seconds.
+#: How much longer than token + consensus + start of the resources a gap may be.
+SLACK = 3.0
+#: The longest gap at a power cut.
+CEILING = 9.0
+#: A pause of corosync that must not cost a node its membership.
+PAUSE = 1.5
+#: The least and the most that token + consensus may be.
+SHORTEST, LONGEST = 3.0, 6.0
+#: The longest interval and the longest timeout of a monitor, in ms.
+INTERVAL, TIMEOUT = 10_000, 60_000
+#: On a slow machine, the longest timeout is this times its slowness, if that is more. With
+#: emulation, that is above the exercise's 100 s, and below the 240 s of a monitor without one.
+SLOW_TIMEOUT = 30_000
+#: The longest failure-timeout.
+DAY = 86400.0
+#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+RESTS_ON = {"watched": ("03-pacemaker/service",), "token": ("02-corosync/service",)}
+
+#: The chapter's drills, by their names in the ledger.
+DRILLS = (
+    "move",
+    "standby",
+    "service killed",
+    "address removed",
+    "power cut",
+    "corosync killed",
+    "corosync paused",
+    "partition 2:1",
+    "quorum lost",
+    "double failure",
+    "killed again",
+)
+
+
+def _slowness(lab: Lab) -> float:
+    """The factor for published limits on a machine that is declared slow (HALAB_TIMEOUT_SCALE)."""
+    return max(lab.settings.timeout_scale, 1.0)
+
+
+def _limit(lab: Lab, cut: Injected) -> float:
+    """The longest gap allowed for this power cut.
+
+    The ceiling is for a machine of ordinary speed. On a slow one the starts alone may take as long.
+    """
+    slowness = _slowness(lab)
+    limit = cut.detection + cut.start + SLACK * slowness
+    return min(limit, CEILING) if slowness == 1 else limit
+
+
+def _longest_timeout(lab: Lab) -> int:
+    """The longest timeout allowed for a monitor, in ms."""
+    return max(TIMEOUT, round(SLOW_TIMEOUT * _slowness(lab)))
+
+
+def _monitor_interval(lab: Lab, cib: Element) -> int:
+    """The interval of Apache's most frequent monitor, in ms."""
+    node = lab.nodes[0]
+    return effective.resources(node, cib, node.name)["WebSite"].monitors[0].interval
+
+
+def _gap(lab: Lab, gap: float) -> str:
+    if gap > (injected.LOST_AFTER - 5) * _slowness(lab):
+        return "no page in time"
+    return f"no page for {gap:.1f} s"
+
+
+@pytest.fixture(scope="module")
+def cuts(lab: Lab) -> list[Cut]:
+    """A power cut of every node, and every node serves once."""
+    return injected.power_cuts(lab)
+
+
+@pytest.fixture(scope="module")
+def moves(lab: Lab, cuts: list[Cut]) -> list[Move]:
+    """The service on every node after its power cut; none if a node did not come back."""
+    return [] if any(cut.absent for cut in cuts) else injected.moves(lab)
+
+
+@pytest.fixture(scope="module")
+def killed(lab: Lab) -> Injected:
+    """Apache killed once, for all checks that need it."""
+    return injected.apache_killed(lab)
+
+
+@pytest.mark.check(
+    points=1,
+    hint=(
+        "a monitor is missing, runs too rarely, or has too long a timeout: `crm configure show "
+        "WebSite ClusterIP` shows both monitors; a number without a unit means seconds"
+    ),
+    more=(
+        "`crm configure set WebSite.monitor.interval 5s`; set `timeout` in the same way, and both "
+        "for ClusterIP"
+    ),
+    read="Pacemaker Explained, resource operations",
+)
+def test_watched(lab: Lab) -> None:
+    """Both resources have a monitor every 10 s or more often, with a timeout of 1 min at most"""
+    timeout = _longest_timeout(lab)
+
+    def wrong(node: Node) -> dict[str, object]:
+        known = effective.resources(node, pacemaker.cib(node), node.name)
+        found: dict[str, object] = {}
+        for name in ("ClusterIP", "WebSite"):
+            seen = watched(known[name], INTERVAL, timeout) if name in known else "no such resource"
+            if seen is not True:
+                found[name] = seen
+        return found
+
+    require_on_every_node(
+        lab,
+        wrong,
+        {},
+        expected=(
+            f"a monitor every {INTERVAL / 1000:g} s or more often, with a timeout of "
+            f"{timeout / 1000:g} s at most"
+        ),
+        command="crm configure show WebSite ClusterIP",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=(*HEALTHY, "watched"),
+    hint=(
+        "Apache was not restarted in time: the monitor's `on-fail` says what a failure leads to, "
+        "and the resource must be managed"
+    ),
+    more=(
+        "take `on-fail` out of `op monitor` of WebSite, or set `on-fail=restart`; then kill Apache "
+        "yourself and watch `crm_mon`"
+    ),
+    read="Pacemaker Explained, resource operations",
+)
+def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
+    """After Apache is killed, the page is back within the monitor's interval, its start and 3 s"""
+    interval = _monitor_interval(lab, cib) / 1000
+    slack = SLACK * _slowness(lab)
+    require(
+        killed.gap <= interval + killed.start + slack,
+        expected=f"a page again within {interval:g} s (monitor) + the start + {slack:g} s",
+        observed=_gap(lab, killed.gap),
+        command="kill -KILL $(pidof apache2); crm_mon -1rf",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=(*HEALTHY, "watched"),
+    hint=(
+        "a default is missing, misspelt or too short: `migration-threshold` says after how many "
+        "failures a resource moves, and `failure-timeout` when pacemaker forgets them"
+    ),
+    more=(
+        "`crm configure rsc_defaults migration-threshold=2 failure-timeout=10min`; the resource's "
+        "own value overrides the default: `crm resource meta WebSite show migration-threshold`"
+    ),
+    read="Pacemaker Explained, meta-attributes",
+)
+def test_threshold(lab: Lab, cib: Element) -> None:
+    """Pacemaker's scheduler restarts Apache in place after one failure and moves it after two"""
+    home = until.held(lab)
+    history = scheduler.without_failures(cib)
+    failure = f"WebSite_monitor_{_monitor_interval(lab, cib)}@{home}=7"  # 7: OCF_NOT_RUNNING
+
+    def after(failures: int) -> str:
+        injections = ["--op-inject", failure] * failures
+        transition = scheduler.simulate(lab.nodes[0], history, *injections)
+        if not transition.operations:
+            return "left as it is"
+        where = transition.after({"WebSite": home})["WebSite"]
+        if not where:
+            return "stopped"
+        return "restarted in place" if where == home else "moved to another node"
+
+    want = {"after one failure": "restarted in place", "after two": "moved to another node"}
+    seen = {"after one failure": after(1), "after two": after(2)}
+    require(
+        seen == want,
+        expected=describe(want),
+        observed=seen,
+        command=f"crm_simulate --live-check --simulate --op-inject {failure}",
+    )
+    value = effective.meta(lab.nodes[0], "WebSite", "failure-timeout")
+    forgotten = pacemaker.milliseconds(value) / 1000
+    longest = max(effective.timeouts(lab.nodes[0], cib).values()) / 1000
+    require(
+        longest < forgotten <= DAY,
+        expected=(
+            f"a failure-timeout above {longest:g} s, the longest timeout of an operation, and of "
+            "one day at most"
+        ),
+        observed=f"{forgotten:g} s" if forgotten else "none",
+        command="crm configure show type:rsc_defaults type:op_defaults",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    hint=(
+        "token + consensus is too short or too long: `corosync-cmapctl | grep "
+        "runtime.config.totem` shows both, in milliseconds"
+    ),
+    more=(
+        "set `token` on every node, then `corosync-cfgtool -R`; with three nodes the sum is "
+        "2.2 times (token + 650 ms): `token: 1000` gives 3.63 s"
+    ),
+    read="corosync.conf(5), token and token_coefficient",
+)
+def test_token(lab: Lab) -> None:
+    """Token and consensus are long enough to forgive a short pause, and no longer than needed"""
+    low, high = SHORTEST * _slowness(lab), LONGEST * _slowness(lab)
+
+    def wrong(node: Node) -> str:
+        total = sum(corosync.timeouts(corosync.cmap(node))) / 1000
+        return "" if low <= total <= high else f"{total:.2f} s"
+
+    require_on_every_node(
+        lab,
+        wrong,
+        "",
+        expected=f"token + consensus in force between {low:g} and {high:g} s",
+        command="corosync-cmapctl | grep runtime.config.totem",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=HEALTHY,
+    hint=(
+        "the token is too short: the chapter's curve shows that half of token + consensus is "
+        "forgiven"
+    ),
+    more="set a longer token; `corosync-cfgtool -R` puts it in force on all nodes",
+    read="corosync.conf(5), token and consensus",
+)
+def test_pause_forgiven(lab: Lab) -> None:
+    """corosync pauses for a second and a half on one node, and the node stays a member"""
+    holder = until.held(lab)
+    spare = next(node for node in reversed(lab.nodes) if node.name != holder)
+    pause = PAUSE * _slowness(lab)
+    _steps.say(f"pausing corosync on {spare.name} for {pause:g} s")
+    with full_waits():
+        forgiven = token_timeout.forgiven(spare, pause)
+        until.all_ready(lab)
+        until.idle(lab.nodes[0])
+    require(
+        forgiven,
+        expected=f"a member that is silent for {pause:g} s stays a member",
+        observed="it left the membership and joined again",
+        command="grep 'Members left' /var/log/corosync/corosync.log",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=HEALTHY,
+    hint=(
+        "a gap is token + consensus and the starts, and a busy computer stretches it; if no other "
+        "node ever serves the page, look at the constraints and at failed starts"
+    ),
+    more=(
+        "`crm_simulate --live-check --simulate --node-down NODE` shows what would start where; "
+        "`crm configure show type:location`"
+    ),
+    read="corosync.conf(5), token and consensus",
+)
+def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
+    """After a power cut on the serving node, the page is back in time"""
+    measured = [cut.measured for cut in cuts]
+    measured.sort(key=lambda one: one.gap - _limit(lab, one))
+    # Every node is cut once. A single late page may be due to a busy machine or to a single node.
+    median = measured[(len(measured) - 1) // 2]
+    slowness = _slowness(lab)
+    slack = f"{SLACK * slowness:g} s"
+    ceiling = f", {CEILING:g} s at most" if slowness == 1 else ""
+    require(
+        median.gap <= _limit(lab, median),
+        expected=(
+            f"a page from another node within token + consensus + the starts + {slack}{ceiling}"
+        ),
+        observed=f"no page for {median.gap:.1f} s; token + consensus are {median.detection:.1f} s",
+        command="halab drill power-cut",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=HEALTHY,
+    hint=(
+        "two nodes held the address: `observed` says when; only the cluster may add it, and its "
+        "stop must remove it"
+    ),
+    more=(
+        "run `ip -4 addr` on that node after a reboot; look for scripts in /etc/rc.local, in your "
+        "own units (`systemctl list-unit-files --state=enabled`) and in /etc/network"
+    ),
+    read="RFC 5227",
+)
+def test_one_holder_throughout(cuts: list[Cut], moves: list[Move]) -> None:
+    """During power cuts and moves, the address is never on two nodes"""
+    wrong = set()
+    for cut in cuts:
+        victim = cut.measured.victim
+        for double in cut.measured.doubles:
+            added = victim in double.nodes and double.start >= cut.powered_on
+            names = " and ".join(double.nodes)
+            wrong.add(f"{victim} added it when it booted" if added else f"held at once by {names}")
+    for move in moves:
+        for double in move.doubles:
+            names = " and ".join(double.nodes)
+            wrong.add(f"held at once by {names} when it was moved to {move.node}")
+    require(
+        not wrong,
+        expected="one holder at most, at any time",
+        observed=sorted(wrong),
+        command="halab drill power-cut",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=HEALTHY,
+    hint=(
+        "this node could not take over: begin with the error under observed; if it names none, "
+        "a constraint keeps the service away, or the computer was too busy"
+    ),
+    more=(
+        "`crm resource move WebSite NODE` makes it serve now, and `crm_mon -1rf` says what failed; "
+        "`crm resource clear WebSite` afterwards"
+    ),
+    read="chapter 05",
+)
+def test_survivor_serves(cuts: list[Cut], moves: list[Move]) -> None:
+    """Every node serves when its turn comes, and no page comes from an unexpected node"""
+    wrong = {}
+    for cut in cuts:
+        strangers = sorted(cut.servers - {cut.measured.victim, cut.successor})
+        if cut.unserved:
+            wrong[f"{cut.successor} never served"] = cut.unserved
+        elif strangers:
+            wrong[f"while {cut.successor} had to serve, pages came from"] = " and ".join(strangers)
+    for move in moves:
+        if move.unserved:
+            wrong.setdefault(f"{move.node} did not serve after its power cut", move.unserved)
+    require(
+        not wrong,
+        expected="the page from each node, before and after its own power cut",
+        observed=wrong,
+        command="halab drill power-cut",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=HEALTHY,
+    hint=(
+        "this node does not return to the cluster by itself after a power cut: what is named under "
+        "observed keeps it away"
+    ),
+    more=(
+        "`systemctl status corosync pacemaker` on that node after a reboot; `systemctl cat` shows "
+        "drop-ins, and /etc/default/pacemaker may say how a node starts"
+    ),
+    read="systemctl(1)",
+)
+def test_comes_back(cuts: list[Cut]) -> None:
+    """Every node comes back by itself after a power cut, and can run resources"""
+    absent = [f"{cut.measured.victim} {cut.absent}" for cut in cuts if cut.absent]
+    require(
+        not absent,
+        expected="each node is ready again after its power is back",
+        observed="; ".join(absent),
+        command="systemctl status corosync pacemaker; crm_mon -1",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=HEALTHY,
+    hint=(
+        "the service moved a second time: a node is preferred or the stickiness is missing, see "
+        "`crm configure show type:location type:rsc_defaults`"
+    ),
+    more="delete the location constraint; `crm configure rsc_defaults resource-stickiness=100`",
+    read="Pacemaker Explained, meta-attributes",
+)
+def test_stays(cuts: list[Cut]) -> None:
+    """When the node is back, the service stays where it moved"""
+
+    def moved_again(cut: Cut) -> bool:
+        """Did it move back, or on to the third node?"""
+        home = cut.measured.home
+        return home == cut.measured.victim or (home != cut.successor and not cut.unserved)
+
+    require(
+        not any(map(moved_again, cuts)),
+        expected="the address stays where it moved when the node is back",
+        observed="it moved again, which is a second outage",
+        command="halab drill power-cut; crm configure show type:location",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=HEALTHY,
+    hint="an operation failed during the drill; a power cut alone is no failure of a resource",
+    more=(
+        "`crm_mon -1rf` after a power cut of your own names the operation; `halab drill power-cut` "
+        "cuts the power and restores it; on a slow machine, a monitor needs a longer timeout"
+    ),
+    read="crm_mon(8)",
+)
+def test_nothing_failed(cuts: list[Cut]) -> None:
+    """No operation fails while the service moves or while the node comes back"""
+    failures = sorted({failure for cut in cuts for failure in cut.measured.failures})
+    require(not failures, expected="no failed operation", observed=failures, command="crm_mon -1rf")
+
+
+@pytest.mark.check(
+    points=1,
+    hint=(
+        "the gap is the token and the consensus in force, in seconds and not in milliseconds, plus "
+        "the seconds that pacemaker needs to decide and to start the resources"
+    ),
+    more=(
+        "predict token + consensus + 4, in seconds, with `halab.predict(seconds=expected, "
+        "…)`, then run the power cut's cell again"
+    ),
+    read="the chapter, Break it: the power fails",
+)
+def test_expected_gap(lab: Lab) -> None:
+    """The gap that you predicted for a power cut follows from token and consensus"""
+    tried = _predicted_before_a_power_cut(lab)
+    require(
+        tried,
+        expected="a prediction in seconds, and then a power cut",
+        observed="none in this lab",
+        command="ledger, in the chapter",
+    )
+    margins = [one.margin or 0 for one in tried]
+    require(
+        any(0 < margin <= 5 * _slowness(lab) for margin in margins),
+        expected="a prediction above token + consensus, by 5 s at most",
+        observed=f"by {margins[-1]:.1f} s",
+        command="ledger, in the chapter",
+    )
+
+
+def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
+    """The predictions of a time that were put to the test before these checks began.
+
+    The lab does not know when the power of a machine was cut that it has not made."""
+    began = time.time() - Process.of(os.getpid()).age
+    known = lab.settings.capabilities.makes_nodes
+    found = []
+    for one in predictions.registered(lab.settings):
+        tested = one.power_cut is not None and one.power_cut < began
+        if one.margin is not None and (tested or not known):
+            found.append(one)
+    return found
+
+
+@pytest.mark.check(
+    points=1,
+    level="warning",
+    hint=(
+        "a drill is missing in your ledger: each drill of the chapter asks you to predict first, "
+        "then to inject"
+    ),
+    more="run the cells of the drills that are listed above",
+    read="the chapter, Your ledger",
+)
+def test_predicted(lab: Lab) -> None:
+    """Your ledger has a prediction and a result for every drill of the chapter (costs no points)"""
+    done = {row.fault for row in ledger.kept(lab.settings)}
+    missing = [name for name in DRILLS if name not in done]
+    require(
+        not missing,
+        expected=f"{len(DRILLS)} drills in your ledger",
+        observed=f"not yet: {', '.join(missing)}",
+        command="ledger, in the chapter",
+    )

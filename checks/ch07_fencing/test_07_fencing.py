@@ -1,0 +1,716 @@
+"""Chapter 07: a node that does not answer is powered off before its resources run elsewhere."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from halab.cluster import corosync, effective, fencing, pacemaker, stonith, trial_start
+from halab.core.timeouts import full_waits, seconds
+from halab.grading.expect import describe, hinted, require, require_on_every_node, require_soon
+from halab.lab.fence_daemon import STRANGER
+from halab.lab.fence_device import FenceDevice
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import story
+from ..common.facts import only_root_reads
+from ..common.invariants import (  # noqa: F401
+    test_agreement,
+    test_all_ready,
+    test_no_cores,
+    test_no_failures,
+    test_no_orphans,
+    test_one_holder_each,
+    test_runs_with_the_address,
+)
+from . import fence_drill
+from .fence_drill import Drill
+
+#: Asks for a node's status with a key that nobody else has.
+OTHER_KEY = """key=$(mktemp); head -c 4096 /dev/urandom > $key
+fence_xvm -o status -H %s -k $key -t 3; code=$?; rm $key; exit $code"""
+#: Asks with the right key, but from another machine on the bridge: a card and an address in a
+#: network namespace (ip-netns(8)), created first so that the node never gets the address.
+NO_NODE = """ip netns del stranger 2> /dev/null; ip netns add stranger
+ip link add stranger link eth0 netns stranger type macvlan mode bridge &&
+nsenter --net=/run/netns/stranger sh -c '
+ip addr add %s dev stranger; ip link set lo up; ip link set stranger up
+ping -q -c 1 -W 2 %s > /dev/null && fence_xvm -o status -H %s -k %s -t 5'
+code=$?; ip netns del stranger; exit $code"""
+#: The checks that must have passed before the drill: the cluster is healthy, and fencing works.
+READY = (
+    "agreement",
+    "all_ready",
+    "no_cores",
+    "no_failures",
+    "no_orphans",
+    "one_holder_each",
+    "runs_with_the_address",
+    "enabled",
+    "status",
+    "watched",
+)
+#: The actions of a fence agent that ask the device (Fence Agent API).
+ASKING = ("monitor", "status", "list")
+#: The default of dc-deadtime; with fencing it "acts as a grace period" (Pacemaker Explained,
+#: cluster options, startup-fencing).
+GRACE = "20s"
+#: From the tasks: the bytes of the key, the ms between two monitors, and the longest delay in s.
+KEY_SIZE, INTERVAL, LONGEST_DELAY = 4096, 60_000, 60
+#: Prints the size of a file, and its size after gzip. Random bytes keep half of it even as digits.
+SIZES = "wc -c < %s; gzip -c < %s | wc -c"
+#: Prints when the system and its network were up, and when corosync started, in µs.
+BOOT_TIMES = (
+    "systemctl show -P ActiveEnterTimestampMonotonic basic.target networking.service; "
+    "systemctl show -P ExecMainStartTimestampMonotonic corosync"
+)
+#: The meaning of fence_xvm's exit status; with any other one, such as 1, nobody answered.
+ANSWERS = {0: "answered", 3: "refused"}
+#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+RESTS_ON = {"device": ("03-pacemaker/service",)}
+
+
+@pytest.fixture(scope="module")
+def drills(lab: Lab) -> tuple[Drill, ...]:
+    """One drill for each node: it hangs and is cut off. All checks about it share the drills."""
+    with full_waits(), story.watched(lab):
+        return fence_drill.drills(lab)
+
+
+# -- the device ------------------------------------------------------------------------------------
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    hint=(
+        "that node lacks the fence agent; every node needs it, because any node may have to fence "
+        "another"
+    ),
+    more="`apt-get install fence-virt`; then `stonith_admin --list-installed` must name fence_xvm",
+    read="fence_xvm(8)",
+)
+def test_agent(lab: Lab) -> None:
+    """The fence agent is installed on every node"""
+    require_on_every_node(
+        lab,
+        lambda node: "fence_xvm" in stonith.agents(node) or "not installed",
+        True,
+        expected="fence_xvm among the installed agents",
+        command="stonith_admin --list-installed",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    partial=True,
+    needs=("agent",),
+    hint=(
+        "if the device does not answer, check that it runs, and that it has the same key as "
+        "/etc/cluster/fence_xvm.key on that node; if it lists other machines, look at its `groups`"
+    ),
+    more=(
+        "`sha256sum /etc/cluster/fence_xvm.key` on all nodes, then `FenceDevice(lab).start(key)` "
+        "with that same key"
+    ),
+    read="fence_xvm(8), fence_virt.conf(5)",
+)
+def test_key(lab: Lab) -> None:
+    """The device answers every node, and lists exactly the lab's nodes"""
+    want = sorted(node.name for node in lab)
+
+    def listed(node: Node) -> list[str]:
+        key = stonith.key_file(node)
+        result = node.run("fence_xvm -o list -t 5 -k %s", key, timeout=20)
+        if result.ok:
+            return sorted(line.split()[0] for line in result.stdout.splitlines() if line.strip())
+        said = (result.stdout + result.stderr).strip().splitlines()
+        return said[:1] or [f"exit status {result.status}"]
+
+    # fence_xvm fails after 5 s if the monitor asks at the same time: leave time for a second try.
+    require_on_every_node(
+        lab,
+        listed,
+        want,
+        within="daemon",
+        expected=f"the machines {', '.join(want)}",
+        command="fence_xvm -o list",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    needs=("agent",),
+    hint=(
+        "the key must exist, and only root may read it: anyone who has it can switch off every node"
+    ),
+    more="`chmod 600` and `chown root` it on that node",
+    read="fence_virt.conf(5)",
+)
+def test_key_is_secret(lab: Lab) -> None:
+    """Only root can read the key on the nodes"""
+    require_on_every_node(
+        lab,
+        lambda node: only_root_reads(node, stonith.key_file(node)),
+        True,
+        expected="mode 600, owner root",
+        command="ls -l /etc/cluster/fence_xvm.key",
+    )
+    advice = (
+        "whoever guesses the key can switch off every node\n"
+        "make a new key from /dev/urandom, copy it to every node, and start the device with it"
+    )
+    with hinted(lambda: advice):
+        require_on_every_node(
+            lab,
+            _hard_to_guess,
+            True,
+            within="now",
+            expected=f"a key of {KEY_SIZE} random bytes",
+            command="wc -c /etc/cluster/fence_xvm.key; od /etc/cluster/fence_xvm.key | head",
+        )
+
+
+def _hard_to_guess(node: Node) -> bool | str:
+    """True if the node's key is long and random; otherwise what it is."""
+    key = stonith.key_file(node)
+    size, packed = map(int, node.check_output(SIZES, key, key).split())
+    if size < KEY_SIZE:
+        return f"{size} bytes"
+    return packed >= KEY_SIZE // 2 or "bytes that repeat"
+
+
+@pytest.mark.check(
+    points=3,
+    hint=(
+        "no device can fence the listed nodes: there is none, it is stopped or kept away by a "
+        "constraint, or its pcmk_host_map or pcmk_host_list leaves them out"
+    ),
+    more=(
+        "`crm configure primitive Fencing stonith:fence_xvm params pcmk_host_map=… op monitor "
+        "interval=60s`, or `crm configure edit Fencing` if it exists; then `stonith_admin --list "
+        "NAME` must name it for every node"
+    ),
+    read="pacemaker-fenced(7), pcmk_host_map",
+)
+def test_device(lab: Lab) -> None:
+    """Every node knows a device that can fence each other node"""
+
+    def without(node: Node) -> list[str]:
+        others = [other.name for other in lab if other.name != node.name]
+        return [name for name in others if not stonith.devices_for(node, name)]
+
+    require_on_every_node(
+        lab,
+        without,
+        [],
+        expected="a device for each other node; nodes without a device: none",
+        command="stonith_admin --list NAME",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("device",),
+    hint=(
+        "no monitor asks the device whether it works, so nobody would notice a broken device "
+        "before it is needed"
+    ),
+    more="`crm configure edit Fencing`, and add `op monitor interval=60s`",
+    read="Pacemaker Explained, fencing",
+)
+def test_watched(lab: Lab) -> None:
+    """Every fence device is monitored"""
+    unwatched = {}
+    for name, device in stonith.devices(lab.nodes[0]).items():
+        if not device.watched:
+            unwatched[name] = "no monitor"
+        elif device.runs("monitor") not in ASKING:
+            unwatched[name] = f"its monitor only runs the action {device.runs('monitor')}"
+    require(
+        not unwatched,
+        expected="a recurring monitor for every device, which asks the device",
+        observed=unwatched,
+        command="crm configure show type:primitive",
+    )
+    advice = (
+        "the device could be broken for that long before anybody notices\n"
+        "`crm configure edit Fencing`, and change the monitor's interval"
+    )
+    with hinted(lambda: advice):
+        seldom = _seldom_watched(lab.nodes[0])
+        require(
+            not seldom,
+            expected=f"a monitor every {INTERVAL // 1000} s, or more often",
+            observed=seldom,
+            command="crm configure show type:primitive",
+        )
+
+
+def _seldom_watched(node: Node) -> dict[str, str]:
+    """Device -> its interval, if that is too long. The task names none for a further device."""
+    known = effective.resources(node, pacemaker.cib(node), node.name)
+    devices = [name for name, one in known.items() if one.agent.startswith("stonith:")]
+    found = {}
+    for name in ["Fencing"] if "Fencing" in devices else devices:
+        for monitor in known[name].monitors[:1]:
+            if monitor.interval > INTERVAL:
+                found[name] = f"every {monitor.interval // 1000} s"
+    return found
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("device", "key"),
+    hint=(
+        "pcmk_host_map or port names a wrong machine: compare its `NODE:MACHINE;NODE:MACHINE` "
+        "with `fence_xvm -o list`"
+    ),
+    more=(
+        "`crm resource param Fencing set pcmk_host_map …`; with a wrong map a healthy node is "
+        "powered off and the sick one counts as dead"
+    ),
+    read="pacemaker-fenced(7), pcmk_host_map",
+)
+def test_own_machine(lab: Lab) -> None:
+    """To fence a node, a device switches off that node's own machine"""
+    devices = stonith.devices(lab.nodes[0])
+    wrong = {}
+    for node in lab:
+        able = {name for asker in lab for name in stonith.devices_for(asker, node.name)}
+        for name in sorted(able & set(devices)):
+            machine = devices[name].port(node.name)
+            if machine not in (node.name, node.identity.uuid):
+                wrong[f"{name}, for {node.name}"] = machine
+    require(
+        not wrong,
+        expected="each node's own machine, by its name or UUID",
+        observed=wrong,
+        command="crm configure show Fencing; fence_xvm -o list",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    partial=True,
+    needs=("own_machine",),
+    hint="the agent does not reach the device from that node with the parameters of the resource",
+    more=(
+        "`fence_xvm -o status -H NAME` on that node, with its key_file, must say ON; to remove a "
+        "device that only the fencer still has: `stonith_admin --deregister DEVICE` there"
+    ),
+    read="fence_xvm(8)",
+)
+def test_status(lab: Lab) -> None:
+    """From every node, the devices report that every other node is powered on"""
+
+    def status(node: Node, device: stonith.Device | None, other: str) -> str:
+        if device is None:
+            return "a device that is not configured would be asked"
+        return stonith.power(node, device, other)
+
+    def wrong(node: Node) -> dict[str, str]:
+        devices = stonith.devices(node)
+        found = {}
+        for other in (other.name for other in lab if other.name != node.name):
+            for name in stonith.devices_for(node, other):
+                answer = status(node, devices.get(name), other)
+                if answer != "on":
+                    found[f"{name} for {other}"] = answer
+        return found
+
+    require_on_every_node(
+        lab,
+        wrong,
+        {},
+        within="daemon",
+        expected="on, for each other node",
+        command="fence_xvm -o status -H NAME",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("device",),
+    hint=(
+        "fencing is off: chapter 03 switched it off, because there was no fence device then; `crm "
+        "configure show type:property` shows the property"
+    ),
+    more=(
+        "`crm configure property stonith-enabled=true`; if two sets of properties disagree, "
+        "`cib-bootstrap-options` wins; from pacemaker 3.0.2 on, `fencing-enabled` overrides this "
+        "name"
+    ),
+    read="Pacemaker Explained, cluster options",
+)
+def test_enabled(lab: Lab) -> None:
+    """Fencing is on: the cluster would fence each node that stops answering"""
+    require_on_every_node(
+        lab,
+        lambda node: bool(fencing.planned(node, node.name)) or "would not be fenced",
+        True,
+        expected="fenced when it stops answering",
+        command="crm_simulate --live-check --run --quorum true --node-fail NAME",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("device",),
+    hint=(
+        "dc-deadtime is too short or startup-fencing is off; with fencing, dc-deadtime is also how "
+        "long a node may boot later than the others"
+    ),
+    more="`crm configure property dc-deadtime=20s`; `startup-fencing` must be true, or not set",
+    read="Pacemaker Explained, cluster options",
+)
+def test_cold_start(lab: Lab) -> None:
+    """After a cold start each node has time to join, and a node that does not join is fenced"""
+
+    def wrong(node: Node) -> dict[str, str]:
+        options = effective.options(node, pacemaker.cib(node))
+        grace = options.get("dc-deadtime", GRACE)
+        startup_fencing = options.get("startup-fencing", "true")
+        found = {}
+        short = pacemaker.milliseconds(grace) < pacemaker.milliseconds(GRACE)
+        if short and not _would_wait_for_all(node):
+            found["dc-deadtime"] = grace
+        if not pacemaker.truth(startup_fencing):
+            found["startup-fencing"] = startup_fencing
+        return found
+
+    require_on_every_node(
+        lab,
+        wrong,
+        {},
+        expected=(
+            f"dc-deadtime of {GRACE} or more (or wait_for_all), startup-fencing not switched off"
+        ),
+        command="crm configure show type:property",
+    )
+
+
+def _would_wait_for_all(node: Node) -> bool:
+    """With wait_for_all there is no quorum, and so no fencing, before all nodes have joined.
+
+    After a cold start only the file counts, not what corosync has loaded now.
+    """
+    if "wait_for_all" not in node.run("cat %s", corosync.file_read(node)).stdout:
+        return False  # spares most clusters the trial
+    started = corosync.settings(trial_start.run(node, "corosync.service", corosync.ASK))
+    return "quorum.wait_for_all" in started
+
+
+# -- what the key allows ---------------------------------------------------------------------------
+
+
+@pytest.fixture
+def stranger(lab: Lab) -> Iterator[str]:
+    """The name of a machine of this lab's libvirt that is not a node."""
+    device = FenceDevice(lab)
+    device.define_stranger()
+    yield STRANGER
+    device.remove_stranger()
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("key",),
+    hint=(
+        "without `groups` in the device's fence_virt.conf its callers may fence any machine; "
+        "`groups` names those that they may fence"
+    ),
+    more=(
+        "`device.config` is the right one; `device.stop()`, then `device.start()` writes it again"
+    ),
+    read="fence_virt.conf(5), GROUPS",
+)
+def test_no_other_machine(lab: Lab, stranger: str) -> None:
+    """A node can neither see nor switch a machine that is not a node"""
+    node = lab.nodes[0]
+    key = stonith.key_file(node)
+
+    def allowed() -> list[str]:
+        """What the device did to the stranger; exit status 2: it is off (fence_xvm(8))."""
+        done = []
+        for action in ("status", "off", "on", "reboot"):
+            result = node.run("fence_xvm -o %s -H %s -k %s -t 3", action, stranger, key)
+            if result.status in (0, 2):
+                done.append(action)
+        if stranger in node.run("fence_xvm -o list -k %s -t 3", key).stdout:
+            done.append("list")
+        return done
+
+    # Retried: two requests at the same time disturb each other, and the monitor asks as well.
+    require_soon(
+        lambda: node.run("fence_xvm -o status -H %s -k %s -t 5", node.name, key).ok or "refused",
+        lambda seen: seen is True,
+        within="daemon",
+        expected=f"{node.name} may ask for its own status",
+        command=f"fence_xvm -o status -H {node.name}",
+    )
+    found = allowed()
+    state = lab.hypervisor.state(stranger)
+    require(
+        not found and state == "shut off",
+        expected="each refused: status, off, on, reboot, list",
+        observed=f"allowed: {describe(found)}; the machine is {state}",
+        command="fence_xvm -o off -H NAME",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("key",),
+    hint=(
+        "the device does not check its callers: fence_virt.conf needs `key_file`, and neither "
+        "`auth` nor `hash` may be none"
+    ),
+    more=(
+        "`groups` must name the nodes' addresses as `ip`; `FenceDevice(lab).start(key)` writes the "
+        "whole file again"
+    ),
+    read="fence_virt.conf(5), GROUPS",
+)
+def test_no_other_caller(lab: Lab) -> None:
+    """The device refuses a wrong key, and the right key from a machine that is not a node"""
+    node = lab.nodes[-1]
+    key = stonith.key_file(node)
+    address = f"{lab.settings.subnet[-2]}/{lab.settings.subnet.prefixlen}"
+    host = lab.settings.host_address
+
+    def answers() -> dict[str, str]:
+        right = node.run("fence_xvm -o status -H %s -k %s -t 5", node.name, key)
+        wrong_key = node.run(OTHER_KEY, node.name)
+        no_node = node.run(NO_NODE, address, host, node.name, key)
+        return {
+            "a node with the key": ANSWERS.get(right.status, "no answer"),
+            "a node with another key": ANSWERS.get(wrong_key.status, "no answer"),
+            "no node, with the key": ANSWERS.get(no_node.status, "no answer"),
+        }
+
+    want = {
+        "a node with the key": "answered",
+        "a node with another key": "no answer",
+        "no node, with the key": "refused",
+    }
+    require_soon(
+        answers,
+        lambda seen: seen == want,
+        within="daemon",
+        expected=describe(want),
+        command="fence_xvm -o status -H NAME -k KEY",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    needs=("key",),
+    hint=(
+        "the daemon runs as root or may do too much: a daemon that takes orders from the network "
+        "should have few privileges"
+    ),
+    more="`device.stop()`, then `device.start()` replaces a daemon that was started by hand",
+    read="halab.host.power_proxy; setpriv(1)",
+)
+def test_power_only(lab: Lab, stranger: str) -> None:
+    """The device's daemon does not run as root, and may only read states and switch power"""
+    want = {
+        "it is root": False,
+        "look at a node": True,
+        "start another machine": False,
+        "define a machine": False,
+        "run a shell in a node": False,
+    }
+    powers = FenceDevice(lab).powers()
+    require(
+        powers == want,
+        expected=describe(want),
+        observed=powers,
+        command="ps -o user,args -C fence_virtd; virsh -c URI …, as that user",
+    )
+
+
+# -- the live drills -------------------------------------------------------------------------------
+
+
+@pytest.mark.check(
+    points=3,
+    needs=READY,
+    hint=(
+        "the fencer's words in brackets name the cause. `returned 0` although the machine ran on: "
+        "the agent does nothing. `Timed out`: stonith-timeout. `Delaying`: pcmk_delay_base. "
+        "`Couldn't find anyone`: the topology names a device that nobody can use"
+    ),
+    more=(
+        "`crm configure show` has the device, its parameters and the topology; `stonith_admin "
+        "--reboot NAME` tries again, and `virsh list` shows whether the machine restarts"
+    ),
+    read="Pacemaker Explained, fencing",
+)
+def test_fences(drills: tuple[Drill, ...]) -> None:
+    """Each node that hung was fenced: the history reports it, and its machine really restarted"""
+    unfenced = {drill.victim: drill.unfenced for drill in drills if drill.unfenced}
+    require(
+        not unfenced,
+        expected="each node that hung is fenced, in the history and as seen from outside",
+        observed=unfenced,
+        command="stonith_admin --history '*' --verbose; virsh list --all",
+    )
+
+
+@pytest.mark.check(
+    points=3,
+    needs=("fences",),
+    hint=(
+        "the address did not wait for the power: the agent reports success before the machine is "
+        "off"
+    ),
+    more=(
+        "`crm configure show type:primitive` names the agent; after `stonith_admin --reboot NAME` "
+        "the machine must be off already"
+    ),
+    read="Pacemaker Explained, fencing",
+)
+def test_fenced_first(drills: tuple[Drill, ...]) -> None:
+    """A fenced machine was off before another node held its address"""
+    wrong = {}
+    for drill in drills:
+        if not drill.served:
+            continue
+        if drill.moved is None:
+            wrong[drill.victim] = "its address was never held elsewhere"
+        elif drill.moved < drill.restarted[drill.victim]:
+            wrong[drill.victim] = "its address was held elsewhere while the machine still ran"
+    require(
+        not wrong,
+        expected="off first, then held elsewhere",
+        observed=wrong,
+        command="stonith_admin --history '*' --verbose; crm_mon -1",
+    )
+
+
+@pytest.mark.check(
+    points=3,
+    needs=READY,
+    hint=(
+        "the address was started while its old holder still ran: the fence agent reports success "
+        "although the machine runs on"
+    ),
+    more="`crm configure show type:primitive` names the agent; `stonith_admin --reboot` tries it",
+    read="Pacemaker Explained, fencing",
+)
+def test_never_two(drills: tuple[Drill, ...]) -> None:
+    """At no moment of the drills did two nodes hold the address"""
+    names = {name for drill in drills for double in drill.doubles for name in double.nodes}
+    require(
+        not names,
+        expected="one holder or none at any time",
+        observed=f"held at the same time by {describe(sorted(names))}",
+        command="ip -4 addr, on every node",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=READY,
+    hint=(
+        "a second node was fenced: without quorum a partition fences no node outside, unless "
+        "`no-quorum-policy` allows it"
+    ),
+    more=(
+        "`crm configure property no-quorum-policy=stop`; a second node that restarted was fenced "
+        "by the node that was cut off"
+    ),
+    read="Pacemaker Explained, no-quorum-policy",
+)
+def test_minority_fences_nobody(drills: tuple[Drill, ...]) -> None:
+    """The partition without quorum fenced no node"""
+    wrong = {}
+    for drill in drills:
+        targets = {*drill.restarted, *(event.target for event in drill.events)}
+        others = sorted(targets - {drill.victim})
+        if others:
+            wrong[f"when {drill.victim} was cut off"] = f"fenced as well: {describe(others)}"
+        elif any(event.origin == drill.victim for event in drill.events):
+            wrong[f"when {drill.victim} was cut off"] = "it asked for its own fencing"
+    require(
+        not wrong,
+        expected="only the node that was cut off is fenced, and not by itself",
+        observed=wrong,
+        command="stonith_admin --history '*' --verbose",
+    )
+
+
+@pytest.mark.check(
+    points=2,
+    needs=("fences",),
+    hint=(
+        "back too early: corosync must start at boot only after token + consensus and some more "
+        "seconds. Not back: `observed` names the missing step, and `journalctl -t "
+        "pacemaker-fenced` on the other nodes shows what the device did"
+    ),
+    more=(
+        "a unit with `Before=corosync.service` that sleeps, enabled on every node; corosync and "
+        "pacemaker enabled too"
+    ),
+    read="systemd.unit(5); sbd(8), SBD_DELAY_START",
+)
+def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
+    """Each fenced node came back by itself, but only after the others could notice its loss"""
+    token, consensus = corosync.timeouts(corosync.cmap(lab.nodes[0]))
+    wrong = {}
+    for drill in drills:
+        if drill.missing:
+            wrong[drill.victim] = drill.missing
+        elif drill.late is None:
+            wrong[drill.victim] = "corosync did not run again"
+        elif drill.late <= (token + consensus) / 1000:
+            wrong[drill.victim] = "corosync started sooner after the machine did"
+    with hinted(lambda: _kept_off(lab)):
+        require(
+            not wrong,
+            expected=(
+                "all nodes ready again, and corosync on the fenced node started no sooner than "
+                "token + consensus after its machine"
+            ),
+            observed=wrong,
+            command="systemctl is-enabled corosync pacemaker corosync-delay",
+        )
+    slow = [drill.victim for drill in drills if _waits_too_long(lab.node(drill.victim), drill.late)]
+    with hinted(
+        lambda: "`systemd-analyze critical-chain corosync.service` shows what it waits for"
+    ):
+        require(
+            not slow,
+            expected="a delay at boot of less than a minute",
+            observed=f"corosync started more than a minute after the machine: {describe(slow)}",
+            command="systemd-analyze blame",
+        )
+
+
+def _waits_too_long(node: Node, late: float | None) -> bool:
+    """Whether corosync waited longer than the task allows. A slow boot does not count."""
+    longest = LONGEST_DELAY + seconds("daemon")  # the units around the delay take time, too
+    if (late or 0) <= longest:
+        return False
+    *booted, started = map(int, node.check_output(BOOT_TIMES).split())
+    return (started - max(booted)) / 1e6 > longest
+
+
+def _kept_off(lab: Lab) -> str:
+    """A hint that names each setting with which a fenced machine stays off."""
+    node = lab.nodes[0]
+    options = effective.options(node, pacemaker.cib(node))
+    found = {}
+    option = "fencing-action" if "fencing-action" in options else "stonith-action"
+    if options.get(option, "reboot") != "reboot":
+        found[f"`{option}={options[option]}`"] = f"`crm configure property {option}=reboot`"
+    for name, device in stonith.devices(node).items():
+        if device.runs("reboot") == "off":
+            remedy = f"`crm resource param {name} delete pcmk_reboot_action`"
+            found[f"`pcmk_reboot_action=off` of {name}"] = remedy
+    if not found:
+        return ""
+    return f"a fenced machine stays off with {' and '.join(found)}\n{' and '.join(found.values())}"

@@ -1,0 +1,55 @@
+"""Chapter 08: the three incidents of this edition are solved, as root's record of the lab says."""
+
+import pytest
+
+from halab.core import answers
+from halab.core.errors import LabError
+from halab.grading.expect import require
+from halab.lab import _incident_record as record
+from halab.lab.lab import Lab
+
+from . import chapter_08
+
+HINT = "run the cell that starts this incident, then your repair, then `halab.incident.check()`"
+MORE = "`halab.incident.hint()` gives three hints; a start with another seed does not count"
+READ = "the chapter, The method"
+UNJUDGED = "the last check of this incident could not judge the repair: "
+
+
+def _require_solved(lab: Lab, exercise: str) -> None:
+    name, seed = chapter_08.drawn(lab.settings, exercise)
+
+    def state() -> str:
+        for one in record.attempts(lab.settings.paths):
+            if (one.name, one.seed) == (name, seed):
+                unjudged = one.no_verdict and one.state in ("open", "abandoned")
+                return UNJUDGED + one.no_verdict if unjudged else one.state
+        return "not started"
+
+    seen = answers.ask(state, str, "incident", name, str(seed))
+    if seen.startswith(UNJUDGED):  # the repair may be right
+        raise LabError(seen, fix="run this incident's cells again when the machine is less busy")
+    require(
+        seen == "solved",
+        expected=f"your last attempt at the {exercise} incident has passed its check",
+        observed=seen,
+        command="halab incident list",
+    )
+
+
+@pytest.mark.check(points=4, hint=HINT, more=MORE, read=READ)
+def test_first(lab: Lab) -> None:
+    """The first incident is solved: a plain fault"""
+    _require_solved(lab, "first")
+
+
+@pytest.mark.check(points=6, hint=HINT, more=MORE, read=READ)
+def test_second(lab: Lab) -> None:
+    """The second incident is solved: a fault that hides"""
+    _require_solved(lab, "second")
+
+
+@pytest.mark.check(points=10, hint=HINT, more=MORE, read=READ)
+def test_third(lab: Lab) -> None:
+    """The third incident is solved: two faults at once"""
+    _require_solved(lab, "third")

@@ -1,0 +1,228 @@
+"""What the exam's checks do to a cluster. Each drill leaves it as healthy as it can."""
+
+import time
+from bisect import insort
+from contextlib import suppress
+from dataclasses import replace
+from statistics import fmean
+
+from halab.cluster import fencing, pacemaker
+from halab.core import _steps
+from halab.core.errors import HalabError
+from halab.core.timeouts import WAITS
+from halab.drills.history import Sample
+from halab.drills.probe import Probe
+from halab.grading.expect import describe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import boot_delay, outages, story
+from ..common.crash_test import OFTEN, all_ready, crash_each, happens, steered
+from ..common.outages import Outage
+from . import exam_pages
+from .chapter_09 import Specification
+
+#: A worker may be born while the first command runs, and would go on serving.
+KILL = "pkill -KILL --exact apache2; pkill -KILL --exact apache2"
+#: Prints when a monitor first had a new result after a moment, in seconds since 1970.
+NOTICED = (
+    "journalctl --quiet --output=short-unix --identifier=pacemaker-controld --since=@%s | "
+    "grep -F -m 1 %s | cut -d ' ' -f 1"
+)
+
+
+class SiteProbe(Probe):
+    """A probe that knows the nodes by their names, and also notes the machine's load."""
+
+    def __init__(self, lab: Lab, spec: Specification) -> None:
+        super().__init__(lab, holders=True)
+        self.url, self._lab, self._spec = spec.url, lab, spec
+        self._loads: list[float] = []
+
+    def _sample(self) -> None:
+        sent, load = self.clock, outages.load()
+        names = exam_pages.served(self._lab, self._spec, self.timeout) or []
+        node = names[0] if len(names) == 1 else None
+        with self._lock:
+            insort(self.history.samples, Sample(sent, self.clock, node), key=lambda one: one.sent)
+            if not node:
+                self._loads.append(load)
+
+    def page_returns(self, fault: float) -> bool:
+        """Wait for a page after a fault at this time of the probe's clock."""
+        if not happens(lambda: self.since(fault), "resource"):
+            return False
+        _steps.say(f"the page is back after {self.longest:.0f} s")
+        return True
+
+    def outage(self, victim: Node, server: str | None, *, ended: bool) -> Outage:
+        """The longest outage, with the load while there was no page."""
+        return Outage(victim.name, self.longest, server, ended, fmean(self._loads or [1.0]))
+
+
+class Site:
+    """The service of a specification."""
+
+    def __init__(self, lab: Lab, spec: Specification) -> None:
+        self.spec = spec
+        self.lab = Lab(lab.settings.model_copy(update={"virtual_ip": spec.address}))
+
+    def server(self) -> str | None:
+        """The node that alone holds the address, if a client gets that node's page."""
+        holder = self.lab.holder()
+        return holder if holder and self.named() == [holder] else None
+
+    def named(self) -> list[str] | None:
+        """All nodes that the page names; None if there is no page."""
+        return exam_pages.served(self.lab, self.spec, WAITS["fact"])
+
+    def _healthy(self) -> bool:
+        return all_ready(self.lab) and self.server() is not None
+
+    def _last_server(self, within: str) -> str | None:
+        """The node that serves when all nodes are ready, and the cluster has nothing left to do."""
+        found = None
+
+        def settled() -> str | None:
+            nonlocal found
+            found = self.server() if all_ready(self.lab) else None
+            return found
+
+        happens(settled, within, every=OFTEN)
+        return found
+
+    def _clean_up(self) -> None:
+        happens(lambda: all_ready(self.lab), "fact")
+        with suppress(HalabError):
+            if pacemaker.status(self.lab[1]).failures:
+                self.lab[1].run("crm_resource --cleanup")
+            elif not self.server():  # the cluster may have missed or ignored the fault
+                self.lab[1].run("crm_resource --refresh")
+        happens(self._healthy, "membership")
+
+    def _serve_on(self, node: Node) -> None:
+        if self.server() != node.name:
+            _steps.say(f"moving the site to {node.name}")
+        with steered(self.lab, node):
+            happens(lambda: self.server() == node.name and pacemaker.idle(node), "resource")
+        happens(self._healthy, "resource")
+
+    def kill_apache(self) -> Outage:
+        """Kill Apache on the node that serves."""
+        self._clean_up()
+        victim = self.lab.node(self._last_server("fact") or 1)
+        probe = SiteProbe(self.lab, self.spec)
+        with probe:
+            happens(lambda: probe.now, every=OFTEN)
+            _steps.say(f"killing Apache on {victim.name}")
+            begun = fencing.clock(victim)
+            victim.run(KILL)
+            killed = probe.clock
+            ended = probe.page_returns(killed)
+        # With `on-fail=standby`, the victim is not ready before the cleanup.
+        server = (self._last_server("fact") or self.server()) if ended else None
+        found = probe.outage(victim, server, ended=ended)
+        found = replace(found, unnoticed=self._unnoticed(victim, begun))
+        self._clean_up()
+        return found
+
+    def _unnoticed(self, victim: Node, since: float) -> float | None:
+        """Seconds from a moment on the node's clock until Apache's monitor failed, if known."""
+        line = f"Result of monitor operation for {self.spec.web_resource} on"
+        with suppress(HalabError, ValueError):
+            return float(victim.run(NOTICED, f"{since:.3f}", line).stdout) - since
+        return None
+
+    def cut_power(self) -> Outage:
+        """Cut the power of the preferred node while it serves, and give it back afterwards.
+
+        `server` is None unless the node has returned.
+        """
+        victim = self.lab.node(self.spec.preferred)
+        self._serve_on(victim)
+        probe = SiteProbe(self.lab, self.spec)
+        try:
+            with probe:
+                happens(lambda: probe.now, every=OFTEN)
+                _steps.say(f"cutting the power of {victim.name}")
+                victim.power_off()
+                ended = probe.page_returns(probe.clock)
+        finally:
+            victim.start()
+        return probe.outage(victim, self._server_with(victim), ended=ended)
+
+    def _server_with(self, booting: Node) -> str | None:
+        """The node that serves when a node has returned; None if it does not return."""
+        started = time.monotonic()
+        _steps.say(f"{booting.name} has power again")
+        if not happens(lambda: booting.placed and booting.answers, "boot", every=OFTEN):
+            return None
+        if self._only_sleep(booting):
+            with suppress(HalabError):
+                boot_delay.cut_short(booting, next(one for one in self.lab if one is not booting))
+        if self.spec.failback:  # an idle cluster may still wait for a node attribute
+            happens(lambda: self.server() == booting.name, "resource", every=OFTEN)
+        if server := self._last_server("election"):
+            story.after(started, f"{booting.name} is back, and {server} serves")
+        return server
+
+    def crash_each(self) -> str:
+        """What went wrong when each node crashed; empty if nothing."""
+        wrong_page = ""
+
+        def serves(node: Node) -> bool:
+            nonlocal wrong_page
+            names = self.named() if self.lab.holder() == node.name else None
+            wrong_page = ""
+            if names not in (None, [node.name]):
+                wrong_page = f"{node.name} took over, but its page names {describe(names)}"
+            return names == [node.name]
+
+        with SiteProbe(self.lab, self.spec) as probe:
+            missing = crash_each(self.lab, serves)
+        self._clean_up()
+        if missing:
+            return wrong_page or missing
+        return "two nodes held the address" if probe.doubles else ""
+
+    def black_out(self) -> str:
+        """What went wrong after all nodes lost their power; empty if nothing."""
+        _steps.say("cutting the power of all nodes")
+        try:
+            self.lab.each(lambda node: node.power_off())
+        finally:
+            self.lab.each(lambda node: node.start())
+        started = time.monotonic()
+        _steps.say("all nodes have power again")
+        self.lab.each(lambda node: node.wait_for_ssh())
+        if self._only_sleep(*self.lab):
+            self.lab.each(lambda node: node.run(boot_delay.RELEASE))
+        self.lab.each(lambda node: node.run(boot_delay.BOOTED, timeout=WAITS["election"]))
+        story.after(started, "all nodes have booted")
+
+        def down() -> list[str]:
+            return [node.name for node in self.lab if not node.runs("pacemakerd")]
+
+        # A timer may start the cluster when the boot has ended, and nothing shows that before.
+        if not happens(lambda: not down(), "membership", patience=WAITS["membership"]):
+            return f"pacemaker does not run on {', '.join(down())}"
+        _steps.say("waiting for the election of a DC, and for the page")
+        # The specification sets no limit for this.
+        if not happens(self._healthy, WAITS["boot"] + WAITS["election"]):
+            return "not all nodes are ready" if self.server() else "the page did not come back"
+        story.after(started, "the page is back")
+        return "; ".join(pacemaker.status(self.lab[1]).failures)
+
+    def _only_sleep(self, *booting: Node) -> bool:
+        """Wait until only a sleep holds these nodes back; False if corosync's turn comes first.
+
+        The sleeps must be equally long, so that their end changes no node's head start.
+        """
+        lengths: set[int | None] = {None}
+
+        def known() -> bool:
+            nonlocal lengths
+            lengths = set(self.lab.each(boot_delay.length, booting).values())
+            return None not in lengths or not all(map(boot_delay.is_queued, booting))
+
+        return happens(known, "daemon", every=OFTEN) and len(lengths) == 1 and all(lengths)

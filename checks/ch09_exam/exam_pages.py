@@ -1,0 +1,63 @@
+"""Which nodes the exam's page names: for a client, and on a node that does not serve yet."""
+
+import re
+from contextlib import closing, suppress
+from http.client import HTTPConnection, HTTPException
+
+from halab.access import _guard
+from halab.access.http import LARGEST
+from halab.cluster import effective
+from halab.core import answers
+from halab.core.errors import HalabError
+from halab.core.timeouts import seconds
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import agents
+from .chapter_09 import Specification
+
+#: The agents that start Debian's Apache.
+APACHE = re.compile(r"ocf:heartbeat:apache|(systemd|service|lsb):apache2(\.service)?")
+#: Succeeds if somebody has changed Apache's unit.
+OWN_UNIT = "ls -d /etc/systemd/system/apache2.service*"
+
+
+def names_in(lab: Lab, page: str) -> list[str]:
+    """The nodes that a text names. Host names have no case (RFC 4343)."""
+    words = re.findall("[a-z0-9]+", page.lower())
+    return [node.name for node in lab if node.name in words]
+
+
+def served(lab: Lab, spec: Specification, timeout: float) -> list[str] | None:
+    """The nodes that a client's page names; None if it gets no page within `timeout` seconds."""
+
+    def get() -> tuple[bool, list[str]]:
+        _guard.before_connecting(spec.address)
+        client = HTTPConnection(str(spec.address), spec.port, timeout=seconds(timeout))
+        with suppress(OSError, HTTPException), closing(client):
+            client.request("GET", "/")
+            response = client.getresponse()
+            page = response.read(LARGEST).decode("latin-1")
+            return response.status == 200, names_in(lab, page)
+        return False, []
+
+    good, names = answers.ask(get, tuple[bool, list[str]], "page at", spec.url)
+    return names if good else None
+
+
+def on_trial(node: Node, spec: Specification, web: effective.Resource) -> list[str] | None:
+    """The nodes that the page of an isolated Apache names; None if that proves nothing.
+
+    The node's lab must have the specification's address as its virtual IP.
+    """
+    if not APACHE.fullmatch(web.agent):
+        return None
+    script = agents.APACHE.replace('"$FETCH" $VIP', f'"$FETCH" $VIP:{spec.port}')
+    with suppress(HalabError):  # item 10 finds a node that cannot serve
+        if not web.agent.startswith("ocf:") and node.run(OWN_UNIT).ok:
+            return None  # the unit may write the page
+        answer = agents._trial(node, spec.web_resource, web.params, script)
+        status, _, page = answer.stdout.partition("\n")
+        if status == "200":
+            return names_in(node.lab, page)
+    return None

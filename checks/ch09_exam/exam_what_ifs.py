@@ -1,0 +1,158 @@
+"""What the exam's cluster would do in the cases that no drill tries, according to the scheduler.
+
+A function that returns a text says what would go wrong; the text is empty if nothing would.
+"""
+
+import copy
+from collections import defaultdict
+from datetime import timedelta
+
+from halab.cluster import effective, pacemaker, scheduler
+from halab.cluster.pacemaker import Element
+from halab.lab.lab import Lab
+
+from ..common import recovery
+from .chapter_09 import Specification
+
+#: By then every failure-timeout has passed.
+MUCH_LATER = timedelta(days=3650)
+#: Pacemaker's own node attributes, which no resource sets again after a restart.
+FORGOTTEN = ("fail-count-", "last-failure-", "standby", "maintenance", "shutdown")
+
+
+class WhatIfs:
+    """Questions about a cluster, as it is now."""
+
+    def __init__(self, lab: Lab, spec: Specification, cib: Element) -> None:
+        self.node, self.spec = lab.nodes[0], spec
+        self.names = [node.name for node in lab]
+        self.cib = scheduler.without_failures(cib)
+        status = pacemaker.status(self.node)
+        self.places = status.places
+        #: The resources besides the site and the fence devices.
+        self.further = set(self.places) - {spec.address_resource, spec.web_resource}
+        self.further -= set(status.devices)
+
+    def restarted(self) -> Element:
+        """The CIB after a restart of all nodes.
+
+        A further resource such as ocf:pacemaker:ping sets its node attributes again.
+        """
+        changed = scheduler.all_restarted(self.cib)
+        for attributes in self.cib.findall("./status/*/transient_attributes"):
+            kept = copy.deepcopy(attributes)
+            for pair in kept.findall(".//nvpair"):
+                if not self.further or pair.get("name", "").startswith(FORGOTTEN):
+                    scheduler.remove(pair)
+            for state in changed.findall(f"./status/node_state[@id='{attributes.get('id')}']"):
+                state.append(kept)
+        return changed
+
+    def _failure(self, resource: str, monitor: effective.Monitor) -> tuple[str, str]:
+        """Options for crm_simulate: this monitor returns OCF_NOT_RUNNING."""
+        return "--op-inject", f"{resource}_monitor_{monitor.interval}@{self.places[resource]}=7"
+
+    def heeded(self, resource: str) -> list[effective.Monitor]:
+        """The monitors of a resource whose failure makes the cluster act, the most frequent first.
+
+        A resource that does not run cannot fail, so all its monitors count.
+        """
+        home = self.places.get(resource)
+        known = effective.resources(self.node, self.cib, home or self.node.name)
+        if not home:
+            return list(known[resource].monitors)
+        found = []
+        for monitor in known[resource].monitors:
+            done = scheduler.simulate(self.node, self.cib, *self._failure(resource, monitor))
+            if resource in [operation.resource for operation in done.operations]:
+                found.append(monitor)
+        return found
+
+    def address_fails(self) -> str:
+        """Apache must stop first, also if the address starts again on the same node."""
+        address, web = self.spec.address_resource, self.spec.web_resource
+        for monitor in self.heeded(address) if self.places.get(address) else []:
+            done = scheduler.simulate(self.node, self.cib, *self._failure(address, monitor))
+            stops = (address, "stop") in [(one.resource, one.task) for one in done.operations]
+            if stops and not done.in_order((web, "stop"), (address, "stop")):
+                return "when the address fails and restarts, Apache does not stop first"
+        return ""
+
+    def failure_expires(self, monitor: effective.Monitor) -> str:
+        """The site must not return by itself to a node on which Apache has died."""
+        web = self.spec.web_resource
+        home = self.places.get(web)
+        if not home:
+            return ""
+        moved = scheduler.carried_out(self.node, self.cib, *self._failure(web, monitor))
+        later = f"--set-datetime={recovery.present() + MUCH_LATER:%Y-%m-%d %H:%M:%SZ}"
+        if scheduler.simulate(self.node, moved, later).after({}).get(web) == home:
+            return f"the site would move back to {home} without a cleanup, when the failure expires"
+        return ""
+
+    def preferred_returns(self) -> str:
+        """The site must move back or stay, whichever node has taken over, and at any time."""
+        address, web = self.spec.address_resource, self.spec.web_resource
+        preferred = self.spec.preferred
+        times: list[list[str]] = [[]]
+        times += [[f"--set-datetime={at}"] for at in recovery._times(self.cib)]
+        for heir in [name for name in self.names if name != preferred]:
+            # The site begins on the heir. It may move on while the preferred node is away.
+            state = self.restarted()
+            away = scheduler.liked(self.cib, address, preferred, -1_000_000)
+            place = None
+            for rules in (scheduler.only_on(self.cib, address, heir), away):
+                state = _with_rules_of(rules, state)
+                place = scheduler.simulate(self.node, state).after({web: place})[web]
+                state = scheduler.carried_out(self.node, state)
+            state = _with_rules_of(self.cib, state)
+            for when in times if place else []:
+                after = scheduler.simulate(self.node, state, *when).after({web: place})[web]
+                if (after == preferred) != self.spec.failback:
+                    does = "stay there" if self.spec.failback else "move back"
+                    hours = " at certain times" if when else ""
+                    return f"after a failover to {place}, it would {does}{hours}"
+        return ""
+
+    def takes_over_unfenced(self) -> str:
+        """No node may start the address while another one may still hold it."""
+        address = self.spec.address_resource
+        home = self.places.get(address)
+        if not home:
+            return ""
+        lost = scheduler.graph(self.node, self.cib, "--node-fail", home)
+        if starts_unfenced(lost, address):
+            return f"when {home} stops answering, the address does not wait for the fencing"
+        if not pacemaker.truth(effective.options(self.node, self.cib).get("startup-fencing", "1")):
+            return "nodes that have just started take over from a silent node without fencing it"
+        # Without fencing, the scheduler shows whether it takes a failed stop for a stop.
+        leaving = scheduler.shutting_down(self.cib, home)
+        scheduler.set_option(leaving, "stonith-enabled", "false")
+        done = scheduler.simulate(self.node, leaving, "--op-inject", f"{address}_stop_0@{home}=1")
+        if (address, "start") in [(one.resource, one.task) for one in done.operations]:
+            return f"if the address fails to stop on {home}, another node starts it all the same"
+        return ""
+
+
+def _with_rules_of(rules: Element, state: Element) -> Element:
+    """A CIB with the configuration of one CIB and the status of another."""
+    changed = copy.deepcopy(rules)
+    for status in changed.findall("status"):
+        scheduler.remove(status)
+    changed.extend(copy.deepcopy(status) for status in state.findall("status"))
+    return changed
+
+
+def starts_unfenced(graph: Element, resource: str) -> bool:
+    """Does a transition graph fence a node, and start a resource without waiting for that?"""
+    successors: dict[str, set[str]] = defaultdict(set)
+    for synapse in graph.iterfind("synapse"):
+        for trigger in synapse.iterfind("./inputs/trigger/*"):
+            for action in synapse.iterfind("./action_set/*"):
+                successors[trigger.get("id", "")].add(action.get("id", ""))
+    fencing = graph.find("./synapse/action_set/crm_event[@operation='stonith']")
+    if fencing is None:
+        return False
+    waiting = scheduler._reachable(successors, fencing.get("id", ""))
+    starts = graph.iterfind(f"./synapse/action_set/rsc_op[@operation_key='{resource}_start_0']")
+    return any(start.get("id") not in waiting for start in starts)

@@ -1,0 +1,444 @@
+"""Chapter 09: the cluster meets its specification. A verdict says what was seen, and no remedy."""
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import cache
+from typing import Any, TypeVar
+
+import pytest
+
+from halab.cluster import corosync, effective, pacemaker, scheduler, stonith, trial_start
+from halab.cluster.pacemaker import Element
+from halab.core import answers
+from halab.core.errors import StudentError
+from halab.core.timeouts import CHECK_WAITS, full_waits, seconds
+from halab.grading.expect import (
+    describe,
+    holder_names,
+    require,
+    require_on_every_node,
+    require_soon,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import story
+from ..common.facts import STARTS_APACHE, starts_at_boot
+from ..common.fence_delays import fence_delay
+from ..common.outages import LEAST_WORK, Outage
+from . import exam_pages
+from .chapter_09 import Specification, specification
+from .exam_drills import Site
+from .exam_what_ifs import WhatIfs
+
+T = TypeVar("T")
+#: The fixtures that break the cluster.
+FAULTS = ("killed", "cut", "crashes", "black_out")
+#: The agents of Debian's packages that can manage an address, and those that can manage Apache.
+FOR_ADDRESS, FOR_APACHE = ("IPaddr2", "IPaddr", "anything"), ("apache", "anything")
+
+
+def item(number: int, points: int, *needs: str) -> pytest.MarkDecorator:
+    """The marker of the check for one item of the specification."""
+    return pytest.mark.check(
+        points=points,
+        needs=needs,
+        hint=f"compare your cluster with each sentence of item {number}",
+        more="an exam has no further hints",
+        read="your specification",
+    )
+
+
+@pytest.fixture(scope="module")
+def spec(lab: Lab) -> Specification:
+    return specification(lab.settings)
+
+
+@pytest.fixture(scope="module")
+def site(lab: Lab, spec: Specification) -> Iterator[Site]:
+    found = Site(lab, spec)
+    yield found
+    found.lab.close()
+
+
+def _drilled(drill: Callable[[], T], kind: type[T]) -> T:
+    """Run a drill. The evidence keeps its result, which depends on the clock and on the load."""
+
+    def run() -> T:
+        with answers.recording.paused(), full_waits(), story.told():
+            return drill()
+
+    return answers.ask(run, kind, "drill", drill.__name__)
+
+
+def _in_time(gap: float, spec: Specification) -> bool:
+    """A lab that is known to be slow gets more time (HALAB_TIMEOUT_SCALE)."""
+    return gap <= spec.outage * max(1, seconds(1) / CHECK_WAITS)
+
+
+@cache
+def _next_start(node: Node) -> dict[str, str]:
+    """The map that corosync would have after its next start, which reads the file anew."""
+    try:
+        return corosync.parse_cmap(trial_start.run(node, "corosync.service", "corosync-cmapctl"))
+    except StudentError:
+        return corosync.cmap(node)  # items 10 and 11 find a corosync that does not start
+
+
+def _identity(cmap: dict[str, str]) -> dict[str, object]:
+    """The cluster's name, and the different numbers of votes that its nodes have."""
+    votes = set()
+    for key in cmap:
+        if entry := re.match(r"nodelist\.node\.\d+\.", key):
+            votes.add(cmap.get(f"{entry[0]}quorum_votes", "1"))
+    return {"name": cmap.get("totem.cluster_name"), "votes of a node": sorted(votes)}
+
+
+def _too_few_expected(cmap: dict[str, str]) -> str:
+    """This number overrides the node list, until more nodes have joined (votequorum(5))."""
+    return "expected_votes is 1" if cmap.get("quorum.expected_votes") == "1" else ""
+
+
+@item(1, 3)
+def test_cluster(lab: Lab, spec: Specification) -> None:
+    """All nodes form the named cluster, and need a majority"""
+    count = len(lab.nodes)
+
+    def view(node: Node) -> dict[str, object]:
+        ready = pacemaker.status(node).ready
+        options = effective.options(node, pacemaker.cib(node)) if ready else {}  # no nodes yet
+        return {
+            "name": corosync.cmap(node).get("totem.cluster_name"),
+            "nodes ready": len(ready),
+            "votes for quorum": corosync.needed(node),
+            "stops without quorum": options.get("no-quorum-policy") not in ("ignore", "freeze"),
+        }
+
+    want = {
+        "name": spec.cluster,
+        "nodes ready": count,
+        "votes for quorum": count // 2 + 1,
+        "stops without quorum": True,
+    }
+    require_on_every_node(
+        lab,
+        view,
+        want,
+        within="election",
+        must_answer=True,
+        expected=f"the cluster {spec.cluster}, with all nodes ready and one vote each",
+        command="corosync-quorumtool -s; crm_mon -1",
+    )
+    identity = {"name": spec.cluster, "votes of a node": ["1"]}
+    require_on_every_node(
+        lab,
+        lambda node: _identity(corosync.cmap(node)),
+        identity,
+        expected="one vote for each node",
+        command="corosync-quorumtool -s",
+    )
+    require_on_every_node(
+        lab,
+        lambda node: _identity(_next_start(node)),
+        identity,
+        expected=f"the cluster {spec.cluster} with one vote each, also after corosync's next start",
+        command="cat /etc/corosync/corosync.conf",
+    )
+    require_on_every_node(
+        lab,
+        lambda node: _too_few_expected(_next_start(node)),
+        "",
+        expected="no node has quorum alone after corosync's next start",
+        command="grep expected_votes /etc/corosync/corosync.conf",
+    )
+    first = lab.nodes[0]
+    alone = scheduler.without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
+    started = set(scheduler.simulate(first, alone).after({})) - set(pacemaker.status(first).devices)
+    require(
+        not started,
+        expected="nodes without quorum run no resource",
+        observed=f"they would run {' and '.join(sorted(started))}",
+        command="crm_simulate --live-check --run --quorum false",
+    )
+
+
+@item(2, 2, "cluster")
+def test_encrypted(lab: Lab) -> None:
+    """The cluster's traffic is encrypted"""
+    require_on_every_node(
+        lab,
+        lambda node: corosync.encrypts(corosync.cmap(node)) and corosync.encrypted(node) > 0,
+        True,
+        expected="corosync sends encrypted packets",
+        command="corosync-cmapctl totem.crypto",
+    )
+    require_on_every_node(
+        lab,
+        lambda node: corosync.encrypts(_next_start(node)),
+        True,
+        expected="corosync also encrypts after its next start",
+        command="cat /etc/corosync/corosync.conf",
+    )
+
+
+def _misfit(node: Node, resource: effective.Resource, fitting: tuple[str, ...]) -> bool:
+    """Does a resource have a packaged agent for something else? The drills judge all others."""
+    standard, *names = resource.agent.split(":")
+    if standard != "ocf" or names[-1] in fitting:
+        return False
+    return node.run("dpkg-query --search %s", "/".join(["/usr/lib/ocf/resource.d", *names])).ok
+
+
+@item(3, 2, "cluster")
+def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
+    """The cluster manages and monitors both resources, under their names"""
+    first = lab.nodes[0]
+    known, unmanaged = (
+        effective.resources(first, cib, first.name),
+        pacemaker.status(first).unmanaged,
+    )
+    address, web = spec.address_resource, spec.web_resource
+    # The resources that plainly do each job, whatever their names are.
+    doing = {
+        address: [name for name in known if known[name].params.get("ip") == str(spec.address)],
+        web: [name for name in known if exam_pages.APACHE.fullmatch(known[name].agent)],
+    }
+    wrong = {}
+    for name, job, fitting in ((address, "the address", FOR_ADDRESS), (web, "Apache", FOR_APACHE)):
+        if name not in known:
+            wrong[name] = "no such resource"
+        elif _misfit(first, known[name], fitting):
+            wrong[name] = f"its agent {known[name].agent} does not manage {job}"
+        elif doing[name] and name not in doing[name]:
+            wrong[name] = f"another resource manages {job}: {doing[name][0]}"
+        elif name in unmanaged:
+            wrong[name] = "not managed"
+        elif not known[name].monitors:
+            wrong[name] = "not monitored"
+    # For Apache, item 7 says what must follow a failure.
+    if address not in wrong and not WhatIfs(lab, spec, cib).heeded(address):
+        wrong[address] = "the cluster does nothing when its monitor fails"
+    require(not wrong, expected="two monitored resources", observed=wrong, command="crm_mon -1r")
+
+
+@item(4, 4, "resources")
+def test_page(site: Site, spec: Specification) -> None:
+    """Clients get the page of the one node that holds the address"""
+
+    first = site.lab.nodes[0]
+
+    def view() -> dict[str, object]:
+        seen: dict[str, object] = {
+            "the holder's page comes from": site.server(),
+            "the address is on": holder_names(site.lab),
+            "the cluster runs Apache on": pacemaker.status(first).resources[spec.web_resource],
+        }
+        if names := site.named():
+            seen["the page names"] = names
+        return seen
+
+    def right(seen: dict[str, Any]) -> bool:  # item 5 finds an Apache on further nodes
+        return seen["the holder's page comes from"] in seen["the cluster runs Apache on"]
+
+    require_soon(
+        view,
+        right,
+        within="resource",
+        expected="the page of the node that runs both resources",
+        command=f"curl {spec.url}",
+    )
+
+
+@item(5, 3, "page")
+def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
+    """Apache runs only with the address, starts after it, and stops before it"""
+    first, address, web = lab.nodes[0], spec.address_resource, spec.web_resource
+
+    def strays(node: Node) -> list[str]:
+        found = [f"{name} starts it at boot" for name in starts_at_boot(node, STARTS_APACHE)]
+        if node.runs("apache2") and lab.where(address) != node.name:
+            found.append("it runs there without the address")
+        return found
+
+    require_on_every_node(
+        lab,
+        strays,
+        [],
+        expected="Apache only where the address is, also after a boot",
+        command="pgrep -a apache2; systemctl list-dependencies --reverse apache2",
+    )
+    now = pacemaker.status(first).places
+    here = now[address] or ""
+    there = next(node.name for node in lab if node.name != here)
+    moved = scheduler.only_on(scheduler.unplaced(cib), address, there)
+    scheduler.set_option(moved, "symmetric-cluster", "true")  # or nothing runs without a location
+    steps = ((web, "stop"), (address, "stop"), (address, "start"), (web, "start"))
+    apart = scheduler.simulate(first, scheduler.only_on(moved, web, here)).after(now)
+    move = scheduler.simulate(first, moved)
+    wrong = ""
+    if move.in_order((web, "start"), (address, "start")):
+        wrong = "Apache starts first, and the address after it"
+    elif apart[web] and not apart[address]:
+        wrong = "Apache could run without the address"
+    elif apart[web] not in (None, apart[address]):
+        wrong = "Apache could run on another node than the address"
+    elif not move.in_order(*steps):
+        wrong = "when the address moves, Apache does not stop first and start last"
+    else:
+        wrong = WhatIfs(lab, spec, cib).address_fails()
+    require(not wrong, expected="together, and in order", observed=wrong, command="crm_simulate")
+
+
+@item(6, 2, "page")
+def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
+    """After a start of all nodes, the site runs on the preferred node"""
+    started = WhatIfs(lab, spec, cib).restarted()
+    for device in started.findall(".//resources/primitive[@class='stonith']"):
+        scheduler.set_meta(device, {"target-role": "Stopped"})
+    # Among equal scores, the scheduler takes the node with the fewest resources. So we also ask
+    # with another resource on the preferred node.
+    busy = scheduler.only_on(started, "what-if", spec.preferred)
+    busy = scheduler.liked(busy, "what-if", spec.preferred, 1)
+    scheduler.set_meta(scheduler.add_dummy(busy, "what-if"), {"priority": "INFINITY"})
+    found = set()
+    for case in (started, busy):
+        start = scheduler.simulate(lab.nodes[0], case)
+        places = start.after({})
+        holder = places.get(spec.address_resource)
+        # Of several Apaches, the one with the address serves. Item 5 finds the others.
+        serves = (spec.web_resource, "start", holder) in start.operations
+        found.add(holder if serves else places.get(spec.web_resource))
+    require(
+        found == {spec.preferred},
+        expected=f"the scheduler prefers {spec.preferred}",
+        observed=f"it would start the site on {' or '.join(sorted(map(str, found)))}",
+        command="crm_simulate -sL",
+    )
+
+
+@pytest.fixture(scope="module")
+def killed(site: Site) -> Outage:
+    return _drilled(site.kill_apache, Outage)
+
+
+@item(7, 4, "page")
+def test_apache_dies(lab: Lab, spec: Specification, killed: Outage, cib: Element) -> None:
+    """When Apache dies, the page is back in time, and on the right node"""
+    what_ifs = WhatIfs(lab, spec, cib)
+    monitors = what_ifs.heeded(spec.web_resource)
+    # At the worst moment, Apache dies right after a monitor, or right after its start.
+    wait = min((max(one.interval, one.delay) / 1000 for one in monitors), default=0)
+    work = killed.work(wait if killed.unnoticed is None else killed.unnoticed)
+    wrong = ""
+    if not monitors:
+        wrong = "the cluster does nothing when Apache's monitor fails"
+    elif wait + LEAST_WORK >= spec.outage:
+        wrong = f"a death can go unnoticed for {wait:g} s, which leaves no time for the start"
+    elif not killed.ended or not killed.server:
+        wrong = f"no page for {killed.gap:.1f} s and more"
+    elif not _in_time(wait + work, spec):
+        wrong = f"a death can go unnoticed for {wait:g} s, and the start then takes {work:.1f} s"
+    elif (killed.server != killed.victim) != spec.moves_after_crash:
+        wrong = f"it died on {killed.victim}, and started again on {killed.server}"
+    elif spec.moves_after_crash:
+        wrong = what_ifs.failure_expires(monitors[0])
+    place = "another" if spec.moves_after_crash else "the same"
+    expected = f"the page within the longest outage, from {place} node"
+    require(not wrong, expected=expected, observed=wrong, command="pkill -KILL apache2")
+
+
+@pytest.fixture(scope="module")
+def cut(site: Site) -> Outage:
+    return _drilled(site.cut_power, Outage)
+
+
+@item(8, 5, "page")
+def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
+    """When the serving node loses its power, the page is back in time"""
+    expected = f"no page for {spec.outage} s at most"
+    require(
+        cut.ended,
+        expected=expected,
+        observed=f"{cut.gap:.1f} s and more",
+        command=f'lab["{cut.victim}"].power_off()',
+    )
+    first = next(node for node in lab if node.name != cut.victim)  # the victim may stay away
+    cib, devices = pacemaker.cib(first), stonith.devices(first)
+
+    def detection(cmap: dict[str, str]) -> float:
+        return sum(corosync.timeouts(cmap)) / 1000
+
+    now = detection(corosync.cmap(first))
+    delays = {node.name: fence_delay(first, cib, devices, node.name) for node in lab}
+    work = cut.work(now + delays[cut.victim])
+    # If the files differ, the first node that misses the token begins a new membership.
+    restarted = min(lab.each(lambda node: detection(_next_start(node))).values())
+    slowest = max(delays, key=lambda name: (delays[name], name == cut.victim))
+    worst = max(now, restarted) + delays[slowest] + work
+    observed = f"{worst:.1f} s"
+    if delays[slowest]:
+        observed += f" when {slowest} fails, whose fencing waits up to {delays[slowest]} s"
+    if restarted > now:
+        observed += " after corosync's next start"
+    require(
+        _in_time(worst, spec),
+        expected=expected,
+        observed=observed,
+        command=f'lab["{slowest}"].power_off()',
+    )
+
+
+@item(9, 3, "page")
+def test_failback(lab: Lab, spec: Specification, cut: Outage) -> None:
+    """When the preferred node returns, the site does what the specification says"""
+    if not cut.server:
+        wrong = "the cluster did not recover"
+    elif (cut.server == spec.preferred) != spec.failback:
+        wrong = f"it runs on {cut.server}"
+    else:
+        wrong = WhatIfs(lab, spec, pacemaker.cib(lab.nodes[0])).preferred_returns()
+    expected = "the site moves back" if spec.failback else "the site stays where it is"
+    require(not wrong, expected=expected, observed=wrong, command="crm_simulate -sL")
+
+
+def _wrong_page(what_ifs: WhatIfs, site: Site, spec: Specification) -> str:
+    """Why a spare could not serve. In item 4, one wrong file would skip all later items."""
+    server = site.server()
+    if what_ifs.further or not server:
+        return ""  # a further resource may bring the page; the drill then sees that of each node
+    for node in site.lab:
+        if node.name != server:
+            web = effective.resources(node, what_ifs.cib, node.name)[spec.web_resource]
+            names = exam_pages.on_trial(node, spec, web)
+            if names not in (None, [node.name]):
+                return f"the page of {node.name} names {describe(names)}, against item 4"
+    return ""
+
+
+@pytest.fixture(scope="module")
+def crashes(site: Site, spec: Specification) -> str:
+    with suppress(StudentError):  # the drill tells of a node that has not returned
+        what_ifs = WhatIfs(site.lab, spec, pacemaker.cib(site.lab.nodes[0]))
+        if wrong := what_ifs.takes_over_unfenced() or _wrong_page(what_ifs, site, spec):
+            return wrong
+    return _drilled(site.crash_each, str)
+
+
+@item(10, 8, "page")
+def test_fenced(crashes: str) -> None:
+    """Each node that crashes is fenced, the next one serves, and the fenced one returns"""
+    expected = "the site survives a crash of each node"
+    require(not crashes, expected=expected, observed=crashes, command="killall -KILL corosync")
+
+
+@pytest.fixture(scope="module")
+def black_out(site: Site) -> str:
+    return _drilled(site.black_out, str)
+
+
+@item(11, 4, "page")
+def test_cold_start(black_out: str) -> None:
+    """After a power failure of all nodes, everything starts by itself"""
+    expected = "all nodes ready, the page, and no failed action"
+    require(not black_out, expected=expected, observed=black_out, command="crm_mon -1")

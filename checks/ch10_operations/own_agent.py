@@ -1,0 +1,215 @@
+"""Try the student's agent of chapter 10 on a node, at a free port.
+
+ocf-tester believes the agent's own monitor. So we also look at the port ourselves.
+"""
+
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NamedTuple
+
+from halab.cluster import pacemaker
+from halab.core.errors import DeadlinePassed, StudentError
+from halab.core.timeouts import WAITS, eventually, seconds
+from halab.lab.node import Node
+
+from ..common.facts import starts_at_boot
+from .agent_sandbox import VOLATILE, Sandbox, sandbox
+
+AGENT = "/usr/lib/ocf/resource.d/course/Downloads"
+PORT = 8099
+#: The wait for one action. ocf-tester runs about `ACTIONS` of them, and has no limit as a whole.
+WAIT, ACTIONS = "resource", 30
+#: Prints ocf-tester's output and its trace, which has a line before each action. Ends the tester
+#: when no line comes for so many seconds. Arguments: the port, the agent, the seconds.
+TESTER = """cd /
+exec 3< <(exec setsid sh -x "$(command -v ocf-tester)" -n halab-test -o port=%s %s 2>&1 </dev/null)
+tester=$!
+while :; do read -r -t %s line <&3 || { status=$?; break; }; echo "$line"; done
+if [ $status -gt 128 ]; then kill -KILL -- -$tester; echo 'halab: silence'; fi"""
+#: Runs one action as ocf-tester does. Arguments: the port, the seconds, the agent, the action.
+ACTION = (
+    "cd /; OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=halab-test OCF_RESKEY_port=%s "
+    "OCF_RESKEY_CRM_meta_timeout=20000 timeout --kill-after 1 %s %s %s < /dev/null &> /dev/null"
+)
+META_DATA = "cd /; OCF_ROOT=/usr/lib/ocf timeout --kill-after 1 %s %s meta-data < /dev/null"
+#: An agent that lets systemd run its program needs the node's own processes and /run.
+USES_SYSTEMD = re.compile(r"(?m)^[^#\n]*\b(systemctl|systemd-run)\b")
+FOLDERS = f"find {VOLATILE} -mindepth 1 -maxdepth 2 -path /run/systemd -prune -o -type d -print"
+#: Leaves of a folder what systemd-tmpfiles(8) makes at boot, and succeeds if that is nothing.
+AS_AFTER_BOOT = """folder=%s; rm -rf --one-file-system "$folder"
+systemd-tmpfiles --create --boot --prefix="$folder"; test ! -e "$folder" """
+
+
+class Flaw(NamedTuple):
+    """What we saw, and a hint where the check's own hint would not help.
+
+    `after_death`: it shows only when the program has died.
+    """
+
+    seen: str
+    hint: str = ""
+    after_death: bool = False
+
+
+LEAVES_PROGRAM = Flaw(
+    "stop reports success, and leaves the program running",
+    "ocf-tester believes your monitor, so look at `ss -ltnp` after a stop\n"
+    "compare the process that listens with the process that your stop ends",
+)
+IGNORES_PORT = Flaw(
+    f"after a start with port={PORT}, nothing listens at that port",
+    "the program must listen at the port that the parameter names\n"
+    "the agent gets the parameter in the variable OCF_RESKEY_port",
+)
+NEEDS_TESTER = Flaw(
+    "start works in ocf-tester, and fails without it",
+    "run start by hand, with only OCF_ROOT, OCF_RESOURCE_INSTANCE and OCF_RESKEY_port",
+)
+HIDES_PORT = Flaw(
+    "its meta-data names no parameter port",
+    "`crm ra info ocf:course:Downloads` shows the parameters that the agent declares",
+)
+MISSES_DEATH = Flaw(
+    "the program is dead, and monitor reports success",
+    "the cluster restarts a resource only when its monitor fails\n"
+    "let monitor look for the process, or ask it for a page",
+    after_death=True,
+)
+STOP_FAILS = Flaw(
+    "after the death of the program, stop fails",
+    "the cluster stops a failed resource first, and fences the node if that stop fails\n"
+    "stop must return 0 whenever nothing of the service is left",
+    after_death=True,
+)
+
+
+def flaw(node: Node) -> Flaw | None:
+    """The first flaw of the agent on this node. Leaves no program at the port."""
+    found = node.run("test -x %s && cat %s", AGENT, AGENT)
+    if not found.ok:
+        return Flaw(f"{AGENT} is missing, or not executable")
+    if USES_SYSTEMD.search(found.stdout):
+        try:
+            return _in_use(Sandbox(node))
+        finally:
+            _act(Sandbox(node), "stop")
+            node.run(f"fuser --kill {PORT}/tcp")
+    with sandbox(node) as box:
+        return _in_use(box, found.stdout)
+
+
+def _in_use(box: Sandbox, text: str = "") -> Flaw | None:
+    """With the agent's `text`, also try a start as after a boot."""
+    found = _described(box) or _tested(box) or _observed(box)
+    if found and not found.after_death:
+        return found
+    return _booted(box, text) or found
+
+
+def complaint(output: str) -> Flaw | None:
+    """The first complaint in the output of `TESTER`."""
+    lines = output.splitlines()
+    if any(line.endswith(" passed all tests") for line in lines):
+        return None
+    for line in lines:
+        if line.startswith("* ") and "(optional)" not in line:
+            return Flaw(line.removeprefix("* "))
+    actions = re.findall(r"(?m)^\++ action=(\S+)", output)
+    if actions and lines[-1] == "halab: silence":
+        return Flaw(
+            f"ocf-tester waits in vain for the end of the action {actions[-1]}",
+            "ocf-tester waits until the action has ended, and until no program has its output "
+            "open\nrun that action by hand with `| cat` after it, and look at `ps -ef` meanwhile",
+        )
+    said = [line for line in lines if not line.startswith("+")]
+    return Flaw(f"ocf-tester ended with: {said[-1] if said else 'no output'}")
+
+
+def _described(box: Sandbox) -> Flaw | None:
+    """ocf-tester blames the file's mode for any failure of meta-data, and passes any parameter."""
+    answer = box.run(META_DATA, f"{seconds(WAIT):g}", AGENT)
+    if not answer.ok:
+        error = answer.stderr.strip().partition("\n")[0] or f"exit status {answer.status}"
+        return Flaw(f"meta-data fails: {error}", "run the agent with the argument meta-data")
+    with suppress(StudentError):  # ocf-tester complains about broken XML
+        described = pacemaker.parse(answer.stdout, "resource-agent")
+        if described.find(".//parameter[@name='port']") is None:
+            return HIDES_PORT
+    return None
+
+
+def _tested(box: Sandbox) -> Flaw | None:
+    limit = f"{seconds(WAIT):g}"
+    return complaint(box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout)
+
+
+def _observed(box: Sandbox) -> Flaw | None:
+    """Compare the port with what the agent has reported. ocf-tester has stopped the agent."""
+    if not _port_becomes(box, used=False):
+        return LEAVES_PROGRAM
+    started = _act(box, "start")
+    if not _port_becomes(box, used=True):
+        return IGNORES_PORT if started else NEEDS_TESTER
+    found = _killed(box)
+    return found if _port_becomes(box, used=False) else LEAVES_PROGRAM
+
+
+def _booted(box: Sandbox, text: str) -> Flaw | None:
+    """Remove each folder that the agent names and that no boot makes. Does the agent still work?"""
+    lost: list[str] = []
+    for folder in box.run(FOLDERS).stdout.splitlines() if text else []:
+        name = re.escape(folder.rpartition("/")[2])
+        if not re.search(rf"(?m)^[^#\n]*/{name}(?![\w.-])", text) or _within(folder, lost):
+            continue
+        if not starts_at_boot(box.node, name) and box.run(AS_AFTER_BOOT, folder).ok:
+            lost.append(folder)
+    if not lost:
+        return None
+    works = _act(box, "start") and _port_becomes(box, used=True) and _becomes_well(box)
+    if works and _act(box, "stop") and _port_becomes(box, used=False):
+        return None
+    return Flaw(
+        f"it works only while {' and '.join(lost)} is there, and nothing makes that at boot",
+        "a boot empties /run and /tmp\nlet start make the folder, or use $HA_RSCTMP",
+    )
+
+
+def _within(folder: str, others: list[str]) -> bool:
+    return any(folder.startswith(f"{other}/") for other in others)
+
+
+def _killed(box: Sandbox) -> Flaw | None:
+    """Kill the program, and do what the cluster would do. Its drill tries only one node."""
+    killed = set(box.run(f"fuser --kill {PORT}/tcp").stdout.split())
+
+    def revived() -> bool:
+        """The agent may start a supervisor, which brings the program back by itself."""
+        return bool(set(box.run(f"fuser {PORT}/tcp").stdout.split()) - killed)
+
+    noticed = _soon(lambda: not _act(box, "monitor") or revived(), "daemon")
+    stopped = _act(box, "stop")
+    if not noticed:
+        return MISSES_DEATH
+    return None if stopped else STOP_FAILS
+
+
+def _act(box: Sandbox, action: str) -> bool:
+    return box.run(ACTION, PORT, f"{seconds(WAIT):g}", AGENT, action).ok
+
+
+def _becomes_well(box: Sandbox) -> bool:
+    return _soon(lambda: _act(box, "monitor"), "daemon")
+
+
+def _port_becomes(box: Sandbox, *, used: bool) -> bool:
+    def right() -> bool:
+        return bool(box.node.check_output(f"ss -Hltn sport = :{PORT}").strip()) == used
+
+    return _soon(right, WAIT if used else "daemon")
+
+
+def _soon(state: Callable[[], bool], within: str) -> bool:
+    with suppress(DeadlinePassed):
+        return eventually(state, within=within, every=0.2)
+    return False

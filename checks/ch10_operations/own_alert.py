@@ -1,0 +1,120 @@
+"""Tell the student's alert agents of chapter 10 about events that no drill causes.
+
+The agents run as pacemaker runs them (Pacemaker Explained, Alerts), but they write into a scratch
+file that hides the log: the student's log gets no invented event.
+"""
+
+from typing import NamedTuple
+
+from halab.cluster import pacemaker
+from halab.cluster.pacemaker import Element
+from halab.core.command import quote
+from halab.core.timeouts import WAITS, seconds
+from halab.lab.node import Node
+
+from .chapter_10 import LOG
+
+#: The variables of every event, without their prefix `CRM_alert_`.
+COMMON = {
+    "version": "3.0.0",
+    "node_sequence": "1",
+    "timestamp": "12:00:00.000000",
+    "timestamp_epoch": "1800000000",
+    "timestamp_usec": "000000",
+}
+RESOURCE = {"kind": "resource", "rsc": "Downloads", "interval": "0", "exec_time": "100"}
+RESOURCE |= {"target_rc": "0", "status": "0"}
+#: The tour has shown that this event gets its line.
+KNOWN = "a start"
+EVENTS = {
+    KNOWN: {**RESOURCE, "task": "start", "rc": "0", "desc": "OK"},
+    "a failed stop": {**RESOURCE, "task": "stop", "rc": "1", "desc": "Error occurred"},
+    "a lost node": {"kind": "node", "nodeid": "1", "desc": "lost"},
+    "a fencing": {"kind": "fencing", "task": "st_notify_fence", "rc": "0", "desc": "reboot: OK"},
+}
+#: The kind of an event -> its filter.
+FILTERS = {"resource": "select_resources", "node": "select_nodes", "fencing": "select_fencing"}
+PREPARE = f"""cd /; scratch=$(mktemp) && chown hacluster $scratch &&
+mount --bind $scratch {LOG}; hidden=$?; rm -f $scratch; test $hidden = 0 || exit
+"""
+#: `cat` waits for a line that the agent writes in the background.
+CALL = "timeout %s setpriv --reuid hacluster --regid haclient --init-groups env"
+CALLED = " 2>&1 < /dev/null | timeout %s cat > /dev/null\n"
+COUNT = f"grep -c . {LOG}; : > {LOG}\n"
+
+
+class Call(NamedTuple):
+    """What pacemaker runs for one recipient of one alert, and for which kinds of events."""
+
+    path: str
+    variables: dict[str, str]
+    kinds: frozenset[str]
+
+
+def calls(cib: Element) -> list[Call]:
+    """Every call that an event can cause."""
+    found = []
+    for alert in cib.iterfind("./configuration/alerts/alert"):
+        chosen = {one.tag for one in alert.iterfind("select/*")}
+        kinds = frozenset(kind for kind, tag in FILTERS.items() if tag in chosen or not chosen)
+        for recipient in alert.findall("recipient") or [alert]:
+            if _enabled(alert) and _enabled(recipient):
+                variables = _pairs(alert, "instance") | _pairs(recipient, "instance")
+                if recipient is not alert:
+                    variables["CRM_alert_recipient"] = recipient.get("value", "")
+                found.append(Call(alert.get("path", ""), variables, kinds))
+    return found
+
+
+def _pairs(element: Element, which: str) -> dict[str, str]:
+    pairs = element.iterfind(f"{which}_attributes/nvpair[@name]")
+    return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+
+
+def _enabled(element: Element) -> bool:
+    return pacemaker.truth(_pairs(element, "meta").get("enabled", "true"))
+
+
+def unselected(known: list[Call]) -> list[str]:
+    """The kinds of events that no alert gets."""
+    return [kind for kind in FILTERS if not any(kind in call.kinds for call in known)]
+
+
+def volatile(node: Node, known: list[Call]) -> list[str]:
+    """The agents that lie in memory, and so are gone after a boot."""
+    paths = sorted({call.path for call in known})
+    return [path for path in paths if node.run("stat -f -c %%T %s", path).stdout == "tmpfs\n"]
+
+
+def script(name: str, known: list[Call]) -> str:
+    """A script that prints, for each of `EVENTS` on the node `name`, the number of its lines."""
+    text, limit = PREPARE, f"{seconds('resource'):g}"
+    for event in EVENTS.values():
+        told = {f"CRM_alert_{key}": value for key, value in (COMMON | event).items()}
+        told["CRM_alert_node"] = name
+        for call in known:
+            if event["kind"] in call.kinds:
+                words = [f"{key}={value}" for key, value in (told | call.variables).items()]
+                words.append(call.path)
+                text += quote(CALL + " %s" * len(words) + CALLED, limit, *words, limit)
+        text += COUNT
+    return text
+
+
+def miscounted(node: Node, known: list[Call]) -> str:
+    """The events that do not get exactly one line on this node; empty if there is none."""
+    limit = len(EVENTS) * (len(known) + 1) * WAITS["resource"]
+    answer = node.run("unshare --mount bash -c %s", script(node.name, known), timeout=limit)
+    return judged(answer.stdout.split())
+
+
+def judged(counts: list[str]) -> str:
+    """The same, from the output of `script`."""
+    lines = dict(zip(EVENTS, counts, strict=False))
+    if lines.get(KNOWN, "0") == "0":
+        return ""  # the lines take a way that the trial cannot see, such as syslog
+    wrong = []
+    for event, count in lines.items():
+        if count != "1":
+            wrong.append(f"{'no line' if count == '0' else f'{count} lines'} for {event}")
+    return ", ".join(wrong)

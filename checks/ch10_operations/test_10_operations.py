@@ -1,0 +1,426 @@
+"""Chapter 10: a group, a ping rule, an agent of the student's own, alerts, an ACL and a backup."""
+
+import re
+
+import pytest
+
+from halab.cluster import effective, pacemaker, scheduler
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import hinted, require, require_on_every_node, require_soon
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import daily_work, invariants, story
+from ..common.drill_steps import drilled
+from ..common.facts import STARTS_APACHE, only_root_reads, starts_at_boot
+from ..common.health import HEALTHY, require_healthy, require_invariants
+from ..common.marker import check
+from . import acl_rights, chapter_10, cib_backup, own_agent, own_alert, ping_rule
+
+#: The fixtures that break the cluster.
+FAULTS = ("cut_off", "toured", "killed")
+#: A file that every Debian has below /usr/share/doc.
+OFFERED = "base-files/copyright"
+BACKUP = "/root/cib-backup.xml"
+#: Succeeds if a stranger or one of pacemaker's users can read a file.
+OTHERS_READ = """cd /; for user in nobody hacluster viewer; do
+    runuser -u $user -- test -r %s && exit
+done"""
+#: What starts the program of the resource Downloads, in a unit or in a script.
+STARTS_FILES = r"\bhttp\.server\b(.*\b8000\b|(?!.*\s\d+\b))"
+AS_VIEWER = "cd /; runuser -u viewer -- /usr/sbin/"
+GROUPS = "Pacemaker Explained, Collective Resources"
+RULES = "Pacemaker Explained, Moving Resources Due to Connectivity Changes"
+AGENTS = "Pacemaker Administration, Resource Agents"
+ACLS = "Pacemaker Explained, Access Control Lists"
+WHY_IT_STAYS = """compare your rule with a pingd of 0 on that node, and its score with the others
+`crm_simulate -sL` shows the scores; only -INFINITY wins against every stickiness"""
+
+
+@HEALTHY
+def test_healthy(lab: Lab) -> None:
+    """All nodes are ready, nothing has failed, and fencing is on"""
+    require_healthy(*lab)
+    require_invariants(lab)
+
+    def rivals(node: Node) -> list[str]:
+        found = [f"{name} starts Apache" for name in starts_at_boot(node, STARTS_APACHE)]
+        return found + [f"{name} starts http.server" for name in starts_at_boot(node, STARTS_FILES)]
+
+    with hinted(lambda: "after a boot, it would run twice\n`systemctl disable UNIT` on that node"):
+        require_on_every_node(
+            lab,
+            rivals,
+            [],
+            within="now",
+            expected="at boot, nothing but the cluster starts a part of the site",
+            command="systemctl list-dependencies",
+        )
+    with hinted(lambda: "`crm_mon -1 --inactive` shows where the cluster runs Apache, if at all"):
+        invariants.test_runs_with_the_address(lab)
+
+
+@check(2, "a group starts its members from left to right", "the address must come first", GROUPS)
+def test_group(cib: Element) -> None:
+    """The group Site has the address, and after it Apache"""
+    members = [one.get("id") for one in cib.iterfind(".//group[@id='Site']/primitive")]
+    require(
+        [name for name in members if name in ("ClusterIP", "WebSite")] == ["ClusterIP", "WebSite"],
+        expected="a group Site with ClusterIP before WebSite",
+        observed=f"its members: {', '.join(map(str, members))}" if members else "no such group",
+        command="crm configure show Site",
+    )
+    loose = []
+    for pair in cib.iterfind(".//group[@id='Site']/meta_attributes/nvpair"):
+        name, value = pair.get("name"), pair.get("value", "true")
+        if name in ("ordered", "collocated") and not pacemaker.truth(value):
+            loose.append(f"{name}={value}")
+    with hinted(lambda: f"the group's meta attribute {loose[0]} switches that off"):
+        require(
+            not loose,
+            expected="a group that keeps its members on one node, and starts them in order",
+            observed=loose,
+            command="crm configure show Site",
+        )
+
+
+@check(
+    1,
+    "every node needs an instance of the clone, and a host that answers",
+    "`crm configure show Ping` names the hosts; try them with ping on a node",
+    RULES,
+)
+def test_ping(lab: Lab, cib: Element) -> None:
+    """Every node reports that it reaches the gateway"""
+    require_on_every_node(
+        lab,
+        lambda node: chapter_10.pingd(node) not in ("", "0"),
+        True,
+        within="resource",
+        expected="an attribute pingd above 0",
+        command="crm_mon -1 --include attributes",
+    )
+    with hinted(lambda: "these hosts are the cluster itself: they answer without the gateway, too"):
+        require_on_every_node(
+            lab,
+            lambda node: ping_rule.own_hosts(lab, node, cib),
+            "",
+            within="now",
+            expected="a host_list with the gateway",
+            command="crm configure show Ping",
+        )
+
+
+@pytest.fixture(scope="module")
+def cut_off(lab: Lab) -> bool:
+    with story.watched(lab):
+        return drilled(chapter_10.lose_gateway, lab, bool)
+
+
+@check(
+    3,
+    "the rule must cover two cases: an attribute that is 0, and one that is missing",
+    "either case alone must be enough, and only -INFINITY wins against every stickiness",
+    RULES,
+    "group",
+    "ping",
+)
+def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
+    """The site leaves a node without a gateway, and avoids one without a result"""
+    first, command = lab.nodes[0], "crm configure show type:location"
+    # The drill tries only the node that serves.
+    stays = lab.each(lambda node: ping_rule.stays_on(node, cib))
+    with hinted(lambda: WHY_IT_STAYS):
+        require(
+            not any(stays.values()),
+            expected="the site leaves a node whose pingd is 0",
+            observed=f"it would stay on {', '.join(name for name in stays if stays[name])}",
+            command=command,
+        )
+    # Rare pings pass the drill whenever the gateway goes silent just before one.
+    expected = "the site leaves a node whose pings get no answer, within 30 s"
+    delay = ping_rule.delay(first, cib)
+    with hinted(lambda: "the interval of Ping's monitor and its dampen add up"):
+        require(
+            delay <= chapter_10.LIMIT,
+            expected=expected,
+            observed=f"pingd may fall only after {delay:g} s",
+            command="crm configure show Ping",
+        )
+    with hinted(lambda: "look how soon pingd falls, and whether the site can start elsewhere"):
+        require(
+            cut_off,
+            expected=expected,
+            observed="no other node served it",
+            command="crm configure show Ping; crm_simulate -sL",
+        )
+    booted = scheduler.simulate(first, scheduler.all_restarted(cib)).after({})
+    require(
+        not booted.get("ClusterIP"),
+        expected="the site waits until a node has the attribute pingd",
+        observed="after a start of all nodes, it would start at once",
+        command=command,
+    )
+
+
+@pytest.fixture(scope="module")
+def flaws(lab: Lab) -> dict[str, own_agent.Flaw]:
+    """A fixture, because the time limit of a check is too short for this on a busy machine."""
+    return {name: flaw for name, flaw in lab.each(own_agent.flaw).items() if flaw}
+
+
+@check(
+    3,
+    "run ocf-tester with your agent and a free port, on the node that is named",
+    "a second start and a second stop must succeed; monitor returns 7 after a stop",
+    AGENTS,
+)
+def test_agent_passes(flaws: dict[str, own_agent.Flaw]) -> None:
+    """Your agent passes ocf-tester on every node"""
+    found = {name: flaw for name, flaw in flaws.items() if not flaw.after_death}
+    _require_none(found, expected="no complaint", command=f"ocf-tester … {own_agent.AGENT}")
+
+
+def _require_none(flaws: dict[str, own_agent.Flaw], *, expected: str, command: str) -> None:
+    with hinted(lambda: next(iter(flaws.values())).hint):
+        observed = {name: flaw.seen for name, flaw in flaws.items()}
+        require(not flaws, expected=expected, observed=observed, command=command)
+
+
+@check(
+    2,
+    "`crm_mon -1 --inactive` shows whether the resource runs, and where",
+    "it needs your agent, the parameter port, and the last place in the group",
+    GROUPS,
+    "group",
+)
+def test_downloads(lab: Lab, cib: Element) -> None:
+    """The cluster runs your agent as the last member of the site, and a client gets the files"""
+    last = cib.findall(".//group[@id='Site']/primitive")[-1]
+    agent = last
+    for template in cib.iter("template"):
+        if template.get("id") == last.get("template"):
+            agent = template
+    seen = f"{last.get('id')} ({agent.get('class')}:{agent.get('provider')}:{agent.get('type')})"
+    wanted = "Downloads (ocf:course:Downloads)"
+    require(seen == wanted, expected=wanted, observed=seen, command="crm configure show Site")
+    require_soon(
+        lambda: chapter_10.has_files(lab),
+        within="resource",
+        expected="an answer at port 8000 of the virtual IP",
+        command=f"curl http://{lab.virtual_ip}:8000/",
+    )
+    url = f"http://{lab.virtual_ip}:8000/{OFFERED}"
+    with hinted(lambda: "the program answers; `pgrep -af http.server` shows its arguments"):
+        require_soon(
+            lambda: lab.nodes[0].run("curl -s -o /dev/null -w '%%{http_code}' %s", url).stdout,
+            lambda status: status == "200",
+            within="http",
+            expected=f"HTTP status 200 for the file /usr/share/doc/{OFFERED}",
+            command=f"curl --head {url}",
+        )
+
+
+@pytest.fixture(scope="module")
+def killed(lab: Lab, flaws: dict[str, own_agent.Flaw]) -> bool:
+    if any(flaw.after_death for flaw in flaws.values()):
+        return False  # the verdict is known, and the drill could cost a node its power
+    return drilled(chapter_10.kill_program, lab, bool)
+
+
+@check(
+    3,
+    "the cluster notices a death only through a monitor operation",
+    "after the death, your agent's monitor must fail, and its stop must succeed",
+    AGENTS,
+    "downloads",
+)
+def test_restarts(lab: Lab, cib: Element, flaws: dict[str, own_agent.Flaw], killed: bool) -> None:
+    """When your program dies, the cluster brings it back"""
+    expected = "the files are back within 30 s"
+    found = {name: flaw for name, flaw in flaws.items() if flaw.after_death}
+    _require_none(found, expected=expected, command="fuser --kill 8000/tcp")
+    # A rare monitor passes the drill whenever the program dies just before it.
+    first = lab.nodes[0]
+    resource = effective.resources(first, cib, first.name).get("Downloads")
+    interval = resource.monitors[0].interval / 1000 if resource and resource.monitors else 0
+    with hinted(lambda: "a death can stay unnoticed for the whole interval of the monitor"):
+        require(
+            interval <= chapter_10.LIMIT,
+            expected=expected,
+            observed=f"a monitor only every {interval:g} s",
+            command="crm configure show Downloads",
+        )
+    where = "look at what your monitor returns after the death, and at `on-fail` of Downloads"
+    with hinted(lambda: where if interval else ""):
+        require(killed, expected=expected, observed="no answer", command="fuser --kill 8000/tcp")
+
+
+@pytest.fixture(scope="module")
+def toured(lab: Lab) -> dict[str, str]:
+    with story.watched(lab):
+        return drilled(chapter_10.tour, lab, dict[str, str])
+
+
+@check(
+    2,
+    "something keeps the site off that node, or fails there",
+    "`crm configure show type:location` shows what a move or a ban has left",
+    GROUPS,
+    "downloads",
+)
+def test_every_node(lab: Lab, toured: dict[str, str]) -> None:
+    """Every node can serve the whole site"""
+    require(
+        len(toured) == len(lab.nodes),
+        expected="the page and the files from each node, while the others are in standby",
+        observed={node.name: "does not serve" for node in lab if node.name not in toured},
+        command="crm node standby NODE",
+    )
+
+
+@check(
+    3,
+    "the agent must append its line; it runs as hacluster, on the node where the event happens",
+    "the journal of that node says why an alert failed: `journalctl -u pacemaker -g alert`",
+    "Pacemaker Explained, Alerts",
+    "every_node",
+)
+def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
+    """Each node writes a line when it starts a resource"""
+    calls = own_alert.calls(cib)
+    unheard = own_alert.unselected(calls) if calls else []
+    with hinted(lambda: "with `select`, an alert gets only the kinds of events that it lists"):
+        require(
+            not unheard,
+            expected="a line for each kind of event",
+            observed=f"no alert gets events of the kind {' or '.join(unheard)}",
+            command="crm configure show type:alert",
+        )
+    lacks = {name: chapter_10.alert_lacks(name, text) for name, text in toured.items()}
+    wrong = {name: lack for name, lack in lacks.items() if lack}
+    expected = "a new line for the start of Downloads"
+    written = all(lack.startswith("its line") for lack in wrong.values())
+    with hinted(lambda: "each part of the line has a variable CRM_alert_…" if written else ""):
+        require(not wrong, expected=expected, observed=wrong, command=f"tail {chapter_10.LOG}")
+    with hinted(lambda: "read the agent's conditions, and each alert's filter and recipients"):
+        require_on_every_node(
+            lab,
+            lambda node: own_alert.miscounted(node, calls),
+            "",
+            within="now",
+            expected="one line per event",
+            command="crm configure show type:alert",
+        )
+    with hinted(lambda: "a boot empties that folder\nkeep the agent in /usr/local/bin"):
+        require_on_every_node(
+            lab,
+            lambda node: own_alert.volatile(node, calls),
+            [],
+            within="now",
+            expected="an alert agent that is still there after a boot",
+            command="findmnt --target AGENT",
+        )
+
+
+@check(
+    2,
+    "the user must exist on each node, and belong to the group that may talk to pacemaker",
+    "once ACLs are on, the user also needs a role that may read the whole CIB",
+    ACLS,
+)
+def test_viewer_reads(lab: Lab) -> None:
+    """The user viewer sees the cluster's status on every node"""
+
+    def lacks(node: Node) -> str:
+        answer = node.run(f"{AS_VIEWER}crm_mon -1 --inactive")
+        if not answer.ok:
+            return (answer.stderr or answer.stdout).strip().partition("\n")[0] or "crm_mon fails"
+        if "ClusterIP" not in answer.stdout:
+            return "a status without the resources"
+        return "" if "Online" in answer.stdout else "a status in which no node is online"
+
+    require_on_every_node(
+        lab,
+        lacks,
+        "",
+        expected="a status with the resources",
+        command="runuser -u viewer -- /usr/sbin/crm_mon -1",
+    )
+
+
+@check(
+    2,
+    "are ACLs switched on, and does a role of this user allow writing?",
+    "the property enable-acl must be true, and the roles of viewer may only read",
+    ACLS,
+    "viewer_reads",
+)
+def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
+    """The user viewer cannot change the configuration"""
+    attribute = "crm_attribute --name halab-test"
+    command = "crm configure show type:role type:acl_target type:property"
+    # Each node has its own users and groups.
+    wrote = [node for node in lab if node.run(f"{AS_VIEWER}{attribute} --update 1").ok]
+    if wrote:
+        lab.nodes[0].run(f"{attribute} --delete")
+    where = "" if len(wrote) == len(lab.nodes) else f" on {', '.join(one.name for one in wrote)}"
+    expected = "no change is allowed"
+    require(
+        not wrote, expected=expected, observed=f"viewer has set a property{where}", command=command
+    )
+    groups = lab.each(lambda node: node.run("id --name --groups viewer").stdout.split())
+    writing = {name: acl_rights.writing_roles(cib, "viewer", its) for name, its in groups.items()}
+    observed = {
+        name: f"may write with {', '.join(roles)}" for name, roles in writing.items() if roles
+    }
+    require(not observed, expected=expected, observed=observed, command=f"id viewer; {command}")
+
+
+TRACE = "/root/start.trace"
+
+
+@daily_work.feedback(
+    "the exercise by-hand is optional; `--force-start` traces the agent only with `-VV`",
+    "the trace goes to the standard error, so redirect both streams",
+    "crm_resource(8)",
+)
+def test_traced(lab: Lab) -> None:
+    """You have started Apache by hand, and kept the trace of its agent"""
+    text = lab.nodes[0].run("cat %s", TRACE).stdout
+    lacks = ""
+    if not text:
+        lacks = "no such file, or an empty one"
+    elif not re.search(r"Operation force-start for WebSite .* returned 0", text):
+        lacks = "it reports no successful force-start of WebSite"
+    elif not re.search(r"(?m)^\++ ", text):
+        lacks = "it has none of the agent's commands"
+    expected = f"{TRACE} on {lab.nodes[0].name} has the trace of a start"
+    require(not lacks, expected=expected, observed=lacks, command=f"less {TRACE}")
+
+
+@check(
+    2,
+    "save the CIB after your last change, and copy the file to another node",
+    "`chmod 600` protects a file, and `scp -p` keeps that mode",
+    "cibadmin(8)",
+)
+def test_backup(lab: Lab, cib: Element) -> None:
+    """Two nodes or more have a private backup of the whole configuration"""
+
+    def state(node: Node) -> str:
+        text = node.run("cat %s", BACKUP).stdout
+        if not text:
+            return "no backup"
+        if only_root_reads(node, BACKUP) is not True and node.run(OTHERS_READ, BACKUP).ok:
+            return "others may read it"
+        return cib_backup.differences(text, cib) or "good"
+
+    seen = lab.each(state)
+    states = list(seen.values())
+    require(
+        states.count("good") >= 2 and "others may read it" not in states,
+        expected="a whole backup on two nodes or more, which only root can read",
+        observed=seen,
+        command=f"ls -l {BACKUP}",
+    )

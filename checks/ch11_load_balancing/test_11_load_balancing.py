@@ -1,0 +1,388 @@
+"""Chapter 11: Apache as a clone behind HAProxy, and a second address with keepalived."""
+
+import re
+from functools import partial
+
+import pytest
+
+from halab.access.http import ask, fetch
+from halab.cluster import effective, pacemaker, scheduler
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import (
+    describe,
+    hinted,
+    holder_names,
+    require,
+    require_on_every_node,
+    require_soon,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import recovery
+from ..common.drill_steps import drilled
+from ..common.facts import STARTS_APACHE, boot_problem, service_state, starts_at_boot
+from ..common.health import HEALTHY, require_healthy, require_invariants
+from ..common.lab_views import address
+from ..common.marker import check
+from . import chapter_11, next_start, proxies
+from .proxies import Findings
+
+#: The fixtures that break the cluster.
+FAULTS = ("broken_page", "restarts", "crashed", "proxy_stopped")
+CLONES = "Pacemaker Explained, Clones"
+MANUAL = "HAProxy's configuration manual, section 4"
+FILE = "/etc/haproxy/haproxy.cfg"
+NO_LOSS = "every request gets a page within 2 s"
+#: A unit -> what starts its program, in a unit or in a script. `haproxy -c` only reads the file.
+STARTS = {
+    "apache2": STARTS_APACHE,
+    "haproxy": (
+        r"^ExecStart\w*=\S*/haproxy\b(?!.* -c\b)"
+        r"|\b(re)?start\s+haproxy\b|\bhaproxy\s+(re)?start\b"
+    ),
+}
+
+
+def _require_clone(lab: Lab, cib: Element, name: str, unit: str) -> effective.Resource:
+    """The cluster runs and watches this resource on every node, and systemd does not start it."""
+    first = lab.nodes[0]
+    require_soon(
+        lambda: sorted(pacemaker.status(first).resources.get(name, ())),
+        lambda places: len(places) == len(lab.nodes),
+        within="resource",
+        expected=f"the cluster runs {name} on every node",
+        command="crm_mon -1 --inactive",
+    )
+    require(
+        cib.find(f".//clone[@id='{name}Clone']//primitive[@id='{name}']") is not None,
+        expected=f"a clone {name}Clone around {name}",
+        observed=[one.get("id") for one in cib.iter("clone")],
+        command="crm configure show type:clone",
+    )
+    known = effective.resources(first, cib, first.name)
+    resource = known.get(name) or known[f"{name}:0"]  # a unique clone numbers its instances
+    monitors = resource.monitors
+    require(
+        monitors and monitors[0].interval <= (10_000 if name == "Web" else 60_000),
+        expected=f"a monitor of {name} that runs often enough",
+        observed=f"one every {monitors[0].interval // 1000} s" if monitors else "no monitor",
+        command=f"crm configure show {name}",
+    )
+    require_on_every_node(
+        lab,
+        lambda node: [f"{one} starts it at boot" for one in starts_at_boot(node, STARTS[unit])],
+        [],
+        within="now",
+        expected=f"nothing but the cluster starts {unit}, also at boot",
+        command=f"systemctl is-enabled {unit}; systemctl list-dependencies --reverse {unit}",
+    )
+    return resource
+
+
+def _page_of(node: Node) -> str:
+    server, answered = fetch(f"http://{node.address}:8080/", 2)
+    return "its page" if server == node.name else "something else" if answered else "no answer"
+
+
+def _other_ports(node: Node) -> list[str]:
+    """The ports besides 8080 at which Apache listens."""
+    ports = next_start.ports(node.run("ss -Hltnp | grep -F %s", '"apache2"').stdout)
+    return [f"also at port {port}" for port in sorted(ports - {"8080"})]
+
+
+@HEALTHY
+def test_healthy(lab: Lab) -> None:
+    """All nodes are ready, nothing has failed, and fencing is on"""
+    require_healthy(*lab)
+    require_invariants(lab)
+
+
+@check(
+    3,
+    "does the clone run on that node, and what does its Apache answer at port 8080?",
+    "Apache must listen at the new port, and the agent must ask for its status page there",
+    CLONES,
+)
+def test_back_ends(lab: Lab, cib: Element) -> None:
+    """The cluster runs Apache on every node, at port 8080"""
+    web = _require_clone(lab, cib, "Web", "apache2")
+    require_on_every_node(
+        lab,
+        _page_of,
+        "its page",
+        expected="the node's own page at its port 8080",
+        command="curl http://NODE:8080/",
+        within="http",
+    )
+    with hinted(lambda: "each `Listen` opens a port: `grep -R Listen /etc/apache2` finds them"):
+        require_on_every_node(
+            lab, _other_ports, [], expected="Apache listens at port 8080 only", command="ss -ltnp"
+        )
+    with hinted(lambda: "the files in /etc/apache2 have changed since that Apache read them"):
+        require_on_every_node(
+            lab,
+            lambda node: next_start.apache_problem(node, web.params, "8080"),
+            "",
+            within="now",
+            expected="after its next start, too, Apache serves its page at port 8080 only",
+            command="apache2ctl -S; grep -R Listen /etc/apache2",
+        )
+
+
+@check(
+    1,
+    "HAProxy's own test names the wrong line",
+    "every node needs the file, with a section that has `bind` and the servers",
+    MANUAL,
+)
+def test_configured(lab: Lab) -> None:
+    """HAProxy would start on every node"""
+
+    def verdict(node: Node) -> str:
+        status = next_start.haproxy_test(node).status  # 2: valid, but without a listener
+        return {0: "valid", 2: "it would listen nowhere"}.get(status, "not valid")
+
+    require_on_every_node(
+        lab,
+        verdict,
+        "valid",
+        within="now",
+        expected="a valid file",
+        command=f"haproxy -c -f {FILE}",
+    )
+
+    def unbindable(node: Node) -> list[str]:
+        found = next_start.unbindable(node, address(lab, chapter_11.VRRP))
+        return [f"it could not bind {one}" for one in found[:1]]
+
+    hint = (
+        "`bind` names an address that the node does not hold after a boot, and no file in "
+        "/etc/sysctl.d sets net.ipv4.ip_nonlocal_bind\n"
+        "`bind :80` needs no setting; a boot forgets `sysctl -w`, and ignores /etc/sysctl.conf"
+    )
+    with hinted(lambda: hint):
+        require_on_every_node(
+            lab,
+            unbindable,
+            [],
+            within="now",
+            expected="HAProxy would start after a boot",
+            command=f"grep bind {FILE}; systemd-analyze cat-config sysctl.d | grep nonlocal",
+        )
+
+
+@check(
+    2,
+    "either a constraint keeps HAProxy off a node, or `journalctl --unit haproxy` there says why",
+    "the address follows the clone, not the other way round; and port 80 must be free",
+    CLONES,
+    "configured",
+)
+def test_proxies(lab: Lab, cib: Element) -> None:
+    """The cluster runs HAProxy on every node"""
+    agent = _require_clone(lab, cib, "Proxy", "haproxy").agent
+    with hinted(lambda: "the class `systemd` makes a resource of a unit"):
+        require(
+            re.fullmatch(r"(systemd|service):haproxy(\.service)?", agent),
+            expected="Proxy runs HAProxy through its systemd unit",
+            observed=f"its agent is {agent}",
+            command="crm configure show Proxy",
+        )
+
+
+@check(
+    3,
+    "look at `balance` and the `server` lines in that node's file, and at HAProxy's journal",
+    "each node has its own file, and each file needs all three servers",
+    MANUAL,
+    "back_ends",
+    "proxies",
+)
+def test_balanced(lab: Lab) -> None:
+    """The virtual IP, and every HAProxy, spread the requests over all nodes"""
+    found = proxies.at_every_proxy(lab, partial(proxies.require_balanced, lab))
+    with hinted(lambda: "`ss -ltnp` on that node shows where its HAProxy listens"):
+        require(not found, expected="pages of all nodes", observed=found, command="ss -ltnp")
+
+
+def _require_none(lab: Lab, found: Findings, expected: str) -> None:
+    """Report the findings of a drill, and name their places unless all HAProxies have the same."""
+    observed: object = {f"at {place}": text for place, text in found.items()}
+    running = found.keys() - {proxies.COPY.format(node.name) for node in lab}
+    if len(running) == len(lab.nodes) and len(set(found.values())) == 1:
+        observed = next(iter(found.values()))
+    with hinted(lambda: proxies.unloaded(lab, found)):
+        command = "journalctl --unit haproxy"
+        require(not found, expected=expected, observed=observed, command=command)
+
+
+@pytest.fixture(scope="module")
+def broken_page(lab: Lab) -> Findings:
+    return drilled(proxies.broken_pages, lab, Findings)
+
+
+@check(
+    2,
+    "look at what the health check of each server requests, and how often, in each node's file",
+    "a plain `check` only opens a connection; `inter` times `fall` is how long a verdict takes",
+    MANUAL,
+    "balanced",
+)
+def test_health_check(lab: Lab, broken_page: Findings) -> None:
+    """A back end with a broken page gets no requests"""
+    expected = "only good pages, 10 s after a back end began to answer with 403"
+    _require_none(lab, broken_page, expected)
+
+
+@pytest.fixture(scope="module")
+def restarts(lab: Lab) -> Findings:
+    return drilled(proxies.restarted_back_ends, lab, Findings)
+
+
+@check(
+    3,
+    "after a refused connection, HAProxy must try another server, and at once",
+    "look up `retries` and `option redispatch`; did HAProxy load your file?",
+    MANUAL,
+    "balanced",
+)
+def test_restart(lab: Lab, restarts: Findings) -> None:
+    """No request fails while each back end restarts"""
+    _require_none(lab, restarts, NO_LOSS)
+
+
+@pytest.fixture(scope="module")
+def crashed(lab: Lab) -> Findings:
+    return drilled(proxies.crashed_back_end, lab, Findings)
+
+
+@check(
+    2,
+    "HAProxy repeats a request that it has sent only if its file says so, and only in `mode http`",
+    "`retry-on` lists the failures after which HAProxy tries again; reload it after a change",
+    MANUAL,
+    "balanced",
+)
+def test_crash(lab: Lab, crashed: Findings) -> None:
+    """No request fails when a back end dies before it answers"""
+    _require_none(lab, crashed, NO_LOSS)
+
+
+def _keepalived_problem(node: Node) -> str:
+    """Why keepalived does not run on a node, now or after a boot; empty if it does."""
+    if (state := service_state(node, "keepalived")) != "active":
+        return f"it is {state}"
+    if node.run("systemctl is-enabled keepalived").stdout.strip() == "enabled-runtime":
+        return "it is enabled only until the next boot"
+    return boot_problem(node, "keepalived")
+
+
+def _unserved(side: Lab) -> str:
+    """What is wrong with an address; empty if one node holds it, and serves a page there."""
+    names = holder_names(side)
+    if len(names) != 1:
+        return f"its holders: {describe(names)}"
+    page = ask(f"http://{side.virtual_ip}/", chapter_11.PATIENCE)
+    return "" if page else f"{names[0]} holds it, but a client gets no page there"
+
+
+def _require_outside(lab: Lab, cib: Element, second: str) -> None:
+    """The cluster manages neither keepalived nor its address."""
+    first = lab.nodes[0]
+    found = []
+    for name, resource in effective.resources(first, cib, first.name).items():
+        if "keepalived" in resource.agent or resource.params.get("ip") == second:
+            found.append(f"the resource {name} ({resource.agent})")
+    with hinted(lambda: "stop that resource and delete it; then let systemd start keepalived"):
+        require(
+            not found,
+            expected=f"the cluster leaves keepalived and {second} alone",
+            observed=found,
+            command="crm configure show type:primitive",
+        )
+
+
+@check(
+    2,
+    "`journalctl --unit keepalived` shows the state that each node has chosen",
+    "all nodes need the same virtual_router_id; restart keepalived after each change of its file",
+    "keepalived.conf(5)",
+    "proxies",
+)
+def test_vrrp(lab: Lab, cib: Element) -> None:
+    """Keepalived runs on every node, and one of them serves at the second address"""
+    other = chapter_11.addresses(lab)["keepalived"]
+    _require_outside(lab, cib, str(other.virtual_ip))
+    with hinted(
+        lambda: "`systemctl status keepalived` shows whether it is enabled, and its errors"
+    ):
+        require_on_every_node(
+            lab,
+            _keepalived_problem,
+            "",
+            expected="keepalived runs, and starts at boot",
+            command="systemctl status keepalived",
+        )
+    hint = "keepalived does not notice a change of its file\nrestart it, once the file is right"
+    with hinted(lambda: hint):
+        require_on_every_node(
+            lab,
+            next_start.keepalived_difference,
+            "",
+            within="now",
+            expected="keepalived has loaded its current file",
+            command="systemctl kill --kill-whom=main -s USR1 keepalived; less /tmp/keepalived.data",
+        )
+    require_soon(
+        partial(_unserved, other),
+        lambda finding: not finding,
+        within="resource",
+        expected=f"one node holds {other.virtual_ip}, and a client gets a page there",
+        command="ip -brief address",
+    )
+
+
+@pytest.fixture(scope="module")
+def proxy_stopped(lab: Lab) -> Findings:
+    return drilled(proxies.wandering_proxy, lab, Findings)
+
+
+def _require_left(finding: str | None, command: str) -> None:
+    expected = "the address moves to a node with HAProxy, and a client gets a page there"
+    require(not finding, expected=expected, observed=finding, command=command)
+
+
+@check(
+    1,
+    "look at the constraints that name the address, and at `bind` in the file of that node",
+    "a colocation with the score INFINITY ties the address to HAProxy; the address comes first",
+    "Pacemaker Explained, Clone Constraints",
+    "balanced",
+)
+def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
+    """The virtual IP leaves a node without HAProxy"""
+    _require_left(proxy_stopped.get("pacemaker"), "crm configure show type:colocation")
+    # The drill has stopped HAProxy. What follows its death is up to the monitor.
+    first = lab.nodes[0]
+    cib = scheduler.without_failures(pacemaker.cib(first))
+    done = scheduler.simulate(first, cib, *recovery.failure_of(lab, cib, "Proxy")).operations
+    with hinted(lambda: "look at `on-fail` of Proxy's monitor, and in `op_defaults`"):
+        require(
+            any(one.task == "start" for one in done),
+            expected="when HAProxy dies, the cluster starts it again or moves the address",
+            observed="the scheduler would do neither",
+            command="crm configure show Proxy",
+        )
+
+
+@check(
+    1,
+    "keepalived's journal on that node shows the results of its script, and the states it chose",
+    "the instance must name the script in its section track_script; restart after a change",
+    "keepalived.conf(5)",
+    "vrrp",
+)
+def test_follows(proxy_stopped: Findings) -> None:
+    """Keepalived's address leaves a node without HAProxy"""
+    _require_left(proxy_stopped.get("keepalived"), "journalctl --unit keepalived")

@@ -1,0 +1,87 @@
+"""What a server's pg_hba.conf on the disk would demand of a client after the next reload.
+
+A connection shows only the rules in force, and a check must not reload a student's server. So we
+apply the rules ourselves (PostgreSQL's manual, The pg_hba.conf File). In doubt, the client gets in.
+"""
+
+from ipaddress import ip_address
+
+from halab.lab.node import Node
+
+from . import logins
+from .writer import query
+
+#: This view shows the file on the disk, not the rules in force.
+RULES = (
+    "select line_number, error, type, database, user_name, address, netmask, auth_method "
+    "from pg_hba_file_rules"
+)
+WITH_PASSWORD = ("scram-sha-256", "md5", "password")
+#: Whether a field of a rule matches. A host name, a group or a pattern may match.
+NO, MAYBE, YES = range(3)
+
+
+def invalid(rules: list[list]) -> str:
+    """The first mistake in these rows of `RULES`; empty if there is none."""
+    for number, error, kind, *_ in rules:
+        if kind is None:
+            return f"line {number} of its pg_hba.conf is invalid: {error or 'see the log'}"
+    return ""
+
+
+def methods(rules: list[list], client: str, database: str, user: str) -> list[str]:
+    """The methods that may admit a client. `client` is its address; empty for the local socket."""
+    found = []
+    for _, _, kind, databases, users, network, mask, method in rules:
+        if kind is None:
+            continue
+        match = min(
+            _place(kind, network, mask, client), _database(databases, database), _name(users, user)
+        )
+        if match != NO and method != "reject":
+            found.append(method)
+        if match == YES:
+            break
+    return found
+
+
+def _place(kind: str, network: str, mask: str | None, client: str) -> int:
+    if kind == "local" or not client:
+        return YES if kind == "local" and not client else NO
+    if mask:
+        one, other, bits = map(ip_address, (client, network, mask))
+        if one.version != other.version or (int(one) ^ int(other)) & int(bits):
+            return NO
+    # A client tries both with and without encryption.
+    return YES if kind == "host" and (mask or network == "all") else MAYBE
+
+
+def _database(names: list[str], database: str) -> int:
+    if database == "replication":  # `all` does not match such a connection
+        return YES if database in names else NO
+    return _name(names, database) or (MAYBE if {"sameuser", "samerole"} & set(names) else NO)
+
+
+def _name(names: list[str], name: str) -> int:
+    if name in names or "all" in names:
+        return YES
+    return MAYBE if any(one.startswith(("+", "/")) for one in names) else NO
+
+
+def refusal(server: Node, client: Node, options: logins.Options) -> str:
+    """Why the user postgres of a node could not log in with these options; empty if it could.
+
+    On the server itself, it uses the local socket. Raises StudentError.
+    """
+    user, source = options["user"], "" if client is server else str(client.address)
+    possible = methods(query(server.address, RULES), source, options["dbname"], user)
+    if not possible:
+        return f"no line admits the user {user}"
+    if any(method not in WITH_PASSWORD for method in possible):
+        return ""
+    password = logins.password(client, options)
+    kept = dict(query(server.address, "select rolname, rolpassword from pg_authid")).get(user)
+    if any(logins.fits(password, user, kept or "", method) for method in possible):
+        return ""
+    has = "one that does not fit" if password else "none"
+    return f"it asks for the password of {user}, and {client.name} has {has}"

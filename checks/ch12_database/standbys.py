@@ -1,0 +1,155 @@
+"""Whether the standbys could follow whichever node becomes the primary, without a failover.
+
+A standby accepts replication connections as a primary does (PostgreSQL's manual, Cascading
+Replication). So each node can try today the connection that it would need after a failover.
+The functions that take a node raise StudentError if a server does not answer.
+"""
+
+import re
+
+from halab.core.errors import StudentError
+from halab.lab.node import Node
+
+from ..common.lab_views import address
+from . import hba, logins
+from .chapter_12 import BIN, CONFIG, PRIMARY
+from .logins import AS_POSTGRES, parse_conninfo
+from .writer import query
+
+#: What precedes the message itself in an error of the server or of psql.
+PREFIX = re.compile(r"^.*?(LOG|FATAL|failed): +(FATAL: +)?")
+#: The sources of a setting that a start reads again. Others, such as the command line, win.
+FILES = ("default", "configuration file")
+#: Takes names. The last column says whether the files decide the value after the next start. Each
+#: such value costs a run of `postgres -C`, so a default that no file names is left out.
+SETTINGS = """select name, setting, source = 'configuration file'
+or source = 'default' and name in (select lower(f.name) from pg_file_settings f)
+from pg_settings where name = any('{%s}')"""
+#: A standby stops its replay if it has less of these than the primary (Hot Standby).
+LIMITS = (
+    "max_connections",
+    "max_locks_per_transaction",
+    "max_prepared_transactions",
+    "max_wal_senders",
+    "max_worker_processes",
+)
+#: What a server needs to start as a standby that follows, and to accept writes as a primary.
+NEEDED = {
+    "port": ("5432",),
+    "hot_standby": ("on",),
+    "wal_level": ("replica", "logical"),
+    "default_transaction_read_only": ("off",),
+    **{f"recovery_target{kind}": ("",) for kind in ("", "_lsn", "_name", "_time", "_xid")},
+}
+#: How the agent logs in for its monitor.
+AGENT = {"host": "localhost", "port": "5432", "dbname": "postgres", "user": "postgres"}
+
+Settings = dict[str, str]
+
+
+def _reason(stderr: str) -> str:
+    return PREFIX.sub("", stderr.strip().partition("\n")[0])
+
+
+def on_disk(node: Node, setting: str) -> str:
+    """The value that the files give a setting. Raises StudentError if the server refuses them."""
+    return _on_disk(node, [setting])[setting]
+
+
+def _on_disk(node: Node, names: list[str]) -> Settings:
+    script = f"for name; do {BIN}/postgres -D {CONFIG} -C $name || exit; done"
+    answer = node.run(f"{AS_POSTGRES} sh -c %s sh" + " %s" * len(names), script, *names)
+    if not answer.ok:
+        raise StudentError("PostgreSQL would start again", _reason(answer.stderr))
+    return dict(zip(names, answer.stdout.split("\n"), strict=False))
+
+
+def settings(node: Node, *names: str) -> tuple[Settings, Settings]:
+    """These settings as they are in force, and as they would be after the server's next start."""
+    rows = query(node.address, SETTINGS % ",".join(names))
+    now = {name: value for name, value, _ in rows}
+    return now, now | _on_disk(node, [name for name, _, in_files in rows if in_files])
+
+
+def cannot_follow(node: Node, heirs: list[Node]) -> str:
+    """Why a node could not stream from one of these as its primary; empty if it could."""
+    now, later = settings(node, "primary_conninfo", "primary_slot_name")
+    for values in [now] if now == later else [now, later]:
+        for heir in heirs:
+            options = _towards(node, heir, values["primary_conninfo"])
+            if not options:
+                return f"its primary_conninfo would not lead to {heir.name}"
+            if refusal := _refusal(node, options):
+                return f"it cannot replicate from {heir.name}: {refusal}"
+            slot = values["primary_slot_name"]
+            slots = "select slot_name from pg_replication_slots"
+            if slot and [slot] not in query(heir.address, slots):
+                return f"it needs the replication slot {slot}, which {heir.name} lacks"
+    return ""
+
+
+def _towards(node: Node, heir: Node, conninfo: str) -> logins.Options:
+    """The options with which a node would follow this primary; empty if it would not find it."""
+    options = parse_conninfo(conninfo)
+    names = logins.hosts(node, options)
+    name = names.get(address(node.lab, PRIMARY)) or names.get(str(heir.address))
+    return logins.redirected(options, name, heir.address) if name else {}
+
+
+def _refusal(node: Node, options: logins.Options) -> str:
+    """Connect to another node as a standby would. Returns the error; empty if there is none."""
+    command = f"{AS_POSTGRES} {BIN}/psql --no-psqlrc --no-password -d %s -c IDENTIFY_SYSTEM"
+    answer = node.run(command, logins.conninfo(options))
+    return "" if answer.ok else _reason(answer.stderr) or "no answer"
+
+
+def refuses_later(node: Node) -> str:
+    """Whom a server would lock out after its next reload; empty if it would admit all."""
+    rules = query(node.address, hba.RULES)
+    if mistake := hba.invalid(rules):
+        return mistake
+    for other in node.lab:
+        if other is not node:
+            options = _towards(other, node, on_disk(other, "primary_conninfo"))
+            if refusal := options and hba.refusal(node, other, options):
+                return f"its pg_hba.conf would not let {other.name} replicate: {refusal}"
+    if refusal := hba.refusal(node, node, AGENT):
+        return f"its pg_hba.conf would lock out the agent at the local socket: {refusal}"
+    for user in ("app", "postgres"):
+        if "trust" not in hba.methods(rules, str(node.lab.settings.host_address), "app", user):
+            return f"its pg_hba.conf would not trust the user {user} from the lab host"
+    return ""
+
+
+def unfit(node: Node, primary: Node) -> str:
+    """The setting that would keep a server from one of the two roles; empty if there is none."""
+    own = settings(node, "listen_addresses", *NEEDED, *LIMITS)
+    theirs = own if node is primary else settings(primary, *LIMITS)
+    for when, values, others in zip(("", "after its next start, "), own, theirs, strict=True):
+        if not _listens(node, values["listen_addresses"]):
+            return f"{when}listen_addresses is '{values['listen_addresses']}'"
+        if flaw := flaw_of(values, others, len(node.lab.nodes) - 1):
+            return when + flaw
+    for name, allowed in NEEDED.items():
+        if own[1][name] not in allowed:
+            return f"after its next start, {name} is {own[1][name]}"
+    return ""
+
+
+def _listens(node: Node, value: str) -> bool:
+    """Whether this value of listen_addresses covers the primary's address."""
+    names = [name.strip().strip('"') for name in value.split(",")]
+    if {"*", "0.0.0.0"} & set(names):
+        return True
+    return address(node.lab, PRIMARY) in logins.hosts(node, {"host": ",".join(names)})
+
+
+def flaw_of(values: Settings, of_primary: Settings, standbys: int) -> str:
+    """What is wrong with a server's values of `LIMITS`; empty if nothing."""
+    if int(values["max_wal_senders"]) < standbys:
+        return f"max_wal_senders is {values['max_wal_senders']}, for {standbys} standbys"
+    # The roles can change, so more than the primary has is wrong, too.
+    for name in LIMITS:
+        if values[name] != of_primary[name]:
+            return f"{name} is {values[name]}, but {of_primary[name]} on the primary"
+    return ""

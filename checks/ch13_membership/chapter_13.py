@@ -1,0 +1,301 @@
+"""What chapter 13 does behind its cells, and the drills of its checks."""
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import dataclass
+
+from halab.access.http import ask
+from halab.cluster import corosync, pacemaker
+from halab.cluster.corosync import needed
+from halab.core import _steps
+from halab.core.errors import DeadlinePassed, HalabError
+from halab.core.timeouts import WAITS, eventually, stays
+from halab.drills.probe import Probe
+from halab.grading.expect import attempt, describe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.crash_test import happens
+from ..common.drill_steps import dropped
+from ..common.facts import service_state
+from ..common.trouble import Trouble
+from . import member_boot, quorum_device
+from .quorum_device import CLIENT, SERVER
+
+__all__ = ["link_cut", "missing", "needed", "split", "status_complains", "trouble", "until_whole"]
+
+OPTIONS = "/etc/default/corosync-qnetd"
+LINKS = "corosync-cfgtool -s"
+FILE = "/etc/corosync/corosync.conf"
+#: The student's program for a monitoring system.
+CHECK_CLUSTER = "/usr/local/bin/check_cluster"
+
+
+def members(lab: Lab) -> tuple[Node, ...]:
+    """The nodes that are members at the end of the chapter. The second one is the device."""
+    return tuple(node for node in lab if node.number != 2)
+
+
+def votes(node: Node) -> str:
+    """The votes that a node counts, and those that it expects: `2 of 3`."""
+    return quorum_device.parse_votes(quorum_device.quorum(node))
+
+
+def all_votes(lab: Lab) -> str:
+    """What `votes` says when the members and the device are there."""
+    return f"{len(lab.nodes)} of {len(lab.nodes)}"
+
+
+def links(node: Node) -> int:
+    """How many connected links this node has to the worst connected other member."""
+    known = corosync.links(corosync.cmap(node, "stats"))
+    own = int(corosync.cmap(node).get("runtime.votequorum.this_node_id", 0))
+    others = [number for number in corosync.joined(node) if number != own]
+    counts = [sum(up for (peer, _), up in known.items() if peer == one) for one in others]
+    return min(counts, default=0)
+
+
+def vote_problem(node: Node) -> str:
+    """Why a member does not count the vote of the second node's server; empty if it does."""
+    return quorum_device.vote_problem(node, node.lab[2], all_votes(node.lab))
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """What the members lack; empty if they are ready, serve the page, and count the device."""
+    names = tuple(node.name for node in members(lab))
+    lacks: dict[str, object] = {}
+    for node in members(lab):
+        if (seen := votes(node)) != all_votes(lab):
+            lacks[f"votes on {node.name}"] = seen
+        elif (ready := pacemaker.status(node).ready) != names:
+            lacks[f"ready, as {node.name} sees it"] = ready
+    if not lacks and not ask(f"http://{lab.virtual_ip}/", 2):
+        lacks["the page"] = None
+    return lacks
+
+
+def until_whole(lab: Lab) -> None:
+    """Wait until nothing is missing, and the cluster is idle."""
+    eventually(
+        lambda: missing(lab) or ("" if pacemaker.idle(lab[1]) else "the cluster is busy"),
+        lambda seen: not seen,
+        within="election",
+        every=0.5,
+        retry=(HalabError,),
+        what="both members are ready, and count the vote of the device",
+    )
+
+
+def booted(lab: Lab) -> None:
+    """The members start by themselves, and the second node must stay out."""
+
+
+def take_out(node: Node) -> None:
+    """Remove a node other than the first from the cluster, and say each step.
+
+    The cell shows no commands, because they are the answer to a later exercise.
+    """
+    first = node.lab[1]
+    node.check_output("systemctl disable --now pacemaker corosync", timeout=WAITS["failover"])
+    print(f"{node.name} has stopped the cluster, and will not start it at boot.")
+    section = rf"s/\s*node\s*\{{[^{{}}]*{node.name}[^{{}}]*\}}//"
+    first.check_output("perl -0pi -e %s %s && corosync -t", section, FILE)
+    for other in node.lab:
+        if other.name not in (first.name, node.name):
+            first.check_output("scp %s %s", FILE, f"{other.name}:{FILE}")
+    first.check_output("corosync-cfgtool -R")
+    print("Corosync has forgotten it.")
+    first.check_output("crm_node --force --remove %s", node.name)
+    print("Pacemaker has forgotten it.")
+
+
+def status_complains(node: Node) -> bool:
+    """Whether crm_mon shows a failure, or a node that is not ready."""
+    status = pacemaker.status(node)
+    return bool(status.failures) or status.ready != status.known
+
+
+@contextmanager
+def link_cut(node: Node) -> Iterator[bool]:
+    """Drop what a node sends on link 0. The block begins when the others would have missed it.
+
+    It gets whether the node has stayed a member.
+    """
+    first = node.lab[1]
+    eventually(lambda: links(node) > 1, within="membership", what="both links are connected")
+    before, machines = corosync.joined(first), _machines(node.lab)
+
+    def all_stay() -> bool:
+        with suppress(HalabError):
+            seen = corosync.members(corosync.cmap(first))
+            return all(seen.get(number) == "joined" for number in before)
+        return _machines(node.lab) == machines  # a silent node is fenced, or only busy
+
+    samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
+    _steps.say(f"cutting link 0 of {node.name} for longer than token and consensus")
+    with dropped(node, f"ip saddr {node.address} meta l4proto udp"):
+        yield stays(all_stay, samples=samples, every=0.5)
+    _steps.say("waiting for link 0 to connect again")
+    happens(lambda: links(node) > 1, "membership")
+
+
+def _machines(lab: Lab) -> list[object]:
+    """A value for each member's machine that changes when it restarts."""
+    return [lab.hypervisor.pid(node.name) for node in members(lab)]
+
+
+def split(lab: Lab) -> AbstractContextManager[None]:
+    """Cut the last member off from the other members, but not from the device."""
+    *others, last = (node.name for node in members(lab))
+    return lab.network.dropping(([last], others), (others, [last]))
+
+
+def until_one_is_fenced(lab: Lab) -> None:
+    """Wait until a member's machine has restarted."""
+    before = _machines(lab)
+    eventually(lambda: _machines(lab) != before, within="fencing", what="a member is fenced")
+    lab.close()
+
+
+# -- drills ----------------------------------------------------------------------------------------
+
+
+def lose_a_link(lab: Lab) -> bool:
+    """Whether all members stay when the last one loses link 0."""
+    with link_cut(members(lab)[-1]) as stayed:
+        if not stayed:  # a node that returns before its fencing would be fenced at any later moment
+            with suppress(HalabError):
+                until_one_is_fenced(lab)
+    happens(lambda: not missing(lab), "election")
+    return stayed
+
+
+def ask_without_a_link(lab: Lab) -> list[tuple[int, str]]:
+    """The exit status and text of the student's program: as things are, and with link 1 cut.
+
+    Empty without that program, and if the cluster is not well enough for the question.
+    """
+    first, last = lab[1], members(lab)[-1]
+
+    def well() -> bool:
+        runs = pacemaker.status(first).resources.values()
+        return all(runs) and links(first) > 1 and "disconnected" not in first.run(LINKS).stdout
+
+    def answer() -> tuple[int, str]:
+        done = first.run("timeout 20 %s", CHECK_CLUSTER)
+        return done.status, done.stdout
+
+    if not first.run("test -x %s", CHECK_CLUSTER).ok or not happens(well, "fact"):
+        return []
+    _steps.say(f"asking your program, then cutting link 1 of {last.name} and asking again")
+    answers = [answer()]
+    # Link 0 carries the traffic, so no member is at risk.
+    with dropped(last, f"ip saddr {member_boot.second_address(last)} meta l4proto udp"):
+        if happens(lambda: "disconnected" in first.run(LINKS).stdout, "daemon"):
+            answers.append(answer())
+    happens(well, "membership")
+    return answers if len(answers) == 2 else []
+
+
+@dataclass(frozen=True)
+class Split:
+    """What went wrong during a split and after it, and what would at the survivor's next boot.
+
+    Each is empty if nothing did.
+    """
+
+    during: str
+    after: str
+    next_boot: str = ""
+
+
+def lose_each_other(lab: Lab) -> Split:
+    """Split the members, and join them again."""
+    machines = {node: lab.hypervisor.pid(node.name) for node in members(lab)}
+
+    def fenced() -> list[str]:
+        return [one.name for one, pid in machines.items() if lab.hypervisor.pid(one.name) != pid]
+
+    _steps.say("cutting both links between the members")
+    with Probe(lab, every=0.2, holders=True) as probe, split(lab):
+        with suppress(HalabError):
+            until_one_is_fenced(lab)
+        _steps.say(f"fenced: {', '.join(fenced()) or 'no member'}; waiting for the page")
+        served = happens(lambda: ask(probe.url, 1) not in (None, *fenced()), "resource")
+    during = ""
+    if len(fenced()) != 1:
+        during = f"fenced: {', '.join(fenced()) or 'no member'}"
+    elif probe.doubles or not served:
+        during = "two nodes held the address" if probe.doubles else "the other one did not serve"
+    # The fenced member proves its own boot. That leaves us time to look at the other one.
+    _steps.say("the links are whole again; waiting for both members")
+    survivors = [node for node in members(lab) if node.name not in fenced()]
+    next_boot = "" if during else _lasting(member_boot.next_boot_problem, "fact", *survivors)
+    if happens(lambda: not missing(lab) and min(map(links, members(lab))) > 1, "election"):
+        happens(lambda: pacemaker.idle(lab[1]), "resource")
+        return Split(during, "", next_boot)
+    return Split(during, _lasting(_return_problem, "now", *members(lab)) or "a client gets no page")
+
+
+def _return_problem(node: Node) -> str:
+    """The first thing that a member lacks after the split; empty if nothing."""
+    if (state := service_state(node, "corosync")) != "active":
+        return f"corosync is {state}, {corosync.start_problem(node)}"
+    if problem := vote_problem(node):
+        return problem
+    if (count := links(node)) < 2:
+        return f"connected links: {count}"
+    if (state := service_state(node, "pacemaker")) != "active":
+        return f"pacemaker is {state}"
+    return "" if node.name in pacemaker.status(node).ready else "it is not ready for resources"
+
+
+def _lasting(problem: Callable[[Node], str], within: str, *nodes: Node) -> str:
+    """Wait until none of these nodes has such a problem. Returns those that remain, in one line."""
+    found: dict[str, object] = {}
+
+    def gone() -> bool:
+        nonlocal found
+        seen = nodes[0].lab.each(lambda node: attempt(node, problem), nodes)
+        found = {name: answer for name, answer in seen.items() if answer}
+        return not found
+
+    try:
+        eventually(gone, within=within, every=0.3)
+    except DeadlinePassed:
+        if not found:  # a command took too long, which says nothing about the node
+            raise
+    return describe(found or "")
+
+
+def restart_the_device(lab: Lab) -> str:
+    """Restart the server and both clients. Returns why the vote is not back; empty if it is.
+
+    They read their options and certificates only at their start. The members keep their quorum.
+    """
+    _steps.say("restarting the server of the quorum device, then its clients")
+    quorum_device.restart(lab[2], SERVER)
+    if service_state(lab[2], SERVER) != "active":
+        return f"{lab[2].name}: {quorum_device.state(lab[2], SERVER)}"
+    lab.each(lambda node: quorum_device.restart(node, CLIENT), members(lab))
+    return _lasting(vote_problem, "membership", *members(lab))
+
+
+# -- the diagnosis ---------------------------------------------------------------------------------
+
+
+def _other_port(lab: Lab) -> None:
+    change = f"""sed -i 's/-p 5404//; s/^COROSYNC_QNETD_OPTIONS="/&-p 5404/' {OPTIONS}"""
+    lab[2].check_output(f"{change} && systemctl restart corosync-qnetd")
+    happens(lambda: votes(lab[1]) != all_votes(lab), "membership")
+
+
+def _usual_port(lab: Lab) -> bool:
+    broken = not happens(lambda: not missing(lab), "fact")
+    if broken:
+        lab[2].check_output(f"sed -i 's/-p 5404//' {OPTIONS}; systemctl restart corosync-qnetd")
+    until_whole(lab)
+    return broken
+
+
+trouble = Trouble("voteless", missing, _other_port, _usual_port)

@@ -1,0 +1,324 @@
+"""Chapter 13: two links, a new member, a retired one, and a quorum device."""
+
+import pytest
+
+from halab.cluster import corosync, pacemaker
+from halab.grading.expect import all_equal, hinted, require, require_soon
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import corosync_conf, daily_work, invariants, survivor
+from ..common.apache_trial import test_every_node_could_serve as could_serve
+from ..common.drill_steps import drilled
+from ..common.facts import boot_problem, service_state, starts_at_boot
+from ..common.health import (
+    HEALTHY,
+    require_healthy,
+    require_invariant,
+    require_invariants,
+    require_no_problem,
+)
+from ..common.lab_views import only
+from ..common.marker import check
+from . import chapter_13, member_boot, quorum_device
+from .chapter_13 import Split, members
+from .quorum_device import CERTIFICATE, CLIENT, SERVER
+
+#: The fixtures that break the cluster.
+FAULTS = ("link_lost", "split", "alarmed")
+NODES = "Pacemaker Administration, Adding and Removing Cluster Nodes"
+DEVICE = "corosync-qdevice(8)"
+#: A unit that is corosync or pacemaker, or a line of a script that starts one of them.
+STARTS_THE_CLUSTER = (
+    r"^ExecStart=\S*/(corosync|pacemakerd)(\s|$)|crm cluster start"
+    r"|systemctl .*start .*\b(corosync|pacemaker)(?![-\w])"
+)
+
+
+@HEALTHY
+def test_healthy(lab: Lab) -> None:
+    """The members are ready, nothing has failed, and fencing is on"""
+    require_healthy(*members(lab))
+    require_invariants(lab, *members(lab))
+    require_invariant(invariants.test_runs_with_the_address, only(*members(lab)))
+
+
+@check(
+    2,
+    "`corosync-cfgtool -s` on each member shows the links that corosync has, and their addresses",
+    "for a link that is missing, read corosync's journal after a reload; for one that is "
+    "disconnected, ping the other end",
+    "corosync.conf(5), nodelist",
+)
+def test_links(lab: Lab) -> None:
+    """The members reach each other over two links"""
+
+    def problem(node: Node) -> str:
+        count = chapter_13.links(node)
+        used = [address for address, _ in corosync.parse_sockets(node.run("ss -Hunap").stdout)]
+        second = member_boot.second_address(node)
+        if second not in used:
+            return f"corosync has no link at {second}"
+        return f"connected links: {count}" if count < 2 else ""
+
+    expected = "2 connected links to each other member, one of them over the new addresses"
+    require_no_problem(members(lab), problem, expected, "corosync-cfgtool -s", "membership")
+
+
+@check(
+    3,
+    "`crm_mon -1` shows whether it has joined; `journalctl -u corosync` on each node says why not",
+    "`crm_node --list` shows an old entry of the same name, and `crm_node --remove` removes it",
+    NODES,
+)
+def test_newcomer(lab: Lab) -> None:
+    """The third node is a member again, with the id 4, and starts the cluster at boot"""
+    first, new = lab[1], lab[3]
+
+    def view() -> dict[str, object]:
+        entries = pacemaker.cib(first).iterfind(f"./configuration/nodes/node[@uname='{new.name}']")
+        return {
+            "its ids in the CIB": [entry.get("id") for entry in entries],
+            "ready": new.name in pacemaker.status(first).ready,
+            "at boot": boot_problem(new, "pacemaker.service") or "pacemaker",
+        }
+
+    require_soon(
+        view,
+        lambda seen: list(seen.values()) == [["4"], True, "pacemaker"],
+        within="election",
+        expected=f"{new.name} is ready, has only the id 4, and starts pacemaker at boot",
+        command="crm_node --list",
+    )
+
+
+@check(
+    3,
+    "a node has three traces: its own units, the members' corosync.conf, and the CIB",
+    "pacemaker forgets a node only after corosync has forgotten it",
+    NODES,
+)
+def test_retired(lab: Lab) -> None:
+    """The second node has left, and the cluster has forgotten it"""
+    old = lab[2]
+    its_own = {old.name, str(old.address), member_boot.second_address(old)}
+
+    def remembered(node: Node) -> list[str]:
+        listed = [value for key, value in corosync.cmap(node).items() if key.startswith("nodelist")]
+        in_file = [value for _, value in corosync_conf.on_disk(node, "nodelist.node")]
+        entries = pacemaker.cib(node).iterfind("./configuration/nodes/node")
+        places = {
+            "the running corosync": listed,
+            "corosync.conf": in_file,
+            "the CIB": [entry.get("uname", "") for entry in entries],
+            "pacemaker's list of nodes": node.run("crm_node --list").stdout.split(),
+        }
+        return [f"{place} has it" for place, words in places.items() if its_own & set(words)]
+
+    found = [f"it runs {name}" for name in ("corosync", "pacemakerd") if old.runs(name)]
+    found += [f"it starts {name} at boot" for name in starts_at_boot(old, STARTS_THE_CLUSTER)]
+    with hinted(lambda: _pulled_in(old)):
+        require(
+            not found,
+            expected=f"{old.name} runs neither corosync nor pacemaker, now or after a boot",
+            observed=found,
+            command="systemctl status corosync; systemctl list-dependencies --reverse corosync",
+        )
+    require_no_problem(members(lab), remembered, f"no trace of {old.name}", "crm_node -l")
+
+
+def _pulled_in(node: Node) -> str:
+    """A hint for the device's client on a node that is no member."""
+    if not node.run("systemctl is-enabled %s", CLIENT).ok:
+        return ""
+    return (
+        f"{CLIENT} is enabled on {node.name}, and it requires corosync; only members need it\n"
+        f"`systemctl disable --now {CLIENT} pacemaker corosync` there"
+    )
+
+
+@check(
+    2,
+    "the server runs outside the cluster, and each member needs the client and a certificate",
+    "to begin again, remove /etc/corosync/qdevice/net/nssdb on both members",
+    "corosync-qdevice-net-certutil(8)",
+)
+def test_arbiter(lab: Lab) -> None:
+    """The second node runs the server, and the members have their certificate"""
+    server = lab[2]
+
+    def problem() -> str:
+        if service_state(server, SERVER) != "active":
+            return quorum_device.state(server, SERVER)
+        return boot_problem(server, f"{SERVER}.service")
+
+    with hinted(lambda: f"look at the package, the unit and the journal of {SERVER} on that node"):
+        require_soon(
+            problem,
+            lambda text: not text,
+            expected=f"{server.name} runs {SERVER}, and starts it at boot",
+            command=f"systemctl status {SERVER}",
+        )
+    require_no_problem(
+        members(lab),
+        lambda node: quorum_device.certificate_problem(node, server),
+        "the client, and a certificate from this server for the cluster's name in corosync.conf",
+        CERTIFICATE % quorum_device.DATABASES[CLIENT],
+    )
+
+
+@check(
+    3,
+    "`corosync-qdevice-tool -s` on a member says whether its client is connected",
+    "restart the clients after each change; the server's journal says why it refuses one",
+    DEVICE,
+    "retired",
+    "arbiter",
+)
+def test_vote(lab: Lab) -> None:
+    """Each member counts the vote of the device"""
+    expected = f"{chapter_13.all_votes(lab)} votes, 1 from the device on {lab[2].name}"
+    command = "corosync-quorumtool -s; corosync-qdevice-tool -s"
+    require_no_problem(members(lab), chapter_13.vote_problem, expected, command, "membership")
+
+
+@check(
+    1,
+    "by default, the client falls back to plain text if the server has no TLS",
+    "the option `tls` has a third value besides on and off; restart the client after a change",
+    DEVICE,
+    "vote",
+)
+def test_tls(lab: Lab) -> None:
+    """The members insist on TLS"""
+
+    def problem(node: Node) -> str:
+        running = quorum_device.status(node).get("TLS", "unknown")
+        in_file = dict(corosync_conf.on_disk(node, "quorum.device.net")).get("tls", "no value")
+        if running == "Required" and in_file.lower() == "required":
+            return ""
+        return f"the running client has TLS: {running}, and corosync.conf has {in_file} for `tls`"
+
+    expected = "TLS: Required, now and after the next start"
+    require_no_problem(members(lab), problem, expected, "corosync-qdevice-tool -sv")
+
+
+@pytest.fixture(scope="module")
+def link_lost(lab: Lab) -> bool:
+    return drilled(chapter_13.lose_a_link, lab, bool)
+
+
+@check(
+    2,
+    "`journalctl -u corosync` shows when corosync noticed the dead link, and when it lost a member",
+    "a link counts as dead after knet_ping_timeout, which must be well below the token",
+    "corosync.conf(5), interface",
+    "healthy",
+    "links",
+)
+def test_link_fails(link_lost: bool) -> None:
+    """When link 0 fails, no member is lost"""
+    expected = "all members stay"
+    require(link_lost, expected=expected, observed="one has left", command="corosync-cfgtool -s")
+
+
+@pytest.fixture(scope="module")
+def split(lab: Lab) -> Split:
+    """The tie breaker always picks the same side. So prove first that either side could go on."""
+
+    def problem(node: Node) -> str:
+        other = next(member for member in members(lab) if member is not node)
+        return survivor.fencing_problem(node, other) or survivor.takeover_problem(node, other)
+
+    with hinted(lambda: "with a quorum device, two members need no special no-quorum-policy"):
+        require(
+            not survivor.ignores_quorum(lab[1]),
+            expected="the side without the device's vote does not act",
+            observed="with no-quorum-policy=ignore, each side would fence the other one",
+            command="crm configure show type:property",
+        )
+    expected = "each member could fence the other one, and then serve the page"
+    command = "fence_xvm -o status -H NAME; crm configure show"
+    with hinted(lambda: "on that member, look at the fence device, its key, and the constraints"):
+        require_no_problem(members(lab), problem, expected, command, "membership")
+    require_invariant(could_serve, only(*members(lab)))
+    return drilled(chapter_13.lose_each_other, lab, Split)
+
+
+@check(
+    3,
+    "the side with the device's vote must fence the other one, and the other one must not act",
+    "`stonith_admin --history '*'` shows who was fenced; `crm_simulate -sL` shows where a resource "
+    "may run",
+    DEVICE,
+    "healthy",
+    "links",
+    "vote",
+)
+def test_split(split: Split) -> None:
+    """When the members lose each other, one is fenced, and the other one serves"""
+    expected = "one member is fenced, and the other one alone serves the page"
+    require(not split.during, expected=expected, observed=split.during, command="crm_mon -1")
+
+
+@check(
+    1,
+    "a boot uses only the files on the disk; compare them with what runs now, on both members",
+    "look at `systemctl is-enabled`, /etc/network/interfaces, and the folder /etc/corosync",
+    DEVICE,
+    "split",
+)
+def test_returns(lab: Lab, split: Split) -> None:
+    """After a boot, a member returns with both links and the device's vote"""
+    require(
+        not split.after,
+        expected="both members are ready again, with two links and all votes",
+        observed=split.after,
+        command="corosync-quorumtool -s; corosync-cfgtool -s",
+    )
+    require(
+        not split.next_boot,
+        expected="the next boot brings the second address, corosync as it runs now, pacemaker, "
+        f"and {CLIENT}",
+        observed=split.next_boot,
+        command=f"ifquery --list; systemctl is-enabled pacemaker {CLIENT}; corosync-cmapctl",
+    )
+    require_soon(
+        lambda: lab.each(member_boot.shared, members(lab)),
+        all_equal,
+        expected="the same key and config_version on both members",
+        command="sha256sum /etc/corosync/authkey; corosync-cmapctl totem.config_version",
+    )
+    lacking = drilled(chapter_13.restart_the_device, lab, str)
+    with hinted(lambda: f"read the journals of {SERVER} and {CLIENT} since their restart"):
+        require(
+            not lacking,
+            expected="the vote is back after a restart of the server and of both clients",
+            observed=lacking,
+            command=f"systemctl status {SERVER} {CLIENT}",
+        )
+
+
+@pytest.fixture(scope="module")
+def alarmed(lab: Lab) -> list[tuple[int, str]]:
+    return drilled(chapter_13.ask_without_a_link, lab, list[tuple[int, str]])
+
+
+@daily_work.feedback(
+    "the exercise link-alarm is optional; only corosync knows its links",
+    "`corosync-cfgtool -s` ends with 0 even when a link is down, so search its output",
+    daily_work.PLUGINS,
+)
+def test_link_alarm(lab: Lab, alarmed: list[tuple[int, str]]) -> None:
+    """Your program for the monitoring notices a lost link and a stopped resource"""
+    first, program = lab.nodes[0], chapter_13.CHECK_CLUSTER
+    daily_work.require_program(first, program)
+    if not alarmed:
+        return  # other checks report this cluster, and the program is right to complain
+    daily_work.require_answer(program, alarmed[0], 0, "while all is well")
+    daily_work.require_answer(program, alarmed[1], 1, "when a link is down")
+    daily_work.require_status(
+        first, program, 2, "when Apache is stopped", "//lrm_resource[@id='WebSite']"
+    )
+    daily_work.require_quorum_alarm(first, program)
+    daily_work.require_corosync_alarm(first, program)

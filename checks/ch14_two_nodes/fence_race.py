@@ -1,0 +1,204 @@
+"""The drills of chapter 14: two nodes lose each other, and the serving node dies."""
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from statistics import fmean
+
+from halab.cluster import corosync, pacemaker
+from halab.core import _steps
+from halab.core.errors import HalabError
+from halab.core.timeouts import WAITS, seconds, stays
+from halab.drills.history import History
+from halab.drills.probe import Probe
+from halab.grading.settled import CONTROLLER
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import boot_delay, outages, pair, story
+from ..common.crash_test import OFTEN, happens, steered
+from ..common.drill_steps import Verdicts, dropped
+from ..common.lab_views import only
+
+#: A node's requests to the fence device (fence_xvm(8)).
+REQUESTS = "udp dport 1229"
+#: Seconds after which fence_xvm repeats a request that got no answer (fence_xvm(8), -r).
+REPEATS = 2
+#: Seconds within which the page must be back after the death of the serving node.
+LONGEST_OUTAGE = 40
+#: A released name.
+Races = Verdicts
+
+
+@dataclass(frozen=True)
+class Race:
+    """What happened when the members lost each other.
+
+    `loser_quorate`: a fenced node had quorum after its boot, although the link was still cut.
+    """
+
+    server: str
+    fenced: list[str]
+    loser_quorate: bool
+    history: History
+
+
+def race(lab: Lab, handicap: bool = True) -> Race:
+    """Cut the link between the members, while the serving node has the slower way to the device.
+
+    Without `handicap`, both ways are equal. Both members are back at the end, if they return by
+    themselves.
+    """
+    server = pair.serving(lab)
+    spare = pair.other(server)
+    machines = {node: lab.hypervisor.pid(node.name) for node in (server, spare)}
+
+    def fenced() -> list[Node]:
+        return [node for node, pid in machines.items() if lab.hypervisor.pid(node.name) != pid]
+
+    ways = ([server.name], [spare.name]), ([spare.name], [server.name])
+    _steps.say(f"cutting the link while {server.name} serves")
+    with lab.network.dropping(*ways):
+        with Probe(lab, every=0.1, holders=True) as probe:
+            probe.mark("link cut")
+            cut = time.monotonic()
+            if handicap:
+                _hold_requests(server, fenced)
+            happens(fenced, "failover", every=OFTEN)
+            for node in fenced():
+                probe.mark(f"{node.name} fenced")
+                story.after(cut, f"{node.name} is fenced")
+            lab.close()
+            happens(lambda: pair.page(lab), "resource", every=OFTEN)
+        quorate = any(_has_quorum_after_its_boot(node) for node in fenced())
+    losers = [node.name for node in fenced()]
+    _steps.say("the link is back; waiting for both members")
+    _bring_back(lab)
+    return Race(server.name, losers, quorate, _of_members(lab, probe.history))
+
+
+def _of_members(lab: Lab, history: History) -> History:
+    """Further nodes would be empty rows of the timeline."""
+    observations = []
+    for one in history.observations:
+        seen = {node.name: one.seen[node.name] for node in pair.members(lab)}
+        observations.append(replace(one, seen=seen))
+    return replace(history, observations=observations)
+
+
+def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
+    """Let the requests of a node arrive late, once it has noticed the loss of the other one."""
+    with dropped(server, REQUESTS):
+        happens(lambda: fenced() or len(corosync.joined(server)) == 1, every=OFTEN)
+        end = time.monotonic() + pair.HANDICAP - REPEATS
+        stays(lambda: time.monotonic() < end and not fenced(), samples=100, every=0.1)
+
+
+def _has_quorum_after_its_boot(node: Node) -> bool:
+    """With quorum, it would fence the other node as soon as it has elected itself."""
+    _steps.say(f"{node.name} boots, and the link is still cut")
+    # fence_virtd must see the machine off before it starts it. If we were faster, it would report
+    # a failure 15 s later, and the winner would fence again (fence-virt, server/virt.c).
+    happens(lambda: node.lab.hypervisor.pid(node.name), "daemon", every=OFTEN)
+    _power_on(node)
+    if not happens(lambda: corosync.quorate(node) is not None, "boot", every=OFTEN):
+        return False
+    # A controller that still starts would miss the DC's offer, and wait for dc-deadtime.
+    happens(lambda: "S_PENDING" in node.run(CONTROLLER).stdout, "daemon", every=OFTEN)
+    return not stays(lambda: not corosync.quorate(node))
+
+
+def _power_on(node: Node) -> None:
+    with suppress(HalabError):  # the device may start it at this moment
+        node.start()
+    with suppress(HalabError):
+        node.wait_for_ssh()
+
+
+def _bring_back(lab: Lab) -> None:
+    for node in pair.members(lab):
+        _power_on(node)
+    happens(lambda: pair.is_whole(lab), "election", every=OFTEN)
+    for node in pair.members(lab):
+        with suppress(HalabError):  # pcsd is ready later than pacemaker
+            node.run(boot_delay.BOOTED, timeout=WAITS["boot"])
+
+
+def death(lab: Lab) -> History:
+    """Cut the power of the serving node, wait for the page, and bring that node back."""
+    return _death(pair.serving(lab))[0]
+
+
+def _death(server: Node) -> tuple[History, float]:
+    """Also returns the machine's load during the outage."""
+    lab, heir = server.lab, pair.other(server).name
+    loads = []
+
+    def is_back() -> bool:
+        loads.append(outages.load())
+        return probe.now == heir
+
+    _steps.say(f"cutting the power of {server.name}")
+    with Probe(lab, every=0.1, holders=True) as probe:
+        happens(lambda: probe.now, "http", every=OFTEN)
+        probe.mark("power cut")
+        server.power_off()
+        server.close()
+        happens(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=OFTEN)
+    _steps.say(f"waiting for {server.name}")
+    _bring_back(lab)
+    return _of_members(lab, probe.history), fmean(loads)
+
+
+# -- for the checks --------------------------------------------------------------------------------
+
+
+def race_with_each_server(lab: Lab) -> Verdicts:
+    """Let each member serve, and cut the link. A lost race ends the drill."""
+    first = pair.serving(lab)
+    # The length of a priority delay is known. A handicap that load stretches could only wrong it.
+    handicap = not pair.priority_delay(first, pacemaker.cib(first))
+    after = ""
+    for server in (first, pair.other(first)):
+        if not _move_to(server):
+            return Verdicts(f"{server.name} does not serve the page when it is the only ready node")
+        seen, spare = race(lab, handicap), pair.other(server).name
+        if seen.fenced != [spare]:
+            losers = " and ".join(seen.fenced) or "no node"
+            return Verdicts(f"{server.name} served, and the cluster fenced {losers}")
+        if seen.history.doubles:
+            return Verdicts("both nodes held the address")
+        if seen.loser_quorate:
+            after = f"{spare} had quorum after its boot, with the link still cut"
+        if pair.missing(lab):
+            after = after or f"{spare} did not join again when the link was back"
+            untried = f"{after}, so the drill could not let it serve"
+            return Verdicts(untried if server is first else "", after)
+    return Verdicts(after=after)
+
+
+def _move_to(server: Node) -> bool:
+    lab = server.lab
+    if pair.page(lab) == server.name:
+        return True
+    _steps.say(f"moving the site to {server.name}")
+    with steered(only(*pair.members(lab)), server):
+        moved = happens(lambda: pair.page(lab) == server.name, "resource", every=OFTEN)
+    return moved and happens(lambda: pair.is_whole(lab), "resource", every=OFTEN)
+
+
+def lose_the_server(lab: Lab) -> str:
+    """What went wrong after the death of the serving node; empty if nothing did."""
+    server = pair.serving(lab)
+    heir, cib = pair.other(server), pacemaker.cib(server)
+    values = corosync.cmap(heir)
+    waits = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1000
+    waits += pair.priority_delay(heir, cib) + pair.device_delays(heir, cib)[1]
+    history, load = _death(server)
+    if len(set(history.servers)) < 2:
+        return f"the other node did not serve the page within {LONGEST_OUTAGE} s"
+    work = outages.Outage(server.name, history.longest, heir.name, load=load).work(waits)
+    if min(history.longest, waits + work) > seconds(LONGEST_OUTAGE):
+        return f"the page was gone for {history.longest:.0f} s"
+    return "the dead node did not join again after its boot" if pair.missing(lab) else ""

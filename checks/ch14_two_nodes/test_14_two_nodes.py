@@ -1,0 +1,326 @@
+"""Chapter 14: a cluster of two nodes, made with pcs, in which the serving node wins a race."""
+
+import pytest
+
+from halab.cluster import corosync, effective, pacemaker, stonith
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import hinted, holder_names, require, require_on_every_node, require_soon
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import corosync_conf, pair, survivor
+from ..common.drill_steps import Verdicts, drilled
+from ..common.facts import boot_problem, only_root_reads, service_state, watched
+from ..common.health import require_healthy, require_invariants, require_no_problem
+from ..common.lab_views import only
+from ..common.marker import check
+from ..common.pair import ADDRESS, WEB, members
+from . import fence_race
+
+#: The fixtures that break the cluster.
+FAULTS = ("races", "outage")
+PCS, QUORUM = "pcs(8)", "votequorum(5)"
+FENCING = "Pacemaker Explained, Fencing, and Cluster Options"
+NAME, TOKEN = "pair", "2000"
+#: The ends of the names of the agents that run Apache.
+APACHE = (":apache", ":apache2", ":apache2.service")
+
+
+@check(
+    2,
+    "log in to both nodes, also to the first; each needs a running pcsd and a password before that",
+    "while Debian's example cluster exists, pcs prints `Authorized` and keeps no token",
+    f"{PCS}, host auth",
+)
+def test_login(lab: Lab) -> None:
+    """pcsd runs on both nodes, and pcs on the first one may use both"""
+
+    def problem(node: Node) -> str:
+        if (state := service_state(node, "pcsd")) != "active":
+            return f"pcsd is {state}"
+        return boot_problem(node, "pcsd.service")
+
+    expected = "pcsd runs, and starts at boot"
+    require_no_problem(members(lab), problem, expected, "systemctl status pcsd", "boot")
+    names = " ".join(node.name for node in members(lab))
+    require_soon(
+        lambda: sorted(map(str.strip, lab[1].run(f"pcs pcsd status {names}").stdout.splitlines())),
+        lambda lines: sum(line.endswith(": Online") for line in lines) == 2,
+        expected="both nodes are Online for pcs",
+        command=f"pcs pcsd status {names}",
+    )
+
+
+@check(
+    2,
+    "`pcs cluster corosync` prints the file that pcs has written",
+    "`pcs cluster setup --help` shows where the options of `totem` go",
+    f"{PCS}, cluster setup",
+)
+def test_created(lab: Lab) -> None:
+    """Both nodes have the configuration of the cluster pair"""
+    names = sorted(node.name for node in members(lab))
+
+    def view(node: Node) -> dict[str, object]:
+        text = node.run("cat %s", pair.FILE).stdout
+        totem = dict(corosync_conf.parse_section(text, "totem"))
+        nodes = corosync_conf.parse_section(text, "nodelist.node")
+        return {
+            "name": totem.get("cluster_name"),
+            "nodes": sorted(value for option, value in nodes if option == "name"),
+            "token": totem.get("token"),
+        }
+
+    require_on_every_node(
+        only(*members(lab)),
+        view,
+        {"name": NAME, "nodes": names, "token": TOKEN},
+        expected=f"the cluster {NAME} of {' and '.join(names)}, with a token of {TOKEN} ms",
+        command=f"cat {pair.FILE}",
+    )
+
+
+@check(
+    2,
+    "`pcs status` shows the nodes, and at its end which daemons start at boot",
+    "without --all, pcs starts and enables only the node on which you type",
+    f"{PCS}, cluster start and cluster enable",
+    "created",
+)
+def test_started(lab: Lab) -> None:
+    """Both nodes are ready, start the cluster at boot, and need one vote for quorum"""
+    names = tuple(node.name for node in members(lab))
+
+    def problem(node: Node) -> str:
+        if (state := service_state(node, "pacemaker")) != "active":
+            return f"pacemaker is {state}"
+        if (ready := pacemaker.status(node).ready) != names:
+            return f"ready: {', '.join(ready) or 'no node'}"
+        return boot_problem(node, "pacemaker.service")
+
+    expected = "both nodes are ready, and start pacemaker at boot"
+    require_no_problem(members(lab), problem, expected, "pcs status", "election")
+    with hinted(lambda: "without `two_node: 1`, the loss of either node stops the other one"):
+        require_on_every_node(
+            only(*members(lab)),
+            corosync.needed,
+            1,
+            expected="one vote is enough for quorum",
+            command="pcs quorum status",
+        )
+
+
+@check(
+    3,
+    "try the agent by hand on each node: `fence_xvm -o status -H MACHINE`",
+    "`pcs stonith config` shows the device; `pcs stonith update` changes it",
+    f"{PCS}, stonith create",
+    "started",
+)
+def test_fencing(lab: Lab) -> None:
+    """Each node could fence the other one, and the cluster watches the device"""
+
+    def problem(node: Node) -> str:
+        if found := survivor.fencing_problem(node, pair.other(node)):
+            return found
+        if (mode := only_root_reads(node, stonith.key_file(node))) is not True:
+            return f"others than root can read the device's key: {mode}"
+        unwatched = [name for name, device in stonith.devices(node).items() if not device.watched]
+        return f"no monitor for {', '.join(unwatched)}" if unwatched else ""
+
+    expected = "a monitored device that can fence the other node"
+    require_no_problem(members(lab), problem, expected, "pcs stonith config", "membership")
+
+
+@check(
+    2,
+    "`crm_mon -1` says whether the nodes have quorum, and where the resources run",
+    "the cluster starts nothing without quorum, or while a node is unclean",
+    "pcs status --full",
+)
+def test_page(lab: Lab) -> None:
+    """One node holds the address, and the cluster serves the page there"""
+
+    def view() -> dict[str, object]:
+        server = pair.page(lab)
+        places = pacemaker.status(lab[1]).resources
+        return {
+            "the page comes from": [server] if server else [],
+            "the address is on": holder_names(lab),
+            f"{ADDRESS} runs on": list(places.get(ADDRESS, ())),
+            f"{WEB} runs on": list(places.get(WEB, ())),
+        }
+
+    require_soon(
+        view,
+        lambda seen: all(one and one == seen["the page comes from"] for one in seen.values()),
+        within="resource",
+        expected="the page, the address and both resources on one node",
+        command="pcs status; curl $VIP",
+    )
+
+
+@check(
+    1,
+    "a change of the configuration lasts; for one cold start, pcs has a command that does not",
+    "`pcs quorum update` changes an option of the quorum, but only while the cluster is stopped",
+    f"{QUORUM}, wait_for_all",
+)
+def test_waits(lab: Lab) -> None:
+    """After a cold start, the first node would wait for the other one"""
+    # The other one may be off, so this needs no check of both. A drill shows whether it waits, too.
+    first = lab[1]
+    nodes = [option for option, _ in corosync_conf.on_disk(first, "nodelist.node")]
+    require(
+        nodes.count("ring0_addr") > 1,
+        expected=f"{first.name} has the configuration of the cluster {NAME}",
+        observed="it knows no other node",
+        command=f"cat {pair.FILE}",
+    )
+    require(
+        dict(corosync_conf.on_disk(first, "quorum")).get("wait_for_all", "1") != "0",
+        expected="no quorum before the node has seen the other one",
+        observed="corosync.conf has wait_for_all: 0",
+        command="pcs quorum config",
+    )
+    require(
+        not survivor.ignores_quorum(first),
+        expected="a node without quorum neither serves nor fences",
+        observed="no-quorum-policy is ignore",
+        command="pcs property config",
+    )
+
+
+@check(
+    2,
+    "`pcs resource config` shows the group, its order, and the operations",
+    "a group starts its members in the order in which you have added them",
+    f"{PCS}, resource group add",
+    "page",
+)
+def test_group(lab: Lab, cib: Element) -> None:
+    """The group Site has the address and then Apache, and the cluster watches both"""
+    grouped = [one.get("id") for one in cib.iterfind(".//group[@id='Site']/primitive")]
+    require(
+        [name for name in grouped if name in (ADDRESS, WEB)] == [ADDRESS, WEB],
+        expected=f"the group Site has {ADDRESS}, and then {WEB}",
+        observed=f"it has {', '.join(map(str, grouped))}" if grouped else "there is no such group",
+        command="pcs resource config",
+    )
+
+    def problem(node: Node) -> str:
+        known = effective.resources(node, cib, node.name)
+        if not known[WEB].agent.endswith(APACHE):
+            return f"{WEB} has the agent {known[WEB].agent}, which does not run Apache"
+        for name in (ADDRESS, WEB):
+            if (seen := watched(known[name])) is not True:
+                return f"{name} has {seen}"
+        if not boot_problem(node, "apache2.service"):
+            return "systemd starts Apache at boot, behind the cluster's back"
+        return ""
+
+    expected = "the cluster monitors both resources, and only the cluster starts Apache"
+    require_no_problem(
+        members(lab), problem, expected, "pcs resource config; systemctl is-enabled apache2"
+    )
+
+
+@check(
+    2,
+    "`pcs constraint --full` shows the preference, and `pcs resource defaults` the stickiness",
+    "without a score, `prefers` means INFINITY; a group adds up the stickiness of its members",
+    f"{PCS}, constraint location",
+    "group",
+    "started",
+)
+def test_placed(lab: Lab, cib: Element) -> None:
+    """The site starts on the second node, and does not move back to it"""
+    first, second = members(lab)
+    place = pair.first_place(first, cib)
+    require(
+        place == second.name,
+        expected=f"when both nodes start, the site starts on {second.name}",
+        observed=f"it could start on {place or 'no node'}",
+        command="pcs constraint --full",
+    )
+    for node in members(lab):
+        require(
+            not pair.moves_from(first, cib, node.name),
+            expected="the site stays on whichever node serves",
+            observed=f"it would leave {node.name}",
+            command="pcs constraint --full; pcs resource defaults",
+        )
+
+
+@check(
+    2,
+    "`pcs status --full` shows what is not ready, and what has failed",
+    "remove the cause of a failure first; then `pcs resource cleanup` clears it",
+    PCS,
+    "started",
+)
+def test_healthy(lab: Lab) -> None:
+    """Nothing has failed, and fencing is on"""
+    require_healthy(*members(lab))
+    require_invariants(lab, *members(lab))
+
+
+@pytest.fixture(scope="module")
+def races(lab: Lab) -> Verdicts:
+    """A drill sees only one outcome of a gamble. So first rule out that luck decides."""
+    with hinted(lambda: "a node's priority is the sum of those of all resources that it runs"):
+        require_no_problem(
+            members(lab),
+            lambda node: pair.head_start_problem(node, pacemaker.cib(node)),
+            "the serving node always has the head start",
+            "pcs property config; pcs resource config; pcs stonith config",
+            "now",
+        )
+    return drilled(fence_race.race_with_each_server, lab, Verdicts)
+
+
+@check(
+    4,
+    "a delay for one fixed node helps only while that node serves",
+    f"the head start must be longer than {pair.HANDICAP} s; it needs a property and a priority",
+    FENCING,
+    "fencing",
+    "waits",
+    "placed",
+    "healthy",
+)
+def test_server_wins(races: Verdicts) -> None:
+    """When the link is cut, the serving node wins, whichever node that is"""
+    expected = "the serving node fences the other one, and goes on"
+    require(not races.during, expected=expected, observed=races.during, command="pcs status")
+
+
+@check(
+    1,
+    "a node that boots alone must wait for the other one; see the flags in `pcs quorum status`",
+    "`pcs quorum update` changes the options of the quorum, while the cluster is stopped",
+    f"{QUORUM}, wait_for_all",
+    "server_wins",
+)
+def test_no_loop(races: Verdicts) -> None:
+    """The loser waits after its boot, and joins when the link is back"""
+    expected = "no quorum while the link is cut, and both nodes ready afterwards"
+    require(not races.after, expected=expected, observed=races.after, command="pcs quorum status")
+
+
+@pytest.fixture(scope="module")
+def outage(lab: Lab) -> str:
+    return drilled(fence_race.lose_the_server, lab, str)
+
+
+@check(
+    2,
+    "the survivor cannot know that the serving node is dead, so it waits before it fences",
+    "add up token, consensus, all delays of the fencing, and the start of the site",
+    FENCING,
+    "no_loop",
+)
+def test_takeover(outage: str) -> None:
+    """When the serving node dies, the other one takes over in time"""
+    expected = f"the page is back within {fence_race.LONGEST_OUTAGE} s, and the node returns"
+    require(not outage, expected=expected, observed=outage, command="pcs property config")

@@ -1,0 +1,262 @@
+"""The cluster of chapter 15, and the drills that break it while a client places orders."""
+
+import re
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from http.client import HTTPConnection, HTTPException
+from threading import Event, Thread
+
+from halab.access import _guard
+from halab.cluster import fencing, pacemaker, scheduler
+from halab.core import _steps
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import eventually, seconds
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import pair, promotions, story
+from ..common.crash_test import happens
+from ..common.drill_steps import Verdicts, dropped
+from . import drbd
+
+DISK, FILES, ADDRESS, SERVICE = "Disk", "Files", "ClusterIP", "Orders"
+#: The service appends each order to the file that the request names. Only the first one is synced.
+SAFE, FAST = "orders", "fast"
+#: Seconds between two polls. Each takes processor time from an emulated machine.
+EVERY = 1
+#: Seconds that a step may take: DRBD's fence handler waits for up to 90 s by default.
+STEP = 150
+#: Seconds in which an emulated node usually takes over, before they are scaled.
+USUAL = 30
+#: Lets replication leave a node late. The queue is in that node, and so it dies with it (tc(8)).
+DELAY = f"""set -e; tc qdisc replace dev eth0 root handle 1: prio bands 4
+tc qdisc replace dev eth0 parent 1:4 netem delay %sms
+for end in sport dport; do
+    tc filter add dev eth0 parent 1: protocol ip u32 match ip $end {drbd.PORT} 0xffff flowid 1:4
+done"""
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """What the cluster lacks; empty if one node serves, and the other one has an equal copy."""
+    lacks = pair.missing(lab)
+    if not lacks and (problem := drbd.state(lab[1]).problem):
+        lacks[f"DRBD on {lab[1].name}"] = problem
+    return lacks
+
+
+def is_whole(lab: Lab) -> bool:
+    return not missing(lab) and pacemaker.idle(lab[1])
+
+
+def serving(lab: Lab) -> Node:
+    """The node that serves, once nothing is missing."""
+    eventually(
+        lambda: missing(lab),
+        lambda lacks: not lacks,
+        within="election",
+        every=EVERY,
+        retry=(HalabError,),
+        what="one node serves, and the other one has an equal copy",
+    )
+    return pair.serving(lab)
+
+
+# -- the client ------------------------------------------------------------------------------------
+
+
+def order(lab: Lab, file: str, text: str, patience: float) -> bool:
+    """Place one order. Returns whether the service has acknowledged it."""
+    _guard.before_connecting(lab.virtual_ip)
+    client = HTTPConnection(str(lab.virtual_ip), timeout=patience)
+    try:
+        client.request("POST", f"/{file}", text)
+        return client.getresponse().status == 200
+    except (OSError, HTTPException):
+        return False
+    finally:
+        client.close()
+
+
+@dataclass
+class Orders:
+    """The acknowledged orders of one client, in their order: number -> when it was sent."""
+
+    file: str
+    protocol: str
+    sent: dict[int, float] = field(default_factory=dict)
+    lost: set[int] = field(default_factory=set)
+    cut: float = 0
+    client: str = field(default_factory=lambda: secrets.token_hex(4))
+
+    def __repr__(self) -> str:
+        how = "with" if self.file == SAFE else "without"
+        counts = f"{len(self.lost)} of {len(self.sent)} acknowledged orders lost"
+        return f"protocol {self.protocol}, {how} fsync: {counts}"
+
+    @contextmanager
+    def placed(self, lab: Lab) -> Iterator[None]:
+        """Place one order after the other while the block runs."""
+        ended = Event()
+
+        def place() -> None:
+            number = 0
+            while not ended.wait(0.1):
+                number, began = number + 1, time.monotonic()
+                if order(lab, self.file, f"{self.client}-{number}", 10):
+                    self.sent[number] = began
+
+        thread = Thread(target=place, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join()
+
+    def compare_with(self, node: Node) -> None:
+        """Read the file itself: the service could claim anything."""
+        text = node.run("grep -a -o %s %s", f"{self.client}-[0-9]*$", f"{drbd.FOLDER}/{self.file}")
+        self.lost = set(self.sent) - set(map(int, re.findall(r"-(\d+)", text.stdout)))
+
+
+# -- the power fails -------------------------------------------------------------------------------
+
+
+def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -> list[Orders]:
+    """Place orders for `duration` seconds, cut the power, and count them on the other node.
+
+    `delay` holds replication back, in ms. The node stays off. Raises StudentError.
+    """
+    lab, heir = server.lab, pair.other(server)
+    clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
+    server.check_output("sync")  # the cut must not take the student's last changes
+    since = fencing.clock(heir)
+    _steps.say(f"placing orders on {server.name}")
+    with ExitStack() as stack:
+        if delay:
+            stack.callback(_without_delay, server)
+            server.check_output(DELAY, delay)
+        for client in clients:
+            stack.enter_context(client.placed(lab))
+        if not happens(lambda: all(client.sent for client in clients), "http"):
+            raise StudentError("the service acknowledges orders", "it does not")
+        Event().wait(duration)
+        _steps.say(f"cutting the power of {server.name}")
+        server.power_off()
+        cut = time.monotonic()
+    _until_it_serves(heir, since)
+    story.after(cut, f"{heir.name} serves")
+    for client in clients:
+        client.cut = cut
+        client.compare_with(heir)
+    return clients
+
+
+def _until_it_serves(heir: Node, since: float) -> None:
+    """Raises StudentError. A cluster that cannot fence never settles: it tries again and again."""
+    problem = "it does not serve"
+
+    def serves() -> bool:
+        return pair.page(heir.lab) == heir.name
+
+    def decided() -> bool:
+        nonlocal problem
+        if serves():
+            problem = ""
+        elif sum(event.status == "failed" for event in fencing.history(heir, since)) > 2:
+            problem = "its fencing fails again and again"
+        else:
+            return False
+        return True
+
+    # At first, only the client asks: a command on an emulated node would slow its takeover down.
+    if happens(serves, USUAL, patience=STEP, every=EVERY):
+        return
+    happens(decided, STEP, every=EVERY)
+    if problem:
+        raise StudentError(f"{heir.name} takes over", problem, "pcs status")
+
+
+def _without_delay(server: Node) -> None:
+    """An interrupted drill leaves the node on."""
+    if server.state == "running":
+        server.run("tc qdisc del dev eth0 root")
+
+
+def bring_back(node: Node) -> str:
+    """Power on the node that does not serve. Returns what went wrong; empty if nothing did."""
+    _steps.say(f"{node.name} boots, and catches up")
+    node.start()
+    node.wait_for_ssh()
+    both = []
+
+    def has_joined() -> bool:
+        if (mounted := drbd.mounts(node)) and drbd.mounts(pair.other(node)):
+            both.append(f"after its boot, {node.name} mounted {mounted[0]}, as did the other node")
+        return bool(both) or is_whole(node.lab)
+
+    if not happens(has_joined, STEP, patience=STEP, every=4 * EVERY):
+        return f"after its boot, {node.name} did not get an equal copy and join the cluster"
+    return both[0] if both else ""
+
+
+def lose_the_primary(lab: Lab) -> Verdicts:
+    """The drill of the final check."""
+    server = serving(lab)
+    try:
+        (client,) = cut_power(server, [SAFE], 3)
+        during = repr(client) if client.lost else ""
+        if not during and not order(lab, SAFE, "after the failover", seconds("http")):
+            during = "after the failover, the service acknowledges no order"
+    except StudentError as error:
+        during = error.one_line
+    finally:
+        after = bring_back(server) if server.state != "running" else ""
+    # The drill on replication has tried the handlers in the other direction.
+    if not (during or after or happens(lambda: could_take_over(server), "daemon", every=EVERY)):
+        after = f"{server.name} has an equal copy again, but would not be promoted"
+    return Verdicts(during, after)
+
+
+# -- only replication fails ------------------------------------------------------------------------
+
+
+def could_take_over(spare: Node) -> bool:
+    """Whether the cluster would promote this node's copy if the other node died now."""
+    if drbd.state(spare).disk != "UpToDate":
+        return False
+    lost = ("--quorum", "true", "--node-fail", pair.other(spare).name)
+    # The score in the CIB may be old. The agent renews it when it hears of the loss.
+    cib = promotions.with_another_primary(pacemaker.cib(spare), spare.name, DISK)
+    graph = scheduler.graph(spare, cib, *lost)
+    return (DISK, "promote") in promotions.steps_of(graph)
+
+
+@contextmanager
+def replication_cut(lab: Lab) -> Iterator[None]:
+    """Drop DRBD's packets. Those of corosync still arrive."""
+    with ExitStack() as stack:
+        for node in pair.members(lab):
+            for end in ("sport", "dport"):
+                stack.enter_context(dropped(node, f"tcp {end} {drbd.PORT}"))
+        yield
+
+
+def cut_replication(lab: Lab) -> Verdicts:
+    """Place an order that only the primary can store, and see whether the old copy could win."""
+    spare, during = pair.other(serving(lab)), ""
+    _steps.say("cutting replication, and placing an order")
+    with replication_cut(lab):
+        if not order(lab, SAFE, "without a copy", max(STEP, seconds(STEP) / 2)):
+            during = "without its peer, the primary acknowledges no order"
+        elif could_take_over(spare):
+            during = f"an order was acknowledged, and {spare.name} could take over without it"
+    _steps.say("replication is back; waiting for the copy")
+    if not happens(lambda: is_whole(lab), "resource", every=EVERY):
+        return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")
+    if not happens(lambda: could_take_over(spare), "daemon", every=EVERY):
+        return Verdicts(during, f"{spare.name} has an equal copy, but would not be promoted")
+    return Verdicts(during)

@@ -1,0 +1,365 @@
+"""Chapter 15: sbd, and a service on DRBD that loses no acknowledged order."""
+
+import pytest
+
+from halab.cluster import effective, pacemaker, scheduler, stonith
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import require, require_soon
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import pair, promotions
+from ..common.crash_test import happens
+from ..common.drill_steps import Verdicts, drilled
+from ..common.facts import boot_problem, service_state, watched
+from ..common.health import require_healthy, require_invariants, require_no_problem
+from ..common.lab_views import only
+from ..common.marker import check
+from ..common.pair import members
+from . import drbd, sbd, shop
+from .sbd import SHARED
+from .shop import ADDRESS, DISK, FILES, SERVICE
+
+#: The fixtures that break the cluster.
+FAULTS = ("partition", "power_cut")
+GUIDE, SBD = "The DRBD 8.4 User's Guide", "sbd(8)"
+
+
+@check(
+    2,
+    "sbd reads its file and the disk's times only when it starts, together with corosync",
+    "`journalctl -u sbd` says why it does not start; each node has its own /etc/default/sbd",
+    SBD,
+)
+def test_sbd(lab: Lab) -> None:
+    """On both nodes, sbd watches the shared disk, and waits after a boot"""
+
+    def problem(node: Node) -> str:
+        if (state := service_state(node, "sbd")) != "active":
+            return f"sbd is {state}"
+        return (
+            sbd.problem(node)
+            or boot_problem(node, "pacemaker.service")
+            or boot_problem(node, "sbd.service")
+        )
+
+    expected = "sbd runs with the shared disk and the watchdog, and waits after a boot"
+    require_no_problem(members(lab), problem, expected, "systemctl status sbd", "daemon")
+
+
+@check(
+    2,
+    "`pcs stonith describe fence_sbd` lists the parameters of the agent",
+    f"`sbd -d {SHARED} list` must show a slot for each node; if `stonith_admin --list-registered` "
+    "lacks your device on a node, its fencer has missed the CIB: restart pacemaker there",
+    "fence_sbd(8)",
+    "sbd",
+)
+def test_fencing(lab: Lab) -> None:
+    """Each node could fence the other one through the disk"""
+
+    def problem(node: Node) -> str:
+        peer, devices = pair.other(node).name, stonith.devices(node)
+        usable = [devices[name] for name in stonith.devices_for(node, peer) if name in devices]
+        by_disk = [device for device in usable if device.agent == "fence_sbd"]
+        if not by_disk:
+            return f"it has no device with the agent fence_sbd that can fence {peer}"
+        power = stonith.power(node, by_disk[0], peer)
+        return "" if power == "on" else f"asked about {peer}, {by_disk[0].name} says: {power}"
+
+    expected = "a device that can fence the other node through the disk"
+    require_no_problem(members(lab), problem, expected, "pcs stonith config", "membership")
+
+
+@check(
+    3,
+    "`drbdadm status` shows the connection and both disks; `journalctl -k` has DRBD's reasons",
+    "`drbdadm adjust data` makes the running resource equal to its file, and connects it",
+    f"{GUIDE}, Configuring DRBD",
+)
+def test_copies(lab: Lab) -> None:
+    """Both nodes have an equal copy, and a write waits for both"""
+
+    def problem(node: Node) -> str:
+        options = drbd.options(node)
+        if options.get("protocol") != "C":
+            return f"it runs with protocol {options.get('protocol')}"
+        if options.get("allow-two-primaries") == "yes":
+            return "it allows two primaries"
+        differs = drbd.not_in_force(node)
+        return differs and f"its file differs from what runs: {differs}"
+
+    def unequal(node: Node) -> str:
+        return drbd.state(node).problem
+
+    expected = "Connected and UpToDate, with protocol C, as in the file"
+    require_no_problem(members(lab), unequal, expected, "drbdadm status", "resource")
+    require_no_problem(members(lab), problem, expected, "drbdadm status", "now")
+
+
+@check(
+    1,
+    "only a primary can mount the device; a secondary cannot even read it",
+    f"`mkfs.ext4 {drbd.DEVICE}` once, on the primary; never use the disk below DRBD",
+    f"{GUIDE}, Basic manual fail-over",
+    "copies",
+)
+def test_mounted(lab: Lab) -> None:
+    """One node has the replicated device on /srv/data"""
+
+    def view(node: Node) -> str:
+        source = node.run("findmnt --noheadings --output SOURCE %s", drbd.FOLDER).stdout
+        return " ".join(source.split()) or "nothing"
+
+    require_soon(
+        lambda: lab.each(view, members(lab)),
+        lambda seen: sorted(seen.values()) == [drbd.DEVICE, "nothing"],
+        within="resource",
+        expected=f"{drbd.DEVICE} on one node, and nothing on the other one",
+        command=f"findmnt {drbd.FOLDER}",
+    )
+
+
+def _require_files(lab: Lab, prefix: str) -> None:
+    """Each member's name with this prefix is a file on the replicated disk."""
+    wanted = [f"{prefix}-{node.name}" for node in members(lab)]
+    there = []
+    for node in members(lab):
+        if drbd.mounts(node):
+            there += node.run("ls %s", drbd.FOLDER).stdout.split()
+    lacking = [name for name in wanted if name not in there]
+    require(
+        not lacking,
+        expected=f"{drbd.FOLDER} has {' and '.join(wanted)}",
+        observed=f"it lacks {' and '.join(lacking)}",
+        command=f"ls {drbd.FOLDER}",
+    )
+
+
+@check(
+    1,
+    "a file that you write while nothing is mounted stays on that node's own disk",
+    "unmount and demote on the old node, then promote and mount on the new one",
+    f"{GUIDE}, Basic manual fail-over",
+    "mounted",
+)
+def test_switched(lab: Lab) -> None:
+    """Each node has left its greeting on the replicated disk"""
+    _require_files(lab, "hello")
+
+
+@check(
+    2,
+    "DRBD cannot merge: the node that gives way loses all that it wrote during the split",
+    "run the cells of the split again; this time, save that node's order before it gives way",
+    f"{GUIDE}, Manual split brain recovery",
+    "mounted",
+)
+def test_reunited(lab: Lab) -> None:
+    """The orders of both sides have survived the split brain"""
+    _require_files(lab, "order")
+
+
+def _clone_problem(node: Node, cib: Element) -> str:
+    known = effective.resources(node, cib, node.name)
+    if absent := [name for name in (DISK, FILES, ADDRESS, SERVICE) if name not in known]:
+        return f"there is no resource {absent[0]}"
+    if DISK not in pacemaker.status(node).promotable:
+        return f"{DISK} is no promotable clone"
+    for role, why in promotions.unwatched(node, cib, DISK).items():
+        return f"in the role {role}, {DISK} has {why}"
+    for name in (FILES, ADDRESS, SERVICE):
+        if (seen := watched(known[name])) is not True:
+            return f"{name} has {seen}"
+    for unit in ("drbd.service", "orders.service", "srv-data.mount"):
+        if not boot_problem(node, unit):
+            return f"systemd starts {unit} at boot, behind the cluster's back"
+    return ""
+
+
+@check(
+    3,
+    "a monitor without a role watches only the secondary; give each role its own interval",
+    "`pcs resource config` shows the operations; the cluster alone may start what it manages",
+    f"{GUIDE}, Integrating DRBD with Pacemaker clusters",
+    "mounted",
+)
+def test_managed(lab: Lab, cib: Element) -> None:
+    """The cluster alone runs DRBD and the service, and monitors all of it"""
+    expected = f"the promotable clone {DISK}, and {FILES}, {ADDRESS} and {SERVICE}, all monitored"
+    command = "pcs resource config"
+    require_no_problem(members(lab), lambda node: _clone_problem(node, cib), expected, command)
+
+    def view() -> dict[str, list[str]]:
+        status, server = pacemaker.status(lab[1]), pair.page(lab)
+        return {
+            "promoted": [place for name, place in status.promoted if name == DISK],
+            "the page comes from": [server] if server else [],
+        }
+
+    require_soon(
+        view,
+        lambda seen: seen["promoted"] == seen["the page comes from"] != [],
+        within="failover",
+        expected="the service answers on the promoted node",
+        command="pcs status; curl $VIP",
+    )
+
+
+def _flaw_of_switch(server: Node, cib: Element) -> str:
+    """What would go wrong if the other node became the primary; empty if nothing."""
+    heir = pair.other(server).name
+    free = scheduler.unplaced(cib)
+    for name in (FILES, ADDRESS, SERVICE):  # only a mandatory rule may move it, not luck
+        free = scheduler.liked(free, name, server.name, 100_000)
+    graph = scheduler.graph(server, promotions.with_another_primary(free, heir, DISK))
+    steps = promotions.steps_of(graph)
+    for name in (FILES, ADDRESS, SERVICE):
+        if (name, "start") not in steps or steps[name, "start"].get("on_node") != heir:
+            return f"{name} would not follow"
+    for earlier, later in (
+        ((SERVICE, "stop"), (FILES, "stop")),
+        ((FILES, "stop"), (DISK, "demote")),
+        ((DISK, "promote"), (FILES, "start")),
+        ((FILES, "start"), (SERVICE, "start")),
+    ):
+        if not promotions.all_done(graph, earlier, later):
+            return "the switch would never end"
+        if not promotions.waits(graph, steps[later], steps[earlier]):
+            return (
+                f"the {later[1]} of {later[0]} would not wait for the {earlier[1]} of {earlier[0]}"
+            )
+    return ""
+
+
+@check(
+    3,
+    "DRBD runs on both nodes, so both constraints must name its role or action, not only the clone",
+    "colocate with `Promoted`, and order after `promote`; a group starts its members in turn",
+    "Pacemaker Explained, promotable clone constraints",
+    "managed",
+)
+def test_together(lab: Lab, cib: Element) -> None:
+    """The service follows the primary, in the right order"""
+    flaw = _flaw_of_switch(pair.serving(lab), cib)
+    require(
+        not flaw,
+        expected="when the roles change: stop, unmount, demote, promote, mount, start",
+        observed=flaw,
+        command="pcs constraint --full; pcs resource config",
+    )
+
+
+@check(
+    1,
+    "`pcs status --full` shows what is not ready, and what has failed",
+    "remove the cause of a failure first; then `pcs resource cleanup` clears it",
+    "pcs(8)",
+    "fencing",
+    "managed",
+)
+def test_healthy(lab: Lab) -> None:
+    """Nothing has failed, and fencing is on"""
+    require_healthy(*members(lab))
+    require_invariants(only(*members(lab)))
+
+
+@pytest.fixture(scope="module")
+def partition(lab: Lab) -> Verdicts:
+    """The drill tries one node as the primary. Equal files prove the same for the other one."""
+
+    def handlers(node: Node) -> list[str]:
+        lines = [line.split() for line in node.run("drbdadm dump %s", drbd.NAME).stdout.split("\n")]
+        wanted = ("fencing", "fence-peer", "unfence-peer", "after-resync-target")
+        return sorted(" ".join(words) for words in lines if words and words[0] in wanted)
+
+    require_soon(
+        lambda: lab.each(handlers, members(lab)),
+        lambda seen: len({str(one) for one in seen.values()}) == 1,
+        within="now",
+        expected="the same fencing policy and handlers on both nodes",
+        command=f"drbdadm dump {drbd.NAME}",
+    )
+    # An old constraint would pass for the handler's, and the drill would then remove it.
+    spare = pair.other(shop.serving(lab))
+    require(
+        happens(lambda: shop.could_take_over(spare), "daemon", every=shop.EVERY),
+        expected="before the drill, the other node could take over",
+        observed=f"{spare.name} would not be promoted; a constraint may be left from earlier",
+        command="pcs constraint --full",
+    )
+    return drilled(shop.cut_replication, lab, Verdicts)
+
+
+@check(
+    3,
+    "one policy holds all writes back until the handler has ended; `journalctl` has its messages",
+    "`fencing` belongs into the section `disk`, and `drbdadm adjust data` puts it into force",
+    "drbd.conf(5), fencing",
+    "together",
+    "healthy",
+)
+def test_stale_copy(partition: Verdicts) -> None:
+    """Without replication, the primary goes on only when the old copy cannot take over"""
+    require(
+        not partition.during,
+        expected="an order is acknowledged, and only after the other node is ruled out",
+        observed=partition.during,
+        command="pcs constraint --full; drbdadm status",
+    )
+
+
+@check(
+    1,
+    "a second handler must remove the constraint when the copy has caught up",
+    "`pcs constraint --full` shows a leftover; delete it only while both disks are UpToDate",
+    f"{GUIDE}, Using resource-level fencing in Pacemaker clusters",
+    "stale_copy",
+)
+def test_forgiven(partition: Verdicts) -> None:
+    """When replication is back, the other node could take over again"""
+    require(
+        not partition.after,
+        expected="an equal copy, which the cluster would promote",
+        observed=partition.after,
+        command="pcs constraint --full; drbdadm status",
+    )
+
+
+@pytest.fixture(scope="module")
+def power_cut(lab: Lab) -> Verdicts:
+    return drilled(shop.lose_the_primary, lab, Verdicts)
+
+
+@check(
+    3,
+    "the journal of the other node shows each step: the fencing, the promotion, the mount",
+    "`stonith-timeout` must exceed sbd's msgwait, and the timeout of promote that of the handler",
+    f"{SBD}; {GUIDE}, Replication modes",
+    "forgiven",
+)
+def test_no_loss(power_cut: Verdicts) -> None:
+    """After a power cut, the other node serves every acknowledged order"""
+    require(
+        not power_cut.during,
+        expected="the other node takes over, and has every acknowledged order",
+        observed=power_cut.during,
+        command="pcs status",
+    )
+
+
+@check(
+    1,
+    "only the cluster may start DRBD and mount it; see `journalctl -b` on the node that booted",
+    "look for a mount at boot, as in /etc/fstab; that node's handler must remove the constraint",
+    f"{GUIDE}, Integrating DRBD with Pacemaker clusters",
+    "no_loss",
+)
+def test_returns(power_cut: Verdicts) -> None:
+    """The dead node returns as the secondary, and never mounts beside the primary"""
+    require(
+        not power_cut.after,
+        expected="it catches up, and mounts nothing",
+        observed=power_cut.after,
+        command=f"drbdadm status; findmnt {drbd.FOLDER}",
+    )

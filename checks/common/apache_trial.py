@@ -1,0 +1,130 @@
+"""Checks of what each node's Apache would serve. Chapter 05 has them, and chapter 13 needs one."""
+
+import re
+from contextlib import suppress
+
+import pytest
+
+from halab.access.http import drops
+from halab.cluster import effective, pacemaker
+from halab.core.errors import HalabError
+from halab.grading.expect import (
+    describe,
+    hinted,
+    holder_names,
+    require_on_every_node,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from . import agents
+
+#: What precedes an error of the agent: its time and level, and Apache's remark about ServerName.
+BEFORE_ERROR = re.compile(r"^.*?(ERROR: |ocf-exit-reason:)|AH00558: .*? suppress this message ")
+
+
+#: Prints the programs that listen on port 80, except an Apache that the agent would find running.
+LISTENERS = """. /etc/apache2/envvars
+ss -Hltnp "sport = :80" | grep -v "pid=$(cat $APACHE_PID_FILE 2>/dev/null || echo none)," |
+    grep -o '"[^"]*",pid=[0-9]*' | head -n 1"""
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    hint="the page of a node does not name that node, or names another one too",
+    more=(
+        "/var/www/html/index.html must say `My Test Site - ` and the node's name, as `uname -n` "
+        "prints it on that node"
+    ),
+    read="the chapter, Install",
+)
+def test_pages_differ(lab: Lab) -> None:
+    """Every node has its own page, which names the node"""
+    parameters = _parameters(lab)
+
+    def wrong(node: Node) -> str:
+        status, _, page = agents.apache(node, parameters[node.name]).stdout.partition("\n")
+        if status != "200":  # another check says why; the file is there all the same
+            page = node.run("cat /var/www/html/index.html").stdout
+        names = sorted(set(re.findall(rf"{lab.settings.node_name}\d+", page)))
+        return "" if names == [node.name] else f"it names {describe(names)}"
+
+    require_on_every_node(
+        lab,
+        wrong,
+        "",
+        expected="the page names its own node, and no other",
+        command="cat /var/www/html/index.html",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    partial=True,
+    hint=(
+        "that node cannot serve the page: every node may be the next holder, so each one needs the "
+        "whole configuration, and port 80 free and open"
+    ),
+    more=(
+        "`apache2ctl -t` on that node names the file and the line; `ss -ltnp` names who listens; "
+        "compare the file in `configfile`, ports.conf, sites-enabled and index.html with a node "
+        "that serves"
+    ),
+    read="httpd(8), unshare(1)",
+)
+def test_every_node_could_serve(lab: Lab) -> None:
+    """Every node could serve: a test Apache, isolated on that node, answers at the virtual IP"""
+    held = holder_names(lab)
+    parameters = _parameters(lab)
+    unanswered: set[str] = set()
+
+    def obstacle(node: Node) -> str:
+        """The first thing that would keep the node from serving; empty if there is none."""
+        listener = node.run(LISTENERS).stdout.strip()
+        if listener and node.name not in held:
+            return f"port 80 is taken by {listener}"
+        if drops(node.address, 80):
+            return "it drops requests to port 80"
+        answer = agents.apache(node, parameters[node.name])
+        status = answer.stdout.partition("\n")[0]
+        if status:
+            return "" if status == "200" else f"status {status}"
+        said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
+        if "status page" in said:
+            unanswered.add(node.name)
+        return f"the agent's start fails: {said}" if answer.status == agents.NOT_STARTED else said
+
+    def status_page() -> str:
+        """A hint for an Apache that starts, and that the agent would stop again."""
+        if not unanswered:
+            return ""
+        name = min(unanswered)
+        url = parameters[name].get("statusurl", "the default")
+        return (
+            f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}\n"
+            "Apache must answer there as well as at the virtual IP: with `Listen 80` in "
+            "/etc/apache2/ports.conf, it listens at every address"
+        )
+
+    with hinted(status_page):
+        require_on_every_node(
+            lab,
+            obstacle,
+            "",
+            expected=f"status 200 at {lab.virtual_ip}, port 80",
+            command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
+        )
+
+
+def _parameters(lab: Lab) -> dict[str, dict[str, str]]:
+    """Node -> the parameters of WebSite there, according to the first pacemaker that answers."""
+    found: dict[str, dict[str, str]] = {node.name: {} for node in lab}
+    for node in lab:
+        with suppress(HalabError):
+            cib = pacemaker.cib(node)
+            for name in found:
+                known = effective.resources(node, cib, name)
+                found[name] = known["WebSite"].params if "WebSite" in known else {}
+            break
+    return found

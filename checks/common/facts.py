@@ -1,0 +1,223 @@
+"""What the checks of several chapters ask a node."""
+
+import json
+import re
+from collections.abc import Mapping
+from functools import cache
+from pathlib import Path
+
+from halab.cluster import causes, effective, pacemaker, scheduler, trial_start
+from halab.cluster.pacemaker import Element
+from halab.core.errors import StudentError, with_closest
+from halab.grading.expect import describe, hinted, require_on_every_node
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from .diagnosis import cloned
+
+#: The program that a node runs to find what it does at boot.
+AT_BOOT = Path(__file__).with_name("at_boot.py").read_bytes()
+#: What starts Apache, in a unit or in a script. `configtest` and `-t` only read its configuration.
+STARTS_APACHE = (
+    r"^ExecStart\w*=\S*/(apache2|apache2?ctl|httpd)\b(?!\s+(configtest|-[tSvVlLM]))"
+    r"|\b(apache2|apache2?ctl|httpd)\b.*\b(re)?start\b"
+    r"|\b(re)?start\b.*\bapache2\b"
+)
+#: Prints the properties of a unit; after an empty line, the boot's target and what starts the unit.
+BOOT = """systemctl show -p LoadState,Requires,Requisite,BindsTo,RuntimeMaxUSec,ConflictedBy %s
+echo; systemctl get-default; systemctl list-dependencies --reverse --plain --all %s"""
+#: How a node joins after its start (pacemaker's file of defaults): `standby`, for example.
+START_STATE = "PCMK_node_start_state"
+#: Succeeds for a unit that runs as its package has it, and whose defaults name no start state.
+#: A trial start could show nothing else, and costs half a second.
+AS_PACKAGED = f"""unit=%s; package=${{unit%%.service}}; cd /
+eval "$(systemctl show -p ActiveState,NeedDaemonReload,FragmentPath $unit)"
+test "$ActiveState $NeedDaemonReload" = "active no" &&
+test -z "$(systemctl show -P DropInPaths $unit)" &&
+grep -F " ${{FragmentPath#/}}" /var/lib/dpkg/info/$package.md5sums | md5sum --check --status &&
+! systemctl show-environment |
+    grep -qs '^[^#]*{START_STATE}' - /etc/default/$package /etc/default/sbd"""
+#: A monitor must run at least so often, and end or fail so soon: five minutes and one hour, in ms.
+RAREST, SLOWEST = 300_000, 3_600_000
+
+
+def service_state(node: Node, unit: str) -> str:
+    """What `systemctl is-active` prints for a unit: active, inactive, failed, …"""
+    return node.run("systemctl is-active %s", unit).stdout.strip()
+
+
+def boot_problem(node: Node, unit: str) -> str:
+    """What keeps systemd from starting a unit at the next boot; empty if nothing does."""
+    shown, _, rest = node.run(BOOT, unit, unit).stdout.partition("\n\n")
+    known = dict(line.partition("=")[::2] for line in shown.splitlines())
+    target, *starters = rest.split()
+    if known["LoadState"] == "masked":
+        return f"{unit} is masked"
+    if target not in starters:
+        return f"nothing starts {unit}"
+    needed = f"{known['Requires']} {known['Requisite']} {known['BindsTo']}".split()
+    if missing := _missing_unit(node, needed):
+        return f"{unit} requires {missing}"
+    if known["RuntimeMaxUSec"] != "infinity":
+        return f"systemd ends {unit} after {known['RuntimeMaxUSec']}"
+    rivals = set(known["ConflictedBy"].split()) - {"shutdown.target"}
+    if rivals:
+        at_boot = node.run("systemctl list-dependencies --plain --all %s", target).stdout.split()
+        for rival in sorted(rivals.intersection(at_boot)):
+            return f"{rival} starts too, and conflicts with {unit}"
+    if node.run(AS_PACKAGED, unit).ok:
+        return ""
+    try:
+        environment = trial_start.prepare(node, unit)
+    except StudentError as error:
+        return str(error.seen)
+    state = environment.get(START_STATE, "online")
+    return "" if state in ("default", "online") else f"{START_STATE}={state}"
+
+
+def _missing_unit(node: Node, needed: list[str]) -> str:
+    """The first of these units that systemd cannot start; empty if there is none."""
+    show = "systemctl show -P LoadState --" + " %s" * len(needed)
+    for name, state in zip(needed, node.run(show, *needed).stdout.split(), strict=True):
+        if state != "loaded":
+            return f"{name}, which is {state.replace('not-found', 'not installed')}"
+    return ""
+
+
+def only_root_reads(node: Node, path: str) -> bool | str:
+    """True if only root can read a file; otherwise its mode and its owner."""
+    mode = node.run("stat -L -c '%%a %%U' %s", path).stdout.strip()
+    return mode in ("400 root", "600 root") or mode or "no such file"
+
+
+@cache
+def _texts_at_boot(node: Node) -> dict[str, str]:
+    """Name -> text of everything that the node starts at boot (`at_boot.py`)."""
+    # It asks systemd many times, and a busy one may still reload after a `systemctl enable`.
+    return json.loads(node.check_output("python3 -", input=AT_BOOT, timeout=180))
+
+
+def starts_at_boot(node: Node, *patterns: str) -> list[str]:
+    """The names of what starts at boot and matches all these patterns."""
+    found = []
+    for name, text in _texts_at_boot(node).items():
+        if all(re.search(pattern, text, re.MULTILINE) for pattern in patterns):
+            found.append(name)
+    return found
+
+
+def require_managed(
+    lab: Lab, resource: str, want: Mapping[str, object], *, validate: bool = False, define: str = ""
+) -> None:
+    """Every node runs a resource with this agent and these parameters, monitors and manages it.
+
+    With `validate`, the agent must accept the parameters on every node. `define` is the command
+    that replaces the resource by the right one.
+    """
+
+    def found(node: Node) -> dict[str, object] | str:
+        resources = effective.resources(node, pacemaker.cib(node), node.name)
+        known = resources.get(resource)
+        if known is None:
+            return f"no resource {with_closest(resource, resources)}"
+        refusal = _refusal(node, known) if validate and known.agent == want["agent"] else ""
+        return {
+            "agent": f"{known.agent} ({refusal})" if refusal else known.agent,
+            **{name: known.params.get(name) for name in want if name != "agent"},
+            "watched": watched(known),
+            "managed": resource not in pacemaker.status(node).unmanaged,
+        }
+
+    def unmanaged() -> str:
+        """The setting that keeps the cluster from stopping the resource, if one does."""
+        node = lab.nodes[0]
+
+        def stops(cib: Element) -> bool:
+            transition = scheduler.simulate(node, scheduler.stopped(cib, resource))
+            return resource in [op.resource for op in transition.operations if op.task == "stop"]
+
+        if resource not in pacemaker.status(node).unmanaged:
+            return ""
+        cib = pacemaker.cib(node)
+        return "" if stops(cib) else causes.advice(cib, stops)
+
+    want = {**want, "watched": True, "managed": True}
+    with hinted(lambda: _misdefined(lab, resource, want["agent"], define) or unmanaged()):
+        require_on_every_node(
+            lab,
+            found,
+            want,
+            expected=describe(want),
+            command=f"crm configure show {resource}; crm_mon -1",
+        )
+
+
+def _misdefined(lab: Lab, resource: str, agent: object, define: str) -> str:
+    """A hint for a resource that is missing, or has another name or another agent."""
+    node = lab.nodes[0]
+    known = effective.resources(node, pacemaker.cib(node), node.name)
+    if resource in known:
+        if known[resource].agent == agent:
+            # IPaddr2 takes a clone for load sharing, and then fails even to stop.
+            return cloned(lab, resource) if resource == "ClusterIP" else ""
+        return (
+            f"{resource} has the agent {known[resource].agent}, but the task asks for {agent}\n"
+            f"`crm --wait resource stop {resource}`, then `{define}`"
+        )
+    if f"{resource}:0" in known:
+        return f"{resource} is in a unique clone, but the task asks for a single resource"
+    for name, other in known.items():
+        if name.lower() == resource.lower() or other.agent == agent:
+            return (
+                f"the resource is called {name}: rename it to {resource}, spelt exactly like this\n"
+                f"`crm --wait resource stop {name}`, then `crm configure rename {name} {resource}` "
+                f"and `crm resource start {resource}`"
+            )
+    return f"there is no resource {resource}; if `crm` refused it, its output says why\n`{define}`"
+
+
+def _refusal(node: Node, resource: effective.Resource) -> str:
+    """Why the agent of a resource does not work on a node; empty if it accepts its parameters."""
+    names = zip(("--class", "--provider", "--agent"), resource.agent.split(":"), strict=True)
+    words = [word for pair in names for word in pair]
+    words += [f"{name}={value}" for name, value in resource.params.items()]
+    command = "crm_resource --validate --output-as=xml" + " %s" * len(words)
+    answer = node.run(command, *words)
+    if answer.ok:
+        return ""
+    root = pacemaker.parse(answer.stdout, "pacemaker-result")
+    status = root.find("./resource-agent-action/agent-status")
+    reason = None if status is None else status.get("reason")
+    return reason or root.findtext("./status/errors/error") or "it does not work"
+
+
+def watched(
+    resource: effective.Resource, rarest: int = RAREST, slowest: int = SLOWEST
+) -> bool | str:
+    """True if the cluster would soon notice that a running resource fails; otherwise why not.
+
+    One monitor is enough that runs every `rarest` ms and takes `slowest` ms at most.
+    """
+    wrong = []
+    for monitor in resource.monitors:
+        if monitor.interval > rarest:
+            wrong.append(f"a monitor only every {monitor.interval / 1000:g} s")
+        elif monitor.delay > rarest:
+            wrong.append(f"a monitor only after a delay of {monitor.delay / 1000:g} s")
+        elif monitor.timeout > slowest:
+            wrong.append(f"a monitor that may take {monitor.timeout / 1000:g} s")
+        else:
+            return True
+    return ", ".join(wrong) or "no monitor while it runs"
+
+
+def same_address(lab: Lab) -> str:
+    """A hint for an address on several nodes: another resource than ClusterIP has it, too."""
+    if hint := cloned(lab, "ClusterIP"):
+        return hint
+    node = lab.nodes[0]
+    for name, resource in effective.resources(node, pacemaker.cib(node), node.name).items():
+        if name != "ClusterIP" and resource.params.get("ip") == str(lab.virtual_ip):
+            remedy = f"`crm --wait resource stop {name}`, then `crm configure delete {name}`"
+            return f"the resource {name} has this address as well: {remedy}"
+    return ""

@@ -1,0 +1,247 @@
+"""Checks of what must hold from chapter 04 on: the modules of these chapters import them.
+
+A service that answers proves little. A browser shows neither a second holder of an address nor an
+orphaned resource, neither a disagreement about the configuration nor a crashed daemon.
+"""
+
+from collections.abc import Mapping
+from ipaddress import IPv4Address
+
+import pytest
+
+from halab.access.http import listens
+from halab.cluster import corosync, pacemaker
+from halab.core.timeouts import eventually
+from halab.grading.expect import (
+    all_equal,
+    attempt,
+    hinted,
+    holder_names,
+    require_on_every_node,
+    require_soon,
+)
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from .diagnosis import cloned, pacemaker_error, quoting
+
+#: Where the cluster's daemons leave core files: pacemakerd and corosync change into the first two
+#: folders, systemd-coredump(8) uses the third.
+CORES = "/var/lib/pacemaker/cores /var/lib/corosync /var/lib/systemd/coredump"
+#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+RESTS_ON = {
+    "runs_with_the_address": ("04-virtual-ip/one_holder",),
+    "agreement": ("02-corosync/members", "03-pacemaker/service"),
+    "all_ready": ("02-corosync/members", "03-pacemaker/service"),
+    "no_failures": ("03-pacemaker/service",),
+    "no_orphans": ("03-pacemaker/service",),
+    "no_cores": ("01-environment/running",),
+}
+
+
+@pytest.mark.check(
+    points=2,
+    hint="two machines have the same address: compare `ip -4 addr` on all nodes",
+    more="`ip addr del ADDRESS dev DEVICE` on the node where the address does not belong",
+    read="RFC 5227: two machines with one address break both",
+)
+def test_one_holder_each(lab: Lab) -> None:
+    """No address of the lab is on two machines, as seen from outside"""
+
+    def all_addresses() -> dict[str, Mapping]:
+        """name of a machine -> its addresses"""
+        seen = eventually(
+            lambda: lab.each(lambda node: node.seen_addresses),
+            lambda seen: None not in seen.values(),
+            within="fact",
+            what="every node's addresses can be seen",
+        )
+        found = {name: addresses or {} for name, addresses in seen.items()}
+        return {**found, "the host": lab.network.addresses}
+
+    def doubles() -> dict[str, list[str]]:
+        """address -> the machines that have it, for each address that more than one has"""
+        owners: dict[str, list[str]] = {}
+        for machine, addresses in all_addresses().items():
+            for address in addresses:
+                owners.setdefault(address, []).append(machine)
+        return {
+            address: machines
+            for address, machines in sorted(owners.items())
+            if len(machines) > 1 and IPv4Address(address) in lab.settings.subnet
+        }
+
+    with hinted(lambda: cloned(lab, "ClusterIP")):
+        require_soon(
+            doubles,
+            lambda found: not found,
+            within="resource",
+            expected="each address on one machine only",
+            command="ip -4 addr, on every node",
+        )
+
+
+@pytest.mark.check(
+    points=3,
+    hint=(
+        "if Apache runs nowhere, `crm_mon -1rf` says why; if it shows WebSite on another node than "
+        "ClusterIP, a colocation is missing or wrong"
+    ),
+    more=(
+        "if `crm_mon` does not know an Apache, someone started it without the cluster: `systemctl "
+        "disable --now apache2`, `pkill -x apache2`"
+    ),
+    read="Pacemaker Explained, colocation",
+)
+def test_runs_with_the_address(lab: Lab) -> None:
+    """Apache runs on the node that holds the address and nowhere else, as seen from outside"""
+
+    def view() -> dict[str, list[str]]:
+        held = holder_names(lab)
+        runs = lab.each(lambda node: node.runs("apache2"))
+        answers = lab.each(lambda node: listens(node.address, 80))
+        return {
+            "Apache on": [name for name, yes in runs.items() if yes],
+            "the address on": held,
+            "others that answer HTTP": [
+                name for name, yes in answers.items() if yes and name not in held
+            ],
+        }
+
+    def right(seen: dict[str, list[str]]) -> bool:
+        return (
+            len(seen["Apache on"]) == 1
+            and seen["Apache on"] == seen["the address on"]
+            and not seen["others that answer HTTP"]
+        )
+
+    with hinted(lambda: cloned(lab, "ClusterIP") or cloned(lab, "WebSite")):
+        require_soon(
+            view,
+            right,
+            within="resource",
+            expected=(
+                "Apache on one node, the one that holds the address, and HTTP on no other node"
+            ),
+            command="pgrep -a apache2; ip -4 addr; ss -tln, on every node",
+        )
+
+
+@pytest.mark.check(
+    points=2,
+    hint=(
+        "a node is switched off, or it disagrees with the others: compare `corosync-quorumtool -s` "
+        "and `crm_mon -1` on all nodes"
+    ),
+    more=(
+        "`systemctl restart corosync pacemaker` on the node that disagrees; then compare its "
+        "corosync.conf with the others'"
+    ),
+    read="Pacemaker Explained, the CIB",
+)
+def test_agreement(lab: Lab) -> None:
+    """All nodes agree on members, quorum and the configuration"""
+
+    def view(node: Node) -> str:
+        members = " ".join(map(str, corosync.joined(node))) or "none"
+        quorum = "quorum" if corosync.quorate(node) else "no quorum"
+        return f"members {members}, {quorum}, configuration {pacemaker.digest(node)}"
+
+    require_soon(
+        lambda: lab.each(lambda node: attempt(node, view)),
+        all_equal,
+        within="membership",
+        expected="the same members, quorum and configuration on every node",
+        command="corosync-quorumtool -s; cibadmin --query --scope configuration | sha256sum",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    hint=(
+        "if `observed` quotes a journal, begin with that error; otherwise `crm_mon -1` shows which "
+        "node is in standby, in maintenance or offline"
+    ),
+    more=(
+        "`crm node online NAME` or `crm node ready NAME`; if a node is offline, see chapters 02 "
+        "and 03"
+    ),
+    read="crm_mon(8)",
+)
+def test_all_ready(lab: Lab) -> None:
+    """Every node can run resources: none is in standby, in maintenance or offline"""
+    names = tuple(node.name for node in lab)
+    with quoting(lab, pacemaker_error):
+        require_on_every_node(
+            lab,
+            lambda node: pacemaker.status(node).ready,
+            names,
+            within="membership",
+            expected=f"ready: {', '.join(names)}",
+            command="crm_mon -1",
+            must_answer=True,
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    hint="an operation failed: `crm_mon -1rf` shows which one",
+    more="repair the cause first, then `crm resource cleanup`",
+    read="crm_resource(8), --cleanup",
+)
+def test_no_failures(lab: Lab) -> None:
+    """No failed operation is recorded"""
+
+    def count_alone() -> str:
+        """A fail count is left whose failure is no longer listed: `cleanup` passes it over."""
+        failures = pacemaker.status(lab.nodes[0]).failures
+        if not failures or "fail count" not in failures[0]:
+            return ""
+        return f"a fail count is left over: `crm resource refresh {failures[0].split()[0]}`"
+
+    with hinted(count_alone):
+        require_on_every_node(
+            lab,
+            lambda node: pacemaker.status(node).failures,
+            (),
+            expected="no failed operation",
+            command="crm_mon -1rf",
+        )
+
+
+@pytest.mark.check(
+    points=1,
+    hint="a resource was deleted from the configuration while it ran",
+    more="`crm configure property stop-orphan-resources=true`, then `crm resource cleanup NAME`",
+    read="Pacemaker Explained, orphaned resources",
+)
+def test_no_orphans(lab: Lab) -> None:
+    """No orphaned resource runs: the configuration has everything that runs"""
+    require_on_every_node(
+        lab,
+        lambda node: pacemaker.status(node).orphans,
+        (),
+        expected="no orphaned resource",
+        command="crm_mon -1rf",
+    )
+
+
+@pytest.mark.check(
+    points=1,
+    hint="a daemon of the cluster crashed and was restarted: its log says when",
+    more="look at the file with `ls -l`, keep a copy for a bug report, then remove it",
+    read="core(5)",
+)
+def test_no_cores(lab: Lab) -> None:
+    """No daemon of the cluster left a core file"""
+    find = f"find {CORES} -type f -name 'core*' 2>/dev/null"
+    # Without pacemaker's folder, to find no file proves nothing.
+    command = "test -d /var/lib/pacemaker/cores && { %s || true; }" % find
+    require_on_every_node(
+        lab,
+        lambda node: node.check_output(command).split(),
+        [],
+        within="now",
+        expected="no core file",
+        command=find,
+    )

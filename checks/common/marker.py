@@ -1,0 +1,8 @@
+"""The short form of a check's marker, which the chapters from 10 on use."""
+
+import pytest
+
+
+def check(points: int, hint: str, more: str, read: str, *needs: str) -> pytest.MarkDecorator:
+    """The marker of a check."""
+    return pytest.mark.check(points=points, hint=hint, more=more, read=read, needs=needs)

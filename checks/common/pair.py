@@ -1,0 +1,147 @@
+"""The cluster of chapter 14: the lab's first two nodes, and what the scheduler would do on them."""
+
+import copy
+from dataclasses import replace
+
+from halab.access.http import ask
+from halab.cluster import effective, pacemaker, scheduler, stonith
+from halab.cluster.pacemaker import Element
+from halab.core.errors import HalabError
+from halab.core.timeouts import eventually
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from .fence_delays import fence_delay
+
+FILE = "/etc/corosync/corosync.conf"
+ADDRESS, WEB = "ClusterIP", "WebSite"
+#: Seconds by which the serving node's request may be late, and must still win.
+HANDICAP = 5
+
+
+def members(lab: Lab) -> tuple[Node, Node]:
+    """The two nodes of the cluster. Further nodes stay empty."""
+    return lab[1], lab[2]
+
+
+def other(node: Node) -> Node:
+    """The other member."""
+    first, second = members(node.lab)
+    return second if node.name == first.name else first
+
+
+def page(lab: Lab) -> str | None:
+    """The node whose page a client gets."""
+    return ask(f"http://{lab.virtual_ip}/", 1)
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """What the members lack; empty if both are ready, and one of them serves the page."""
+    names = tuple(node.name for node in members(lab))
+    lacks: dict[str, object] = {}
+    for node in members(lab):
+        try:
+            ready = pacemaker.status(node).ready
+        except HalabError:  # its pacemaker does not answer
+            ready = ()
+        if ready != names:
+            lacks[f"ready, as {node.name} sees it"] = ready
+    if not lacks and page(lab) not in names:
+        lacks["the page"] = None
+    return lacks
+
+
+def is_whole(lab: Lab) -> bool:
+    """Whether nothing is missing, and the cluster is idle."""
+    return not missing(lab) and pacemaker.idle(lab[1])
+
+
+def until_whole(lab: Lab) -> None:
+    """Wait until nothing is missing, and the cluster is idle."""
+    eventually(
+        lambda: missing(lab) or ("" if pacemaker.idle(lab[1]) else "the cluster is busy"),
+        lambda seen: not seen,
+        within="election",
+        retry=(HalabError,),
+        what="both members are ready, and one of them serves the page",
+    )
+
+
+def serving(lab: Lab) -> Node:
+    """The member that serves the page, once both are ready."""
+    until_whole(lab)
+    return lab[eventually(lambda: page(lab), within="http", what="a client gets the page") or ""]
+
+
+# -- what the scheduler would do -------------------------------------------------------------------
+
+
+def _running_on(node: Node, cib: Element, places: dict[str, str]) -> Element:
+    """A copy of the CIB with the same rules, in which each of these resources runs on that node."""
+    steered = scheduler.without_failures(cib)
+    for resource, place in places.items():
+        steered = scheduler.only_on(steered, resource, place)
+    state = scheduler.carried_out(node, steered)
+    for constraints in state.findall("./configuration/constraints"):
+        constraints[:] = copy.deepcopy(cib).findall("./configuration/constraints/*")
+    return state
+
+
+def first_place(node: Node, cib: Element) -> str | None:
+    """Where Apache would start after a restart of both nodes."""
+    empty = scheduler.all_restarted(cib)
+    # Without a preference, the scheduler takes the emptier node. That must not be the second one.
+    for device in stonith.devices(node):
+        empty = scheduler.only_on(empty, device, node.lab[2].name)
+    return scheduler.simulate(node, empty).after({}).get(WEB)
+
+
+def moves_from(node: Node, cib: Element, place: str) -> bool:
+    """Whether the site would leave a node while both are ready."""
+    state = _running_on(node, cib, {ADDRESS: place})
+    return scheduler.simulate(node, state).after({WEB: place}).get(WEB) != place
+
+
+def priority_delay(node: Node, cib: Element) -> int:
+    """The seconds of `priority-fencing-delay`."""
+    value = effective.options(node, cib).get("priority-fencing-delay", "0")
+    return pacemaker.milliseconds(value) // 1000
+
+
+def device_delays(node: Node, cib: Element) -> tuple[int, int]:
+    """The seconds that the devices wait at least and at most when this node fences the other."""
+    devices, target = stonith.devices(node), other(node).name
+    fixed = {
+        name: replace(device, params=device.params | {"pcmk_delay_max": ""})
+        for name, device in devices.items()
+    }
+    most = fence_delay(node, cib, devices, target)
+    return min(most, fence_delay(node, cib, fixed, target)), most
+
+
+def head_start_problem(server: Node, cib: Element) -> str:
+    """Why luck would decide a race while this node serves; empty if it would not.
+
+    Fixed delays are left to the drill, which lets each node serve.
+    """
+    spare, delay = other(server), priority_delay(server, cib)
+    least, most = device_delays(server, cib)
+    if not delay and least == most:
+        return ""
+    lead = delay + device_delays(spare, cib)[0] - most
+    if lead <= HANDICAP:
+        if least < most:
+            return f"its device waits at random for up to {most} s, so luck may decide"
+        return f"a head start of {lead} s is too short for a request that is {HANDICAP} s late"
+    if delay and cib.find("./configuration//meta_attributes/nvpair[@name='priority']") is None:
+        return "no resource has a priority, so neither node would wait"
+    devices = stonith.devices(server)
+    state = _running_on(server, cib, {ADDRESS: server.name} | dict.fromkeys(devices, spare.name))
+    graph = scheduler.graph(server, state, "--quorum", "true", "--node-fail", server.name)
+    fences = graph.iterfind(".//crm_event[@operation='stonith']/attributes")
+    if not delay or any(int(one.get("CRM_meta_priority_fencing_delay", "0")) for one in fences):
+        return ""
+    return (
+        f"if {server.name} serves and {spare.name} runs {' and '.join(devices)}, "
+        f"{spare.name} would fence {server.name} without the priority delay"
+    )

@@ -1,0 +1,50 @@
+"""Whether one of two members could fence the other one, and go on alone.
+
+A drill lets only one of them survive, so the checks ask this of both.
+"""
+
+from halab.cluster import corosync, effective, pacemaker, scheduler, stonith
+from halab.core import _course
+from halab.core.timeouts import seconds
+from halab.lab.node import Node
+
+
+def fencing_problem(node: Node, other: Node) -> str:
+    """Why a node could not fence the other one; empty if it could."""
+    devices = stonith.devices(node)
+    usable = [devices[name] for name in stonith.devices_for(node, other.name) if name in devices]
+    problem = f"it has no device that can fence {other.name}"
+    for device in usable:
+        machine = device.port(other.name)
+        if machine not in (other.name, other.identity.uuid):
+            return f"to fence {other.name}, {device.name} would switch the machine {machine}"
+        power = _power(node, device, other)
+        if power == "on":
+            return ""
+        problem = f"asked about the power of {other.name}, {device.name} says: {power}"
+    return problem
+
+
+def _power(node: Node, device: stonith.Device, other: Node) -> str:
+    """As `stonith.power`, but silence is an answer: with a wrong key, fence_xvm waits for 30 s."""
+    request = device.request("status", other.name).encode()
+    answer = node.run("timeout %s %s", seconds("membership"), device.agent, input=request)
+    if answer.status == corosync.LATE:
+        return "nothing"
+    said = (answer.stdout + answer.stderr).strip().partition("\n")[0]
+    return stonith.POWER.get(answer.status, f"exit status {answer.status} {said}".strip())
+
+
+def takeover_problem(node: Node, other: Node) -> str:
+    """What the scheduler would not run on a node after the loss of the other one; empty if all."""
+    lost = ("--quorum", "true", "--node-fail", other.name)
+    transition = scheduler.simulate(node, pacemaker.cib(node), *lost)
+    places = transition.after(pacemaker.status(node).places)
+    stopped = [name for name in _course.with_service().service if places.get(name) != node.name]
+    return f"without {other.name}, it would not run {' and '.join(stopped)}" if stopped else ""
+
+
+def ignores_quorum(node: Node) -> bool:
+    """Whether the side without the device's vote would go on, and fence the other side."""
+    options = effective.options(node, pacemaker.cib(node))
+    return options.get("no-quorum-policy", "").lower() == "ignore"

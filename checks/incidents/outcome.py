@@ -1,0 +1,397 @@
+"""When an incident counts as solved. No verdict names a cause unless the student asks for it.
+
+`halab.course._incident_service` calls this module on the machine's side of the lab host. The
+records of the chapters say what must hold (`halab.core._course.AfterIncident`).
+"""
+
+import hashlib
+import re
+import textwrap
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import count
+from typing import NamedTuple
+
+from halab.access.http import ask
+from halab.cluster import corosync, effective, pacemaker
+from halab.core import _course, _steps
+from halab.core._course import AfterIncident, Record
+from halab.core.errors import HalabError, LabError
+from halab.core.timeouts import full_waits
+from halab.course import chapters
+from halab.drills import until
+from halab.grading import runner, settled
+from halab.grading.report import Check
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import outages, story
+from ..common.crash_test import PATIENCE, all_ready, crash_each, happens
+
+FILES = (
+    "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/log/apache2/*.log "
+    "/var/lib/postgresql/*/main/log/*.log"
+)
+#: The drills of the chapters have left lines that would mislead.
+EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
+#: A slow boot of kept disks ends with a restart of corosync (`halab.course.checkpoints`). If
+#: pacemaker's controller is still starting then, it dumps core. That must not count as a cause.
+NO_CORES = "rm -f /var/lib/pacemaker/cores/core*"
+MOVE = """crm_resource --move --resource %s --node %s
+crm_resource --wait; crm_resource --clear --resource %s"""
+#: Prints when a file last changed in the folders where a repair would change one.
+LAST_CHANGE = "find /etc /usr/local /var/www /var/lib/dpkg/status -printf '%C@\\n' | sort | tail -1"
+IN_JOURNAL = "journalctl --quiet | grep -E -m 2 -e %s"
+IN_FILES = f"grep -E -s -H -m 2 -e %s {FILES}"
+#: Characters of a log line in a debriefing.
+LONGEST = 260
+NO = ("false", "no", "off", "n", "0")
+#: From this load for each processor on, a missed deadline says nothing about the cluster.
+OVERLOAD = 4
+WILL_FAIL = "something in the setup will fail another time"
+TRY_AGAIN = "check again; if the machine is busy, wait until it is less so"
+
+
+class Verdict(NamedTuple):
+    """`details` may name the cause. None: no check has looked for it yet, and `explain` does."""
+
+    solved: bool
+    text: str
+    details: str | None
+
+
+def prepare(lab: Lab, after: str, active: Node) -> None:
+    """Let this node serve, and remove old logs and cores. An optional chapter keeps its roles."""
+    if _is_crashed(after) and until.held(lab) != active.name:
+        resource = _course.with_service().service[-1]
+        active.check_output(MOVE, resource, active.name, resource)
+        until.held(lab, by=active)
+    active.run("stonith_admin --cleanup --history '*'")  # a slow boot may have cost a fence
+    lab.each(lambda node: node.check_output(f"{NO_CORES}; {EMPTY_LOGS}"))
+
+
+def logged(lab: Lab, pattern: str) -> list[str]:
+    """A few lines that match an extended regular expression: from the journals, else from files."""
+    found: dict[str, str] = {}
+    for search in (IN_JOURNAL, IN_FILES):
+        for node in lab:
+            with suppress(HalabError):  # the node may be off
+                for line in node.run(search, pattern).stdout.splitlines()[:2]:
+                    named = f"{node.name}:{line}" if search is IN_FILES else line
+                    found.setdefault(line[-50:], named)  # all nodes log a change of the CIB
+        if found:
+            break
+    return [_shortened(" ".join(line.split()), pattern) for line in found.values()][:3]
+
+
+def _shortened(line: str, pattern: str) -> str:
+    """A change of the CIB is one long line. Keep its start, and the part that matches."""
+    if len(line) <= LONGEST:
+        return line
+    cut = partial(
+        textwrap.shorten, placeholder=" …", break_on_hyphens=False, break_long_words=False
+    )
+    found = re.search(pattern, line)
+    start = line.rfind(" ", 0, max(0, found.start() - 60)) if found else 0
+    short = cut(line, LONGEST)
+    if start > 90:
+        short = f"{cut(line, 90)} {cut(line[start:], LONGEST - 90)}"
+    # A path in the CIB can be one very long word. The evidence counts more than the length.
+    return line if found and not re.search(pattern, short) else short
+
+
+def has_page(lab: Lab) -> bool:
+    """Whether a client outside the nodes gets the page."""
+    return ask(f"http://{lab.virtual_ip}/", 1) is not None
+
+
+def serves(node: Node) -> bool:
+    """Whether this node alone holds the address, and a client gets its page."""
+    lab = node.lab
+    return lab.holder() == node.name == ask(f"http://{lab.virtual_ip}/", 2)
+
+
+def setup(lab: Lab) -> str:
+    """A digest that changes when somebody changes the configuration, or a file of the nodes."""
+
+    def on(node: Node) -> list[str]:
+        found = []
+        with suppress(HalabError):  # an incident may keep a node or its pacemaker from answering
+            found.append(node.run(LAST_CHANGE).stdout)
+            found.append(pacemaker.digest(node))
+        return found
+
+    return hashlib.sha256(repr(lab.each(on)).encode()).hexdigest()[:12]
+
+
+def state(lab: Lab, after: str) -> str:
+    """What a verdict rests on, as far as one quick look can tell."""
+    return f"{setup(lab)} {_complaint(lab)}" if _is_crashed(after) else setup(lab)
+
+
+def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
+    """Judge the cluster. `untouched`: its setup is as the fault left it, so look for a quick no.
+
+    Raises LabError if there is no verdict, because the cluster could not be observed.
+    """
+    settled.watched = lab
+    if not _is_crashed(after):
+        return _judge_by_checks(lab, after)
+    _steps.say("looking at the service, and at what protects it")
+    sacrificed, down = _sacrificed(lab, after), _down(lab, untouched=untouched)
+    remains, details = (None, None) if sacrificed or down else _remains(lab, after, untouched)
+    verdicts = {
+        "the service is back, and the cluster is healthy": down,
+        "nothing was sacrificed": sacrificed,
+        "the cause is gone: the service survives a crash of each node": remains,
+    }
+    return Verdict(remains == "", _text(verdicts), details)
+
+
+def explain(after: str) -> str:
+    """What the quiet checks say about a cluster that is known to be broken. Raises LabError."""
+    checks = _quiet_checks(after)
+    return _told(_with(checks, "failed") or _with(checks, "skipped", "error"))
+
+
+def _is_crashed(after: str) -> bool:
+    """Whether the crash test applies. It needs fencing, and one node that serves the page."""
+    return _demands(after).fencing and not _course.records()[after].optional
+
+
+def _demands(after: str) -> AfterIncident:
+    """Of the chapters that lead to this one, the last one that sets a field decides it."""
+    given = {}
+    for record in chapters._way_to(after):
+        given.update(record.incident.model_dump(exclude_unset=True))
+    return AfterIncident(**given)
+
+
+def _remains(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None]:
+    """What shows that the cause is still there, and the details. Both are empty if it is gone."""
+    # After a repair the checks come last, because the reboots may complete it.
+    if untouched and (details := _findings(after)):
+        return f"the service runs, but {WILL_FAIL}", details
+    with story.watched(lab):
+        missing = crash_each(lab, serves)
+    if missing := missing or _down(lab):
+        _rule_out_load(missing)
+        happens(lambda: all_ready(lab), "membership")  # a node that still boots would mislead
+        with suppress(LabError):  # the verdict stands without its details
+            return missing, explain(after)
+        return missing, None
+    details = _findings(after)
+    return f"each node took over, but {WILL_FAIL}" if details else "", details
+
+
+def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
+    """Such a chapter has another service, or none. Its own checks know how to test it."""
+    sacrificed, remains, details = _sacrificed(lab, chapter), None, ""
+    if not sacrificed:
+        _steps.say(f"running the checks of {chapter}")
+        checks = _own_checks(chapter)
+        doubtful = _with(checks, "failed", "skipped", "error")
+        # No longer waits here: they would also relax the limits of the chapter's drills.
+        if doubtful and (_overloaded() or not _with(checks, "failed")):
+            _steps.say("running them again, to be sure")
+            checks = _own_checks(chapter)
+        details = _failures(checks)
+        remains = "one of them fails" if details else ""
+    verdicts = {
+        "nothing was sacrificed": sacrificed,
+        f"the cause is gone: the checks of {chapter} pass": remains,
+    }
+    return Verdict(remains == "", _text(verdicts), details)
+
+
+def _own_checks(chapter: str) -> list[Check]:
+    """A chapter's checks up to the first that fails, without those that a repair may fail."""
+    ignored = [f"{chapter}/{name}" for name in _course.records()[chapter].incident.ignored]
+    return [check for check in _run([chapter], first_failure=True) if check.id not in ignored]
+
+
+def _text(verdicts: dict[str, str | None]) -> str:
+    """Each verdict is what was seen: empty if it passed, and None if it was not tried."""
+    lines = []
+    for title, seen in verdicts.items():
+        word = "not tried" if seen is None else "failed" if seen else "passed"
+        lines += [f"{word:10}{title}", *([f"{'':10}seen: {seen}"] if seen else [])]
+    return "\n".join(lines)
+
+
+# -- the service is back ---------------------------------------------------------------------------
+
+
+def _complaint(lab: Lab) -> str:
+    """What a user or a monitor would complain about now; empty if nothing."""
+    if not has_page(lab):
+        return "a client gets no page"
+    if not any(serves(node) for node in lab):
+        return "the page does not come from one node that alone holds the address"
+    try:
+        if not all_ready(lab):
+            return "not every node is online and ready to serve, or the cluster is still busy"
+        status = pacemaker.status(lab[1])
+        if status.failures:
+            return "the status lists a failure; clean it up once its cause is gone"
+        if not all(status.resources.values()):
+            return "the cluster does not run all its resources"
+    except HalabError:
+        return "the cluster does not answer on every node"
+    return ""
+
+
+def _down(lab: Lab, *, untouched: bool = False) -> str:
+    """The complaint that remains when a repair has had its time. Raises LabError."""
+    within = "http" if untouched and not _overloaded() else "resource"
+    if happens(lambda: not _complaint(lab), within, patience=0 if untouched else PATIENCE):
+        return ""
+    seen = _complaint(lab)
+    if seen and _overloaded() and settled.views(lab) is None:  # the cluster is still at work
+        _rule_out_load(seen)
+    return seen
+
+
+def _overloaded() -> bool:
+    return outages.load_average() > OVERLOAD
+
+
+def _rule_out_load(seen: str) -> None:
+    """Raise LabError if the machine's load may be why something did not happen in time."""
+    if _overloaded():
+        raise LabError(f"no verdict, because this machine is overloaded: {seen}", fix=TRY_AGAIN)
+
+
+# -- nothing was sacrificed ------------------------------------------------------------------------
+
+
+def _sacrificed(lab: Lab, after: str) -> str:
+    """What the student has given up to get the page back. No incident's fault does any of this."""
+    demands = _demands(after)
+    resources = [*demands.resources, *_resources(chapters._way_to(after))]
+    found: list[str] = []
+    for node in lab:
+        with suppress(HalabError):  # a node that does not answer fails the first verdict
+            found += _sacrificed_on(node, demands, resources)
+    return "; ".join(dict.fromkeys(found))
+
+
+def _resources(way: list[Record]) -> list[str]:
+    """The resources that these chapters leave in the cluster."""
+    names: list[str] = []
+    for record in way:
+        names = [*([] if record.rebuilds else names), *record.resources]
+    return names
+
+
+def _sacrificed_on(node: Node, demands: AfterIncident, resources: list[str]) -> list[str]:
+    cib = pacemaker.cib(node)
+    options = effective.options(node, cib)
+    fencing = options.get("fencing-enabled", options.get("stonith-enabled", "true"))
+    device = cib.find(".//primitive[@class='stonith']")
+    names = [one.get("id") for one in cib.iterfind("./configuration//primitive")]
+    votes = corosync.needed(node)
+    majority = 1 if demands.two_node else len(node.lab.nodes) // 2 + 1
+    signs = {
+        "fencing is off": demands.fencing and fencing.lower() in NO,
+        "no fence device is left": demands.fencing and device is None,
+        "the cluster ignores quorum": options.get("no-quorum-policy") == "ignore",
+        "a minority would have quorum": votes is not None and votes < majority,
+    }
+    for name in resources:
+        signs[f"the resource {name} is gone"] = name not in names
+    for unit in demands.units:
+        runs = node.run("systemctl is-active %s", unit).ok
+        signs[f"systemd runs {unit} on {node.name}, behind the cluster's back"] = runs
+    return [text for text, seen in signs.items() if seen]
+
+
+# -- the checks of the chapters --------------------------------------------------------------------
+
+
+def _findings(after: str) -> str:
+    """What the quiet checks find twice; empty if nothing. Raises LabError if they cannot tell.
+
+    A check waits only briefly, and so do its commands (`CHECK_WAITS`). On a busy machine, that may
+    be too short. So each check that did not pass runs again, with the full waits.
+    """
+    checks = {check.id: check for check in _quiet_checks(after)}
+    for verdicts in (["failed"], ["skipped", "error"]):  # most skipped ones need a failed one
+        if again := [check.id for check in _with(checks.values(), *verdicts)]:
+            _steps.say("looking a second time, with more patience")
+            with full_waits():
+                checks |= {check.id: check for check in _run_only(again)}
+        if _with(checks.values(), "failed"):
+            break
+    return _failures(list(checks.values()))
+
+
+def _quiet_checks(after: str) -> list[Check]:
+    """Run the checks that change nothing, of all chapters that lead to this one."""
+    _steps.say("running the earlier chapters' checks, without their drills")
+    whole, some = [], []
+    for record in chapters._way_to(after):
+        if record.incident.checks == "all":
+            whole.append(record.name)
+        else:
+            some += [f"{record.name}/{name}" for name in record.incident.checks]
+    with _counted(), ThreadPoolExecutor(1) as beside:  # they only read, and often wait for a node
+        others = beside.submit(_run_only, some)
+        return _run(whole) + others.result()
+
+
+@contextmanager
+def _counted() -> Iterator[None]:
+    """Say how many checks are done. Their titles and verdicts could give the cause away."""
+    done = count(1)
+
+    def tell(step: _steps.Step) -> None:
+        if step.kind == "verdict":
+            _steps.tell(_steps.Step("now", f"running the checks: {next(done)} done"))
+
+    try:
+        with _steps.listening(tell):
+            yield
+    finally:
+        _steps.tell(_steps.Step("now", "working"))
+
+
+def _run_only(ids: list[str]) -> list[Check]:
+    return _run(sorted({one.partition("/")[0] for one in ids}), ids)
+
+
+def _run(names: list[str], only: Iterable[str] = (), *, first_failure: bool = False) -> list[Check]:
+    if not names:
+        return []
+    with runner.temporary_folder() as folder:
+        path = folder / "report.json"
+        report = runner.run(
+            names, path, only=only, separately=bool(only), _first_failure=first_failure
+        )
+    return [check for chapter in report.chapters for check in chapter.checks]
+
+
+def _with(checks: Iterable[Check], *verdicts: str) -> list[Check]:
+    return [check for check in checks if check.verdict in verdicts]
+
+
+def _failures(checks: list[Check]) -> str:
+    """The checks that failed. Raises LabError if none did, but one could not look."""
+    failed, blind = _with(checks, "failed"), _with(checks, "skipped", "error")
+    if blind and not failed:
+        first = blind[0]
+        raise LabError(f"the check {first.id} has no verdict: {first.message}", fix=TRY_AGAIN)
+    return _told(failed)
+
+
+def _told(checks: list[Check]) -> str:
+    """Each finding once. Chapters share some checks, and two checks may see the same."""
+    texts = []
+    known: set[str] = set()
+    for check in checks:
+        if not known & {check.title, check.message}:
+            texts.append(f"{check.title}\n{textwrap.indent(check.message, '  ')}")
+        known |= {check.title, check.message}
+    return "\n".join(texts)

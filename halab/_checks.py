@@ -1,0 +1,183 @@
+"""The code in `checks/` as a package: `checks/common/facts.py` is `halab._checks.common.facts`.
+
+That code imports only from this package, so no file of a teacher or a student can replace a part of
+it. Bare names are left to teachers: `import facts` gives their own `facts.py`, and otherwise the
+module that a release had under that name.
+
+Only NAME.py counts as a module. Python itself would prefer a folder NAME or a compiled NAME, and
+would run an `__init__.py`.
+"""
+
+import re
+import sys
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from importlib.util import spec_from_file_location
+from pathlib import Path
+from types import ModuleType
+
+from halab.core.paths import CHECKS
+
+#: This makes the module a package. It is empty, so that only `Package` finds what is in it.
+__path__: list[str] = []
+#: The names of our folders in `checks/`.
+FOLDER = re.compile(r"ch[0-9]{2}_\w+|common|incidents")
+
+#: Folder -> its files that a release had at the top of `checks/`. A new file gets no bare name.
+RELEASED = {
+    "ch01_environment": "chapter_01 test_01_environment",
+    "ch02_corosync": "chapter_02 packets test_02_corosync",
+    "ch03_pacemaker": "chapter_03 test_03_pacemaker",
+    "ch04_virtual_ip": "chapter_04 test_04_virtual_ip",
+    "ch05_apache": "chapter_05 test_05_apache",
+    "ch06_drills": "chapter_06 injected ledger spares test_06_drills token_timeout",
+    "ch07_fencing": "chapter_07 fence_drill fencing_setup test_07_fencing two_node",
+    "ch08_incidents": "chapter_08 test_08_incidents",
+    "ch09_exam": "chapter_09 exam_drills exam_pages exam_what_ifs test_09_exam",
+    "ch10_operations": (
+        "acl_rights agent_sandbox chapter_10 cib_backup own_agent own_alert ping_rule "
+        "test_10_operations"
+    ),
+    "ch11_load_balancing": "chapter_11 next_start proxies test_11_load_balancing",
+    "ch12_database": "chapter_12 hba logins standbys test_12_database writer",
+    "ch13_membership": "chapter_13 quorum_device test_13_membership",
+    "ch14_two_nodes": "chapter_14 fence_race test_14_two_nodes",
+    "ch15_storage": "chapter_15 drbd sbd shop test_15_storage",
+    "common": (
+        "agents at_boot boot_delay crash_test daily_work diagnosis facts invariants lanes pair "
+        "promotions recovery second_run story trouble"
+    ),
+    "incidents": "incident_timeline outcome",
+}
+#: A released module -> the files that have taken over some or all of its names.
+SPLIT = {
+    "either_member": "ch13_membership.member_boot common.corosync_conf common.survivor",
+    "exam_timing": "common.fence_delays common.outages",
+    "further": "common.drill_steps common.health common.lab_views common.marker",
+    "promotions": "ch12_database.switchover",
+    "test_05_apache": "common.apache_trial",
+}
+
+
+# -- files and names -------------------------------------------------------------------------------
+
+
+def folder_of(chapter: str) -> Path:
+    """The folder of one of our chapters, such as `05-apache`."""
+    return CHECKS / f"ch{chapter.replace('-', '_')}"
+
+
+def is_ours(file: Path) -> bool:
+    """Whether a file lies in one of our folders in `checks/`."""
+    return file.parent.parent == CHECKS and FOLDER.fullmatch(file.parent.name) is not None
+
+
+def top_of(file: Path) -> Path:
+    """`checks/` for a file in one of our folders; for any other file, its own folder."""
+    return CHECKS if is_ours(file) else file.parent
+
+
+def name_of(file: Path) -> str:
+    """The module name of one of our files."""
+    return f"{__name__}.{file.parent.name}.{file.stem}"
+
+
+def file_of(name: str) -> Path:
+    """The file of a module of this package; it need not exist."""
+    return CHECKS.joinpath(*name.split(".")[2:]).with_suffix(".py")
+
+
+class Package:
+    """Finds the folders and modules of this package (importlib.abc.MetaPathFinder)."""
+
+    def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
+        """The module of this name, or None."""
+        if not name.startswith(f"{__name__}."):
+            return None
+        file = file_of(name)
+        if name.count(".") > 2:
+            return spec_from_file_location(name, file) if file.is_file() else None
+        if FOLDER.fullmatch(file.stem) and file.with_suffix("").is_dir():
+            return ModuleSpec(name, None, is_package=True)
+        return None
+
+
+# -- bare names ------------------------------------------------------------------------------------
+
+
+def homes(bare: str) -> list[str]:
+    """The modules that have the names of a released module now; none for any other name."""
+    found = [f"{folder}.{bare}" for folder, names in RELEASED.items() if bare in names.split()]
+    return [f"{__name__}.{one}" for one in found + SPLIT.get(bare, "").split()]
+
+
+def released(bare: str) -> ModuleType:
+    """The module that a release had under this name."""
+    parts = [import_module(name) for name in homes(bare)]
+    if len(parts) == 1:
+        return parts[0]
+    whole = ModuleType(bare)
+    for part in parts:
+        vars(whole).update({key: one for key, one in vars(part).items() if key[:2] != "__"})
+    return whole
+
+
+def split_from(module: ModuleType) -> str:
+    """The released module of which this one was a part; "" for any other module."""
+    return next((bare for bare in SPLIT if module.__name__ in homes(bare)), "")
+
+
+class ReleasedNames:
+    """What bare names find in `checks/` (importlib.abc.PathEntryFinder and Loader)."""
+
+    def find_spec(self, name: str, target: object = None) -> ModuleSpec | None:
+        """A released module, or a file that somebody has added at the top of `checks/`."""
+        if homes(name):
+            return ModuleSpec(name, self)  # type: ignore[arg-type]
+        return _file_in(CHECKS, name)
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Let Python make an empty module."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Put the real module in its place, so that no file runs twice."""
+        sys.modules[module.__name__] = released(module.__name__)
+
+
+class BareNames:
+    """Finds a bare name in some folders, after Python's own search (MetaPathFinder)."""
+
+    def __init__(self, folders: list[str]) -> None:
+        self.folders = [Path(folder) for folder in folders]
+
+    def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
+        """The module of this name, or None; `path` is that of a package, which has none."""
+        for folder in self.folders if path is None else ():
+            spec = ReleasedNames().find_spec(name) if folder == CHECKS else _file_in(folder, name)
+            if spec:
+                return spec
+        return None
+
+
+def offer_bare_names(*folders: Path) -> None:
+    """From now on, search these folders too for a name that Python does not find, ours last."""
+    known = dict.fromkeys([*_bare_names.folders, *folders])
+    _bare_names.folders = sorted(known, key=lambda folder: folder == CHECKS)
+
+
+def yield_to(folder: Path) -> None:
+    """Forget the imports of released names for which a teacher's folder has its own files."""
+    for file in folder.glob("*.py"):
+        if homes(file.stem) and getattr(sys.modules.get(file.stem), "__file__", "") != str(file):
+            sys.modules.pop(file.stem, None)
+
+
+def _file_in(folder: Path, name: str) -> ModuleSpec | None:
+    file = folder / f"{name}.py"
+    return spec_from_file_location(name, file) if file.is_file() else None
+
+
+_bare_names = BareNames([])
+sys.meta_path += [Package(), _bare_names]
+# A program that puts `checks/` on sys.path finds the released names there, as it always has.
+sys.path_importer_cache[str(CHECKS)] = ReleasedNames()
