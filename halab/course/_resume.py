@@ -6,10 +6,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from halab import _moved
 from halab.cluster import stonith
 from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.timeouts import eventually, stays
-from halab.course._clusters import choose, restore, set_aside  # noqa: F401 (released)
 from halab.grading import settled
 from halab.host import _saved
 from halab.host.broker import Client
@@ -19,6 +19,8 @@ from halab.lab.fence_device import FenceDevice
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
     from halab.lab.node import Node
+
+_moved.add_moved_names(__name__)
 
 
 def resume(lab: Lab, line: Callable[[str], None]) -> bool:

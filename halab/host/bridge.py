@@ -14,13 +14,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from halab.host import packet_filter
+from halab.host.packet_filter import Way
 
 if TYPE_CHECKING:
     from halab.host.lab_host import Host
 
-#: One direction of traffic: from these nodes to those, by name. An empty list means everybody, the
-#: lab host too.
-Way = tuple[list[str], list[str]]
 #: Seconds in which Open vSwitch's daemons answer, or do not run (ovs-vsctl(8), --timeout).
 PROMPT = 5
 #: The table in nft's bridge family in which an older halab may have left a fault.

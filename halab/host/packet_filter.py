@@ -16,9 +16,11 @@ from typing import TYPE_CHECKING
 from halab.core.errors import HalabError
 
 if TYPE_CHECKING:
-    from halab.host.bridge import Way
     from halab.host.lab_host import Host
 
+#: One direction of traffic: from these nodes to those, by name. An empty list means everybody, the
+#: lab host too.
+Way = tuple[list[str], list[str]]
 #: Each fault has a table whose name begins like this.
 _PREFIX = "halab_fault_"
 #: Seconds between two polls for new cables. A node needs longer than this to boot.

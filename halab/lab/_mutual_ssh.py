@@ -3,14 +3,13 @@
 Each node logs in with its own host key, so no secret is copied (ssh_config(5), sshd(8)).
 """
 
-from __future__ import annotations
+from collections.abc import Callable, Iterator
+from ipaddress import IPv4Address
+from typing import Protocol, TypeVar
 
-from typing import TYPE_CHECKING
+from halab.core.shell import Shell
 
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
-
+T = TypeVar("T")
 KEY = "/etc/ssh/ssh_host_ed25519_key"
 #: sshd reads this file besides `authorized_keys`. Lines that do not end in `halab` stay.
 WRITE = """mkdir -p -m 700 /root/.ssh && cd /root/.ssh && touch authorized_keys2 &&
@@ -24,7 +23,23 @@ HOST = f"""Host {{name}}
 """
 
 
-def allow(lab: Lab) -> None:
+class Peer(Shell, Protocol):
+    """A node that the others reach."""
+
+    address: IPv4Address
+
+
+class Peers(Protocol):
+    """What `allow` needs of a lab."""
+
+    def __iter__(self) -> Iterator[Peer]:
+        """The nodes."""
+
+    def each(self, do: Callable[[Peer], T]) -> dict[str, T]:
+        """Call `do(node)` for all nodes, and return name -> result."""
+
+
+def allow(lab: Peers) -> None:
     """Write the public keys of all nodes to all nodes. Safe to repeat; raises Unreachable."""
     keys = lab.each(_public_key)
     authorized, known, hosts = "", "", ""
@@ -36,6 +51,6 @@ def allow(lab: Lab) -> None:
     lab.each(lambda node: node.run(WRITE, authorized, known, hosts))
 
 
-def _public_key(node: Node) -> str:
+def _public_key(node: Shell) -> str:
     """Type and key, without a comment; empty if the node has no such host key."""
     return " ".join(node.run("ssh-keygen -y -f %s", KEY).stdout.split()[:2])
