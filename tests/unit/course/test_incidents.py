@@ -24,7 +24,7 @@ from halab.course.variant import Variant
 from halab.host import _saved
 from halab.lab import _incident_record as record
 from tests import listing
-from tests.incidents.__main__ import RESULT
+from tests.incidents import RESULTS
 
 ALL = files.catalogue()
 EXAMPLE = re.search(r"```toml\n(.*?)```", (CHECKS.parent / "docs/incidents.md").read_text(), re.S)[
@@ -52,7 +52,7 @@ def test_an_incident_is_complete_and_was_proved(one):
     for text in (one.fault, one.trigger, one.symptom, files.filled(one.repair, values)):
         subprocess.run(["bash", "-n"], input=service.script(text, values), check=True)
     assert one.logs and (one.outage or one.symptom)
-    assert one.name in json.loads(RESULT.read_text()), "run `make incidents`"
+    assert one.name in RESULTS.load(), "run `make incidents`"
 
 
 def test_a_seed_repeats_its_draw_and_others_vary_it():
