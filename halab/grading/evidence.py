@@ -18,11 +18,10 @@ from typing import Any
 
 import pytest
 
-from halab.core import answers
+from halab.core import _course, answers
 from halab.core.answers import NotRecorded
 from halab.core.paths import PACKAGE
-from halab.grading import plugin, runner
-from halab.grading.code import code_of
+from halab.grading import _source, plugin, runner
 from halab.grading.report import Report
 
 
@@ -85,11 +84,11 @@ def _is_new(item: pytest.Item) -> bool:
 
 
 def _code(item: pytest.Item) -> str:
-    """A digest of the code of a check, the arguments of its marker, and `halab.cluster`."""
+    """A digest of the source of a check, the arguments of its marker, and `halab.cluster`."""
     assert isinstance(item, pytest.Function)
-    folders = (item.path.parent, item.config.rootpath)
+    folders = (item.path.parent, item.config.rootpath, *_course.own_folders())
     parts = [json.dumps(plugin.mark_of(item), sort_keys=True, default=str), _cluster_code()]
-    parts += sorted(code_of(item.function, folders))
+    parts += _source.of_check(item.module, item.originalname, folders)
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]
 
 

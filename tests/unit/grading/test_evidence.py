@@ -75,6 +75,38 @@ def test_a_removed_check_costs_no_points(again: Callable) -> None:
     assert list(again("def test_size", "def size")) == ["name", "runs", "after"]
 
 
+@pytest.mark.parametrize(
+    ("top", "helper", "claim"),
+    [
+        ('from ipaddress import ip_address\nWANT = ip_address("10.0.0.{}")', "", "int(WANT) % 2"),
+        ("from functools import partial\nwant = partial(int, {})", "", "want() == 1"),
+        ("WANT = dict(size=lambda: {})", "", "WANT['size']() == 1"),
+        ("@pytest.fixture(autouse=True)\ndef ready(): assert {} == 1", "", "True"),
+        (
+            "from my_helper import WANT",
+            "from pathlib import Path\nWANT = Path('{}')",
+            "WANT.name < '2'",
+        ),
+        ("def want():\n    import my_helper\n    return my_helper.N", "N = {}", "want() == 1"),
+    ],
+    ids=["an object", "partial", "a lambda", "a fixture", "a helper", "a late import"],
+)
+def test_any_change_that_a_check_depends_on_is_noticed(write, path, tmp_path, top, helper, claim):
+    def write_checks(number):
+        (more / "my_helper.py").write_text(helper.format(number))
+        text = f"import pytest\n{top.format(number)}\ndef test_it():\n    assert {claim}\n"
+        (more / "test_02_corosync.py").write_text(text)
+
+    write("def test_public(): pass")
+    more, kept = tmp_path / "more", tmp_path / "answers"
+    more.mkdir()
+    write_checks(1)
+    before = found(runner.run(["02-corosync"], path, keep=kept, more=more))
+    write_checks(2)
+    after = found(runner.again(["02-corosync"], path, kept, more=more))
+    assert (before["held-back/it"].verdict, after["held-back/it"].verdict) == ("passed", "failed")
+
+
 def test_a_held_back_check_runs_again_with_the_one_that_it_needs(
     write: Callable[..., Path], path: Path, tmp_path: Path
 ) -> None:
