@@ -5,14 +5,19 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from collections import defaultdict
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import cache
 from pathlib import PurePosixPath
+from typing import NamedTuple
 
 from nbformat import NotebookNode
 
 from halab.classes import copies
+from halab.classes._attempts import Attempt, counting, is_earlier
 from halab.classes.hand_ins import HandIn, Notebook
 from halab.core.errors import StudentError
 from halab.course import chapters, exercises
@@ -21,11 +26,15 @@ from halab.course.variant import Variant, _unnamed
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
 MOST = 200
+#: What the course tells students to call. Neither does anything in the lab of a grading.
+ALLOWED = ("halab.solution", "halab.reset", "halab reset")
 #: What does the work of any chapter. A chapter's record may name more, as `shortcuts`.
 SHORTCUTS = (
     *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
     *("halab.solution(", "exercises.find(", "exercises.known("),
 )
+#: What a damaged or edited manifest raises.
+UNREADABLE = (StudentError, ValueError, LookupError, TypeError, RecursionError, OverflowError)
 #: What is only text, in Python or in a shell: a here-document, a string, a comment.
 TEXT = re.compile(
     r"""<<-? ?['"]?(?P<end>[A-Za-z_]\w*)[^\n]*(?P<body>.*?)(?:\n[ \t]*(?P=end)$|\Z)"""
@@ -66,47 +75,55 @@ class Seen:
     left_out: tuple[str, ...] = ()
 
 
+class Found(NamedTuple):
+    """The notebook that stands for a chapter in one upload, and the attempt that it is."""
+
+    seen: Seen
+    attempt: Attempt
+
+
 @dataclass
 class Choice:
-    """`counts`: chapter -> its notebook. `notes` say what was missing, refused or there twice."""
+    """What a student's files hold.
 
-    counts: dict[str, Seen] = field(default_factory=dict)
+    `found` has all chapters of all uploads. `counts`: graded chapter -> the one that counts among
+    them. `notes` say what was missing or refused.
+    """
+
+    found: list[Found] = field(default_factory=list)
+    counts: dict[str, Found] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
 
+    @property
+    def problems(self) -> list[str]:
+        """The notes about the notebooks that count, and then the others."""
+        return [note for one in self.counts.values() for note in one.attempt.problems] + self.notes
 
-def choose(hand_in: HandIn, graded: list[str]) -> Choice:
-    """Choose a notebook for each of these chapters.
 
-    An answered copy beats an untouched one, and that beats ours. Then the newest attempt counts,
-    and in it the copy that is not in a subfolder.
-    """
-    found, refused = [], []
-    notebooks = _students_own(hand_in)
-    for notebook in sorted(notebooks, key=lambda one: (len(one.place.parts), one.place))[:MOST]:
+def choose(
+    hand_in: HandIn, graded: list[str], labels: Mapping[PurePosixPath, str] | None = None
+) -> Choice:
+    """Look at a student's files. `labels`: place -> the name of its upload."""
+    choice, notebooks, packed = Choice(), _students_own(hand_in), _packed(hand_in)
+    uploads = defaultdict(list)
+    for file in sorted(notebooks, key=lambda one: len(one.place.parts))[:MOST]:
         try:
-            found.append(see(notebook))
+            seen = see(file)
+            label = labels[file.place] if labels else ""
+            uploads[seen.chapter, file.place.parts[0], label, file.sender].append(seen)
         except StudentError as error:
-            refused.append(f"{notebook.place.name} was refused: {error}")
-    choice = Choice()
-    zips = _packed(hand_in)
-    # The times of `halab submit` tell nothing about a notebook that it did not pack.
-    packed = zips if all(seen.file.place.parent in zips for seen in found) else {}
-    ranked = sorted(
-        found, key=lambda one: _rank(one, packed, _is_draft(one, found, zips)), reverse=True
-    )
-    for seen in ranked:
-        best = choice.counts.setdefault(seen.chapter, seen) if seen.chapter in graded else seen
-        if best is not seen and seen.answered and not seen.ours:
-            earlier = _when(seen, packed) < _when(best, packed)
-            what = "an earlier attempt" if earlier else "a second copy"
-            what += " with more answers" if seen.answered > best.answered else ""
-            choice.notes.append(f"{seen.chapter}: {seen.file.place} is {what}, and was ignored")
-    choice.counts = dict(sorted(choice.counts.items()))
-    for chapter, seen in choice.counts.items():
-        for name in seen.left_out:
-            why = "does not run; it needs a cell of its own"
-            choice.notes.append(f"{chapter}: the code in the locked cell {name} {why}")
-    choice.notes += refused
+            choice.notes.append(f"{file.place.name} was refused: {error}")
+    best = [_best(some, packed) for some in uploads.values()]
+    choice.found = [Found(one, _attempt(one, packed)) for one in sorted(best, key=_untimed_order)]
+    for chapter in sorted({one.chapter for one in best}):
+        found = [one for one in choice.found if one.seen.chapter == chapter]
+        attempt = counting([one.attempt for one in found])
+        counts = next(one for one in found if one.attempt is attempt)
+        for other in (one for key, some in uploads.items() if key[0] == chapter for one in some):
+            if other is not counts.seen and other.answered and not other.ours:
+                counts.attempt.problems.append(_ignored(other, counts, packed))
+        if chapter in graded:
+            choice.counts[chapter] = counts
     if len(notebooks) > MOST:
         choice.notes.append(f"halab read only {MOST} of {len(notebooks)} notebooks")
     if missing := [chapter[:2] for chapter in graded if chapter not in choice.counts]:
@@ -115,6 +132,55 @@ def choose(hand_in: HandIn, graded: list[str]) -> Choice:
             choice.notes.append(f"no notebook, zip or tar file: {', '.join(others[:5])}")
         choice.notes.append(f"not handed in: {', '.join(missing)}")
     return choice
+
+
+def _attempt(seen: Seen, packed: dict[PurePosixPath, str]) -> Attempt:
+    file, why = seen.file, "does not run; it needs a cell of its own"
+    return Attempt(
+        notebook=seen.digest[:24],
+        when=file.sender.when if file.sender else "",
+        packed=packed.get(file.place.parent, ""),
+        answered=bool(seen.answered) and not seen.ours,
+        begun=seen.begun,
+        ours=seen.ours,
+        place=str(file.place),
+        changed=file.changed,
+        variant=seen.variant,
+        unanswered=list(seen.unanswered),
+        problems=[f"{seen.chapter}: the code in the locked cell {n} {why}" for n in seen.left_out],
+    )
+
+
+def _ignored(other: Seen, counts: Found, packed: dict[PurePosixPath, str]) -> str:
+    earlier = is_earlier(_attempt(other, packed), counts.attempt)
+    what = "an earlier attempt" if earlier else "a second copy"
+    what += " with more answers" if other.answered > counts.seen.answered else ""
+    return f"{other.chapter}: {other.file.place} is {what}, and was ignored"
+
+
+def _best(same: list[Seen], packed: dict[PurePosixPath, str]) -> Seen:
+    """The copy of a chapter that stands for an upload.
+
+    An answered copy beats an untouched one, and that beats ours. A draft in a subfolder does not
+    beat the answered copy above it. The times of `halab submit` count only if it packed all copies.
+    """
+    answered = {_folder(one, packed) for one in same if one.answered and not one.ours}
+    times = packed if all(one.file.place.parent in packed for one in same) else {}
+
+    def rank(one: Seen) -> tuple:
+        is_draft = not answered.isdisjoint(_folder(one, packed).parents)
+        worth = (not one.ours, one.answered > 0, one.begun, not is_draft)
+        return *worth, times.get(one.file.place.parent, ""), _untimed_order(one)
+
+    return max(sorted(same, key=lambda one: (len(one.file.place.parts), one.file.place)), key=rank)
+
+
+def _untimed_order(seen: Seen) -> tuple:
+    """The highest is the latest, if no time tells. Canvas numbers its uploads as they come."""
+    file = seen.file
+    upload = file.sender.upload if file.sender and file.sender.platform == "Canvas" else ""
+    numbers = [int(number) for number in re.findall(r"\d+", upload)]
+    return seen.answered, numbers, file.changed, file.place.stem == seen.chapter
 
 
 def _students_own(hand_in: HandIn) -> list[Notebook]:
@@ -130,8 +196,11 @@ def _packed(hand_in: HandIn) -> dict[PurePosixPath, str]:
     times = {}
     for file in hand_in.others:
         if file.place.name == MANIFEST:
-            with suppress(StudentError, ValueError, LookupError, TypeError, RecursionError):
-                times[file.place.parent] = str(json.loads(file.read())["written"])
+            times[file.place.parent] = ""
+            with suppress(*UNREADABLE):
+                written = datetime.fromisoformat(json.loads(file.read())["written"])
+                written = written.replace(tzinfo=written.tzinfo or UTC).astimezone(UTC)
+                times[file.place.parent] = written.isoformat(" ")
     return times
 
 
@@ -143,37 +212,10 @@ def _is_note(file: Notebook) -> bool:
     )
 
 
-def _when(seen: Seen, packed: dict[PurePosixPath, str]) -> tuple[str, str]:
-    """The platform's time comes first: a student's own clock may be wrong."""
-    file = seen.file
-    return file.sender.when if file.sender else "", packed.get(file.place.parent, "")
-
-
-def _is_draft(seen: Seen, found: list[Seen], packed: dict[PurePosixPath, str]) -> bool:
-    """True if the same upload has an answered copy in a folder above this one."""
-    above = _folder(seen, packed).parents
-    for other in found:
-        same = (other.chapter, other.file.sender) == (seen.chapter, seen.file.sender)
-        if same and other.answered and not other.ours and _folder(other, packed) in above:
-            return True
-    return False
-
-
 def _folder(seen: Seen, packed: dict[PurePosixPath, str]) -> PurePosixPath:
     """Where a notebook lies. The zip file of `halab submit` is no subfolder."""
     folder = seen.file.place.parent
     return folder.parent if folder in packed else folder
-
-
-def _rank(seen: Seen, packed: dict[PurePosixPath, str], draft: bool) -> tuple:
-    """The highest counts. Canvas numbers its uploads in the order in which they come."""
-    file = seen.file
-    upload = [
-        int(number) for number in re.findall(r"\d+", file.sender.upload if file.sender else "")
-    ]
-    worth = (not seen.ours, seen.answered > 0, seen.begun, not draft)
-    newest = (_when(seen, packed), seen.answered, upload, file.changed)
-    return (*worth, *newest, file.place.stem == seen.chapter)
 
 
 def see(file: Notebook) -> Seen:
@@ -217,9 +259,9 @@ def _is_typed_into(cell: NotebookNode) -> bool:
 
 def _left_out(data: bytes) -> tuple[str, ...]:
     """The checks whose code does not run. That in the duplicate of a check does."""
-    run = {cell.source for cell in copies.copy_of(data).notebook.cells}
+    run = copies.copy_of(data)._code
     typed = filter(_is_typed_into, copies._read(data).cells)
-    return tuple(copies._name(cell) for cell in typed if cell.source not in run)
+    return tuple(copies._name(cell) for cell in typed if cell.source.strip() not in run)
 
 
 def _own(code: list[NotebookNode], chapter: str) -> set[str]:

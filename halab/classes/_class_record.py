@@ -1,4 +1,4 @@
-"""`class.json`: who is in a class, and which chapters count. Each download adds to it."""
+"""`class.json`: who is in a class, which chapters count, and every attempt. Downloads add to it."""
 
 from __future__ import annotations
 
@@ -8,31 +8,50 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
+from halab.classes import _old_results
+from halab.classes._attempts import Attempt, counting
 from halab.classes._entries import Entry
 from halab.classes._term import notes_merged
-from halab.classes.job import _Attempt
 from halab.core.files import caller
 from halab.core.records import read_record, write_record
 
-MOVED = "the name of an earlier upload now stands for {}; to correct its owner, name it again"
+MOVED = "the name of an earlier upload now stands for"
 
 
 class ClassRecord(BaseModel):
-    """`replaced`: the ids whose uploads have another id now. `listed`: `--chapters` was used.
+    """What halab knows of a class, except its results.
 
-    `attempts`: student -> chapter -> each notebook that has counted. The last one counts now.
+    Attributes:
+        version: 0 in the results of halab 0.4 and earlier.
+        replaced: the ids whose uploads have another id now.
+        listed: `--chapters` or `--only` was used.
+        attempts: student -> chapter -> its attempts; none if they were another student's.
+        uploads: student -> the digest of an upload to Moodle -> its time in the worksheet.
+        weeks: a file that `--only` has filled in -> its chapters, and a digest of their points.
     """
 
+    version: int = 0
     entries: list[Entry] = []
     replaced: list[str] = []
     listed: bool = False
-    attempts: dict[str, dict[str, list[_Attempt]]] = {}
+    attempts: dict[str, dict[str, list[Attempt]]] = {}
+    uploads: dict[str, dict[str, str]] = {}
+    weeks: dict[str, tuple[list[str], str]] = {}
 
     @classmethod
     def read(cls, folder: Path) -> ClassRecord:
         """Results of halab 0.2 have no such record. Raises LabError."""
         path = folder / "class.json"
-        return read_record(path, cls, fix=f"remove {path}, and grade again") or cls()
+        record = read_record(path, cls, fix=f"remove {path}, and grade again") or cls()
+        entries = {entry.student: entry for entry in record.entries}
+        for student, old in record.attempts.items() if not record.version else ():
+            record.attempts[student] = {
+                name: _old_results.attempts(some, name, entries.get(student))
+                for name, some in old.items()
+                if some
+            }
+        record.version = 1
+        return record
 
     def write(self, folder: Path) -> None:
         """Raises LabError."""
@@ -44,10 +63,20 @@ class ClassRecord(BaseModel):
         """The chapters that count."""
         return sorted({chapter for entry in self.entries for chapter in entry.due})
 
+    def counts(self, student: str) -> dict[str, Attempt]:
+        """Chapter -> the student's attempt that counts, also if the chapter is not assigned."""
+        known = sorted(self.attempts.get(student, {}).items())
+        return {name: attempt for name, some in known if (attempt := counting(some))}
+
+    def shown(self, entry: Entry, due: list[str]) -> Entry:
+        """An entry with what counts in these chapters."""
+        counts = {name: one for name, one in self.counts(entry.student).items() if name in due}
+        return entry.showing(counts).model_copy(update={"due": due})
+
     def add(
         self, entries: list[Entry], graded: Iterable[str], *, roster: bool
     ) -> list[tuple[str, str]]:
-        """Add a download. Returns each id that the roster has corrected, with the new one.
+        """Add the students of a download. Returns each id that the roster corrects, and the new id.
 
         `graded` are the ids that have results. A student whom the download lacks stays.
         """
@@ -73,35 +102,28 @@ class ClassRecord(BaseModel):
                 replaced.add(name)
                 for heir in sorted(heirs):
                     now[heir] = _merged(old, now[heir])
+                    self._inherit(heir, name)
                     renamed.append((name, heir))
             elif moved and name not in handed_in and places.issuperset(old.files.values()):
                 replaced.add(name)  # these very files were never this student's
-                self.attempts.pop(name, None)
+                self.attempts[name] = {chapter: [] for chapter in self.attempts.get(name, {})}
             elif name in handed_in:
                 now[name] = _merged(old, now[name])
             elif old.sources or not roster:
                 now[name] = old
             if heirs and name not in replaced:
-                now[name].notes.append(MOVED.format(", ".join(sorted(heirs))))
+                note = f"{MOVED} {', '.join(sorted(heirs))}; to correct its owner, name it again"
+                now[name].notes.append(note)
         self.entries, self.replaced = list(now.values()), sorted(replaced - handed_in)
         return renamed
 
-    def refusal(self, student: str, chapter: str, new: _Attempt, *, graded: bool) -> str:
-        """Why this notebook does not replace the one that counts. If it does, record it."""
-        known = self.attempts.setdefault(student, {}).setdefault(chapter, [])
-        differs = not known or new.work != known[-1].work
-        if differs:
-            # A file that has taken the very place of the last one cannot be told from a new one.
-            back = new in known and (new.place, new.changed) != (known[-1].place, known[-1].changed)
-            if back or (known and "" < new.when < known[-1].when):
-                return "is an earlier attempt than the one that counts"
-            if new.guessed and not (known[-1].guessed if known else not graded):
-                return "has this student's name only inside it, so the earlier one counts"
-            if not new.answered and (known[-1].answered if known else graded):
-                return "has no answer of the student's, so the earlier one counts"
-        if differs or new not in known:
-            known.append(new)
-        return ""
+    def _inherit(self, heir: str, name: str) -> None:
+        """Give a corrected id the attempts of the wrong one. Its own count as seen later."""
+        own = self.attempts.setdefault(heir, {})
+        for chapter, attempts in self.attempts.get(name, {}).items():
+            works = {one.work for one in own.get(chapter, ())}
+            own[chapter] = [one for one in attempts if one.work not in works] + own.get(chapter, [])
+        self.uploads[heir] = self.uploads.get(name, {}) | self.uploads.get(heir, {})
 
 
 def _share(one: Entry, other: Entry) -> bool:
@@ -110,12 +132,8 @@ def _share(one: Entry, other: Entry) -> bool:
 
 def _merged(old: Entry, new: Entry) -> Entry:
     """What is known of a student after one more download."""
-    unanswered = {name: left for name, left in old.unanswered.items() if name not in new.files}
     update = {
         "sources": sorted({*old.sources, *new.sources}),
-        "files": dict(sorted((old.files | new.files).items())),
-        "unanswered": dict(sorted((unanswered | new.unanswered).items())),
-        "notes": notes_merged(old.notes, new.notes, new.files),
         "problems": notes_merged(old.problems, new.problems, new.files),
     }
     return new.model_copy(update=update)

@@ -9,10 +9,13 @@ from __future__ import annotations
 import csv
 import html
 import io
+import os
 import re
+import sys
 import zipfile
 from collections import Counter
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -39,12 +42,13 @@ _MARKS = ("", "EX", "N/A")
 
 @dataclass(frozen=True)
 class Gradebook:
-    """A teacher's own export. `column` takes the grades; None means a new column."""
+    """A teacher's own export. `column` takes the grades; None means a new column, `title`."""
 
     platform: str
     table: Sheet
     students: list[Student]
     column: int | None
+    title: str = NEW
 
     @property
     def file(self) -> str:
@@ -110,16 +114,20 @@ class Gradebook:
         return ""
 
 
-def read(path: Path, assignment: str | None = None) -> Gradebook | None:
-    """Read a Moodle worksheet or a Canvas export; None for another roster. Raises UsageError."""
-    book = _read(path, assignment)
+def read(path: Path, assignment: str | None = None, week: Sequence[str] = ()) -> Gradebook | None:
+    """Read a Moodle worksheet or a Canvas export; None for another roster. Raises UsageError.
+
+    `week` are the chapters whose points it gets, unless it gets the total.
+    """
+    title = f"{NEW} {','.join(name[:2] for name in week)}".strip()
+    book = _read(path, assignment, title)
     if book and (why := book._unfit):
         fix = f"let {book.platform} grade this assignment in points, and export it again"
         raise UsageError(f"halab cannot fill the assignment in {path}: {why}", fix=fix)
-    return book
+    return book and replace(book, title=title)
 
 
-def _read(path: Path, assignment: str | None) -> Gradebook | None:
+def _read(path: Path, assignment: str | None, own_title: str) -> Gradebook | None:
     table = _roster_file.sheet(path)
     students = _roster_file.students(table)
     platform = students[0].platform
@@ -141,7 +149,7 @@ def _read(path: Path, assignment: str | None) -> Gradebook | None:
                 table.rows[s.line][min(titles.values())] for s in students
             ):
                 return only
-        return Gradebook(platform, table, students, titles.get(NEW))
+        return Gradebook(platform, table, students, titles.get(own_title))
     if assignment not in titles:
         raise unknown("assignment", assignment, titles)
     return Gradebook(platform, table, students, titles[assignment])
@@ -204,7 +212,7 @@ def _canvas(book: Gradebook, written: dict[int, str], worth: float) -> str:
     table, column = book.table, book.column
     end = [plain(title) for title in table.header].index("section") + 1
     most = book._most([]) or f"{worth:g}"
-    rows = [[*table.header[:end], NEW if column is None else table.header[column]]]
+    rows = [[*table.header[:end], book.title if column is None else table.header[column]]]
     rows.append(["Points Possible", *[""] * (end - 1), most.replace(",", ".")])
     for line, grade in written.items():
         rows.append([*table.rows[line][:end], grade.replace(",", ".")])
@@ -228,6 +236,21 @@ def _scaled(grade: Grade, worth: float, most: str) -> str:
     if _number(most) and worth:
         points = points / worth * _number(most)
     return f"{points:.2f}".replace(".", "," if "," in most else ".")
+
+
+def enter_into_nbgrader(grades: list[Grade], path: Path) -> list[str]:
+    """Enter the points of a class into nbgrader's gradebook. Returns what to tell the teacher."""
+    # A new gradebook is made with `alembic`, which is beside our Python.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    import nbgrader.api
+
+    notes = []
+    with nbgrader.api.Gradebook(f"sqlite:///{path}") as gradebook:
+        for one in grades:
+            if not _into_nbgrader(one, gradebook) and (one.outcome.digest or one.decided):
+                note = f"{one.entry.student} has no grade there; any older points stay in nbgrader"
+                notes.append(f"note: {note}")
+    return notes
 
 
 def _into_nbgrader(grade: Grade, gradebook: Any) -> bool:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halab.classes import _sheet, _term
+from halab.classes._attempts import Attempt
 from halab.classes._entries import Entry
 from halab.classes._text import plain
-from halab.classes.job import Outcome, _Attempt
+from halab.classes.job import Outcome
 from halab.core.errors import UsageError
 from halab.course import chapters
 
@@ -40,8 +41,8 @@ class Override:
 class Grade:
     """A row of the results.
 
-    `refused` names the student's overrides that cannot be meant. `held`: chapter -> why its points
-    cannot go into a total.
+    `refused` names the student's overrides that halab cannot apply. `held`: chapter -> why its
+    points cannot go into a total.
     """
 
     outcome: Outcome
@@ -49,6 +50,21 @@ class Grade:
     overrides: list[Override] = field(default_factory=list)
     refused: list[str] = field(default_factory=list)
     held: dict[str, str] = field(default_factory=dict)
+
+    def of_week(self, week: list[str]) -> Grade:
+        """The grade in these chapters alone. An override of the total is for the whole term."""
+        others = sorted({*self.entry.due, *self.outcome.parts} - set(week))
+        update = {
+            "due": week,
+            "unanswered": {k: left for k, left in self.entry.unanswered.items() if k in week},
+            "problems": [one for one in self.entry.problems if not one.startswith(tuple(others))],
+        }
+        return replace(
+            self,
+            outcome=_term.without(self.outcome, others),
+            entry=self.entry.model_copy(update=update),
+            overrides=[one for one in self.overrides if one.chapter in week],
+        )
 
     def counts(self, chapter: str) -> bool:
         """Whether a chapter is assigned. Results of halab 0.2 do not tell."""
@@ -112,17 +128,15 @@ class Grade:
         return "; ".join(map(str, self.overrides))
 
 
-def held(
-    outcome: Outcome, attempts: dict[str, list[_Attempt]], worth: dict[str, float]
-) -> dict[str, str]:
+def held(outcome: Outcome, counts: dict[str, Attempt], worth: dict[str, float]) -> dict[str, str]:
     """The chapters whose points would be wrong in a total, although no lab failed."""
     found = {}
     for one in outcome.chapters:
         if one.max_points < worth.get(one.name, 0):
             found[one.name] = "graded with fewer checks than a classmate; use --regrade"
-    for name, known in attempts.items():
+    for name, attempt in counts.items():
         part = outcome.parts.get(name)
-        if known and not (part and part.work == known[-1].work):
+        if not (part and part.work == attempt.work):
             found[name] = "handed in, but not graded yet"
     return found
 

@@ -232,6 +232,12 @@ def _ilias(parts: tuple[str, ...], at: int) -> list[Sender]:
     return [Sender("ILIAS", f"{login}_{number}", name.replace("_", " "), logins, number)]
 
 
+def worksheet_time(text: str) -> str:
+    """A time in Moodle's worksheet, if it names its month in English. 03/11 may be either month."""
+    has_date = re.search(r"[A-Za-z]{3,} (\d\d?, )?\d{4}|\d{4}-\d\d-\d\d", text)
+    return _moment(text) if has_date else ""
+
+
 def _moment(text: str) -> str:
     """A time in any usual form as ISO 8601, without its zone; empty if it is none."""
     try:

@@ -110,7 +110,8 @@ def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
     mark = "" if "id" in table.header else "#"
     for number, row in table.rows.items():
         line = {meaning: row[at].removeprefix(mark) for meaning, at in places.items()}
-        if "canvas" in line and (not line["canvas"] or line.get("name") == "Student, Test"):
+        name = line.get("name") or f"{line.get('last')}, {line.get('first')}"
+        if "canvas" in line and (not line["canvas"] or name == "Student, Test"):
             continue  # its lines about the assignments, and its test student
         filled = [cell for cell in row if cell]
         if _is_footer(line, filled, found):

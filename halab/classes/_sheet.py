@@ -16,7 +16,12 @@ LARGEST, LONGEST = 20_000_000, 50_000
 #: The header stands in one of the first lines, perhaps below a title.
 TOP = 30
 SAVE = "save it as CSV UTF-8, or as an Excel workbook (.xlsx)"
+SHORTEN = "keep only the lines of your class, and remove empty lines at its end"
 Rows = list[list[str]]
+
+
+class TooLarge(ValueError):
+    """A table is beyond `LARGEST` or `LONGEST`."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +58,8 @@ def read(
         message = f"cannot read {what} {path}: {error.strerror}"
         raise UsageError(message, fix="check the name of the file") from None
     except (ValueError, csv.Error) as error:
-        raise UsageError(f"cannot read {what} {path}: {error}", fix=SAVE) from None
+        fix = SHORTEN if isinstance(error, TooLarge) else SAVE
+        raise UsageError(f"cannot read {what} {path}: {error}", fix=fix) from None
     best: tuple[int, int, str, Rows] = (-1, 0, ",", [[]])
     for separator, rows in readings:
         for number, row in enumerate(rows[:TOP]):
@@ -89,7 +95,7 @@ def _is_shifted(cells: list[str], column: int) -> bool:
 def _readings(data: bytes) -> list[tuple[str, Rows]]:
     """The rows for each separator, or for each sheet of a workbook. Raises ValueError."""
     if len(data) > LARGEST:
-        raise ValueError(f"it is larger than {LARGEST // 1_000_000} MB")
+        raise TooLarge(f"it is larger than {LARGEST // 1_000_000} MB")
     if data.startswith(b"\xd0\xcf\x11\xe0"):
         raise ValueError("it is a workbook of Excel 2003, or it has a password")
     if data.startswith(b"PK\x03\x04"):
@@ -111,6 +117,8 @@ def _workbook(data: bytes) -> list[Rows]:
     try:
         book = openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=True)
         return [_limited(sheet.iter_rows(max_col=1000, values_only=True)) for sheet in book]
+    except TooLarge:
+        raise
     except Exception as error:  # openpyxl raises many kinds
         raise ValueError(f"it is no Excel workbook, or a damaged one ({error})") from None
 
@@ -119,7 +127,7 @@ def _limited(rows: Iterable[Iterable[object]]) -> Rows:
     """Rows of texts, without empty cells at their ends. Raises ValueError for too many."""
     found = [_trimmed(map(_written, row)) for row in islice(rows, LONGEST + 1)]
     if len(found) > LONGEST:
-        raise ValueError(f"it has more than {LONGEST} lines")
+        raise TooLarge(f"it has more than {LONGEST} lines")
     return found
 
 

@@ -8,12 +8,10 @@ from __future__ import annotations
 import io
 import lzma
 import tarfile
-from collections import defaultdict
 from collections.abc import Collection, Iterable
 from pathlib import Path, PurePosixPath
 
-from halab.classes._entries import Entry
-from halab.classes.job import Job, Outcome, _Attempt, _Part, _work
+from halab.classes.job import Job, Outcome, _Part
 from halab.grading.report import Report
 
 OUTDATED = "these points are from an earlier grading, because the last lab failed"
@@ -39,10 +37,34 @@ def merged(old: Outcome | None, new: Outcome) -> Outcome:
         digest=new.digest,
         report=old.report if lab_failed else _reports(old.report, new.report, new.parts),
         notes=notes,
-        error="; ".join(dict.fromkeys(part.error for part in parts.values() if part.error)),
+        error=_errors(parts),
         seconds=new.seconds or old.seconds,
         parts=parts,
     )
+
+
+def _errors(parts: dict[str, _Part]) -> str:
+    return "; ".join(dict.fromkeys(part.error for part in parts.values() if part.error))
+
+
+def inherited(heir: str, own: Outcome | None, old: Outcome) -> Outcome:
+    """The chapters that were graded under a wrong id, and that the right id lacks."""
+    parts = {name: part for name, part in old.parts.items() if not own or name not in own.parts}
+    return old.model_copy(update={"student": heir, "parts": parts})
+
+
+def without(outcome: Outcome, names: Collection[str]) -> Outcome:
+    """An outcome without these chapters."""
+    if outcome.parts.keys().isdisjoint(names):
+        return outcome
+    parts = {name: part for name, part in outcome.parts.items() if name not in names}
+    update = {
+        "report": _reports(outcome.report, None, names),
+        "notes": notes_merged(outcome.notes, [], names),
+        "parts": parts,
+        "error": _errors(parts),
+    }
+    return outcome.model_copy(update=update)
 
 
 def _reports(old: Report | None, new: Report | None, replaced: Collection[str]) -> Report | None:
@@ -107,55 +129,6 @@ def evidence_merged(path: Path, evidence: bytes, replaced: Collection[str]) -> b
     return packed.getvalue()
 
 
-def upgraded(outcome: Outcome, entry: Entry | None, evidence: Files) -> Outcome:
-    """An outcome of halab 0.3 or earlier, with the record of its chapters."""
-    names = [one.name for one in outcome.chapters]
-    parts = {name: _Part() for name in names}
-    if evidence:
-        parts |= Job.model_validate_json(evidence[JOB])._parts()
-    if outcome.error and entry:
-        parts |= {name: _Part() for name in entry.files}
-    for part in parts.values():
-        part.error = outcome.error
-    return outcome.model_copy(update={"parts": parts})
-
-
-# -- what needs a lab ------------------------------------------------------------------------------
-
-
-def is_graded(job: Job, name: str, outcome: Outcome | None) -> bool:
-    """Whether this chapter of a job has the code for which there is a grade."""
-    old = outcome.parts.get(name) if outcome else None
-    if not old or old.error:
-        return False
-    # Results of halab 0.3 know only our copy of the notebook, in which no given cell is missing.
-    return old.work == job.attempts[name].work or old.work == _work(job.notebooks[name].encode())
-
-
-def outdated(outcome: Outcome, present: _Part, assigned: Collection[str]) -> list[str]:
-    """The assigned chapters that another halab, other checks or other incidents have graded."""
-    found = []
-    for name, part in outcome.parts.items():
-        same = (part.checks, part.conditions) == (present.checks, present.conditions)
-        if name in assigned and not (same or part.error):
-            found.append(name)
-    return found
-
-
-def repeated(stored: Job, outcome: Outcome, names: Collection[str], present: Job) -> list[Job]:
-    """Jobs that grade stored notebooks again, as `present` says: one for each edition."""
-    by_edition = defaultdict(list)
-    for name in sorted(stored.notebooks.keys() & outcome.parts.keys() & set(names)):
-        by_edition[outcome.parts[name].variant.toml].append(name)
-    jobs = []
-    for some in by_edition.values():
-        update = {
-            "student": outcome.student,
-            "notebooks": {name: stored.notebooks[name] for name in some},
-            "attempts": {name: _Attempt(work=outcome.parts[name].work) for name in some},
-            "notes": [note for note in outcome.notes if note in stored.notes],
-            "variant": outcome.parts[some[0]].variant,
-            "upload": stored.upload,
-        }
-        jobs.append(present.model_copy(update=update))
-    return jobs
+def stored_job(evidence: Files) -> Job:
+    """The job with the notebooks that the grader ran; an empty one without evidence."""
+    return Job.model_validate_json(evidence[JOB]) if evidence else Job(student="", notebooks={})

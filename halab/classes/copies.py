@@ -32,6 +32,9 @@ SHARE = 0.2
 #: A cell that only checks, and its chapter.
 CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
 UNREADABLE = "Jupyter cannot open the file as a notebook"
+#: The tags of the cells that papermill adds, and its parameters in a file that has lost its tags.
+_PAPERMILL = ("injected-parameters", "papermill-error-cell-tag")
+_PARAMETERS = re.compile(r"# Parameters(\n(lab_name|engine|nodes) = .*)+\s*")
 
 
 @dataclass(frozen=True)
@@ -42,6 +45,12 @@ class Copy:
     variant: Variant
     notebook: NotebookNode
     notes: tuple[str, ...]
+
+    @property
+    def _code(self) -> list[str]:
+        """What the grader runs."""
+        cells = [cell for cell in self.notebook.cells if cell.cell_type == "code"]
+        return [cell.source.strip() for cell in cells if cell.source.strip()]
 
 
 def copy_of(data: bytes) -> Copy:
@@ -106,6 +115,19 @@ def _own_code(notebook: NotebookNode, release: NotebookNode) -> NotebookNode:
 
 
 def _read(data: bytes) -> NotebookNode:
+    """Parse a notebook, without papermill's cells: their parameters name the student's own lab."""
+    notebook = _parsed(data)
+    notebook.cells = [cell for cell in notebook.cells if not _is_injected(cell)]
+    return notebook
+
+
+def _is_injected(cell: NotebookNode) -> bool:
+    tags = cell["metadata"].get("tags")
+    tagged = isinstance(tags, list) and any(tag in _PAPERMILL for tag in tags)
+    return tagged or _PARAMETERS.fullmatch(cell["source"]) is not None
+
+
+def _parsed(data: bytes) -> NotebookNode:
     """Parse a notebook of any version of the format, as the newest one."""
     try:
         # Without validation: it takes ten times as long, and nbformat only logs what it finds.

@@ -10,10 +10,12 @@ import nbformat
 from pydantic import BaseModel
 
 from halab.classes import _choice
-from halab.classes.copies import _checks, _is_exercise, _locked, _read, copy_of
+from halab.classes._failed_cells import FailedCell
+from halab.classes.copies import Copy, copy_of
 from halab.classes.hand_ins import HandIn
 from halab.core import _digest
 from halab.core.settings import load
+from halab.course import chapters as _chapters
 from halab.course.variant import Variant
 from halab.grading.report import Chapter, Report
 from halab.lab._reference import IRRELEVANT
@@ -21,16 +23,9 @@ from halab.lab.images.root_file_system import Image
 
 
 class _Attempt(BaseModel):
-    """A notebook as it came. `work` is a digest of its code, and `when` the platform's time."""
+    """`work` names the content of a notebook (`halab.classes._attempts`)."""
 
     work: str
-    place: str = ""
-    when: str = ""
-    #: The time of the file.
-    changed: float = 0
-    answered: bool = True
-    #: Only a name inside the upload makes it this student's.
-    guessed: bool = False
 
 
 class _Part(BaseModel):
@@ -42,6 +37,9 @@ class _Part(BaseModel):
     conditions: str = ""
     #: Why the last lab gave no grade.
     error: str = ""
+    #: The chapters that ran before it in the same lab -> their work. halab 0.4 did not record it.
+    after: dict[str, str] | None = None
+    failed_cells: list[FailedCell] = []
 
 
 class Job(BaseModel):
@@ -52,7 +50,7 @@ class Job(BaseModel):
     digest of the course, of halab and of the image of the nodes. `variant` has the names and
     addresses of the student's cluster. `conditions` is a digest of what the notebooks run with,
     such as the incidents. A regrade leaves it as it is, because it repeats only the checks.
-    `attempts`: chapter -> where its notebook is from. `upload` names a team's common upload.
+    `attempts`: chapter -> which work its notebook is. `upload` names a team's common upload.
     """
 
     student: str
@@ -70,12 +68,8 @@ class Job(BaseModel):
         return _Part(work=work, variant=self.variant, checks=checks, conditions=self.conditions)
 
     def _parts(self) -> dict[str, _Part]:
-        """The record of each chapter. A job of halab 0.3 has the student's code, but no digest."""
-        found = {}
-        for name, text in self.notebooks.items():
-            attempt = self.attempts.get(name)
-            found[name] = self._part(attempt.work if attempt else _work(text.encode()))
-        return found
+        """The record of each chapter."""
+        return _chained({name: self._part(self.attempts[name].work) for name in self.notebooks})
 
     @property
     def digest(self) -> str:
@@ -127,14 +121,21 @@ def _short(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
-def _work(notebook: bytes) -> str:
-    """A digest of a notebook's code. Neither outputs nor the version of the course change it."""
-    code = []
-    for cell in _read(notebook).cells:
-        runs = cell.cell_type == "code" or _is_exercise(cell)
-        if runs and not (_locked(cell) or _checks(cell)):
-            code.append(cell.source.strip())
-    return _short(json.dumps(list(dict.fromkeys(code))))
+def _work(copy: Copy) -> str:
+    """A digest of the code that the grader runs."""
+    return _short(json.dumps(["runs", *copy._code]))
+
+
+def _chained(parts: dict[str, _Part]) -> dict[str, _Part]:
+    """The records of chapters that ran in one lab, each with the chapters that it builds on."""
+    found: dict[str, _Part] = {}
+    known, after, previous = _chapters.names(), dict[str, str](), None
+    for name, part in sorted(parts.items()):
+        if not (name in known and _chapters._goes_on(name, previous)):
+            after = {}
+        found[name] = part.model_copy(update={"after": after})
+        after, previous = after | {name: part.work}, name
+    return found
 
 
 def _empty(checks: dict[str, str]) -> Job:
@@ -151,32 +152,26 @@ def prepare(
     edition was made, if known.
     """
     choice = _choice.choose(hand_in, chapters)
-    files = {chapter: seen.file.read() for chapter, seen in choice.counts.items()}
-    copies = {chapter: copy_of(data) for chapter, data in files.items()}
+    copies = {name: copy_of(one.seen.file.read()) for name, one in choice.counts.items()}
     notes = []
     for chapter, copy in copies.items():
         notes += [f"{chapter}: {note}" for note in copy.notes]
-        if own and copy.variant not in (own, Variant(node_name=own.node_name), Variant()):
-            notes.append(f"{chapter} was made for another student's cluster")
-    notes += choice.notes
-    notebooks = {name: nbformat.writes(copies[name].notebook) for name in sorted(copies)}
-    return Job(
-        student=hand_in.student,
-        notebooks=notebooks,
-        checks=checks,
-        notes=notes,
-        course=course(),
-        variant=_variant([copy.variant for copy in copies.values()], own),
-        conditions=_conditions(),
-        attempts={name: _attempt(seen, files[name]) for name, seen in choice.counts.items()},
-    )
+        notes += _other_cluster(chapter, copy.variant, own)
+    update = {
+        "student": hand_in.student,
+        "notebooks": {name: nbformat.writes(copy.notebook) for name, copy in copies.items()},
+        "notes": notes + choice.problems,
+        "variant": _variant([copy.variant for copy in copies.values()], own),
+        "attempts": {name: _Attempt(work=_work(copy)) for name, copy in copies.items()},
+    }
+    return _empty(checks).model_copy(update=update)
 
 
-def _attempt(seen: _choice.Seen, data: bytes) -> _Attempt:
-    when = seen.file.sender.when if seen.file.sender else ""
-    answered = bool(seen.answered) and not seen.ours
-    place, changed = str(seen.file.place), seen.file.changed
-    return _Attempt(work=_work(data), place=place, when=when, changed=changed, answered=answered)
+def _other_cluster(chapter: str, variant: Variant, own: Variant | None) -> list[str]:
+    """A note if a notebook is neither from the student's own edition nor from the plain one."""
+    if own and variant not in (own, Variant(node_name=own.node_name), Variant()):
+        return [f"{chapter} was made for another student's cluster"]
+    return []
 
 
 def _variant(found: list[Variant], own: Variant | None) -> Variant:

@@ -114,10 +114,8 @@ def _for_notebook(title: str, data: bytes) -> str:
     try:
         cells = []
         for cell in copies._read(data).cells:
-            # papermill says that it has stopped at an error, although every cell runs.
-            if "papermill-error-cell-tag" not in cell.metadata.get("tags", ()):
-                source = re.sub(r"(?<=;base64,)[A-Za-z0-9+/=]+", "…", cell.source)  # a diagram
-                cells.append((cell.cell_type, source, _outputs(cell)))
+            source = re.sub(r"(?<=;base64,)[A-Za-z0-9+/=]+", "…", cell.source)  # a diagram
+            cells.append((cell.cell_type, source, _outputs(cell)))
     except (StudentError, TypeError, AttributeError):
         cells = [("markdown", "halab cannot read this notebook. The evidence has its file.", [])]
     return render("notebook.html.j2", title=title, cells=cells)

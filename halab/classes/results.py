@@ -1,7 +1,8 @@
 """The results of a class in a folder. They grow with each student, and survive a crash.
 
 results.jsonl          a line with all chapters of a student; the student's last line counts
-class.json             who is who, and which files count (`halab.classes._class_record`)
+class.json             who is who, and every attempt (`halab.classes._class_record`)
+attempts/              the notebooks of these attempts, without their outputs
 overrides.csv          the teacher's own points and comments; halab only reads it
 class.csv              the points, one line for each student
 class.html             the same for a browser, with the most frequent mistakes
@@ -19,13 +20,15 @@ import os
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
-from halab.classes import _gradebooks, _grades, _term, pages, tables
-from halab.classes._class_record import MOVED, ClassRecord
+from halab.classes import _gradebooks, _grades, _old_results, _term, pages, tables
+from halab.classes._attempts import Attempt
+from halab.classes._class_record import ClassRecord
 from halab.classes._entries import Entry
 from halab.classes._grades import Grade
-from halab.classes.job import Outcome
+from halab.classes.job import Outcome, _short
 from halab.classes.pool import Graded
 from halab.core.errors import LabError, UsageError
 from halab.core.files import caller, write_bytes, write_text
@@ -67,62 +70,46 @@ class Results:
                     outcome = Outcome.model_validate_json(line)
                     found.setdefault(outcome.student, outcome)
                     seen.add(start)
-        replaced = set(self._class().replaced)
-        return {name: found[name] for name in sorted(found) if name not in replaced}
+        record = self._class()
+        for name in found.keys() & record.attempts.keys():
+            strangers = [chapter for chapter, some in record.attempts[name].items() if not some]
+            found[name] = _term.without(found[name], strangers)
+        return {name: found[name] for name in sorted(found.keys() - set(record.replaced))}
 
     def _class(self) -> ClassRecord:
         return ClassRecord.read(self.folder)
 
-    def _assigned(self) -> list[str]:
-        """The chapters that count. Results of halab 0.2 tell only which were graded."""
-        return self._class().assigned or self._graded()
-
-    def _graded(self) -> list[str]:
-        """The chapters that somebody has handed in."""
-        names = set()
-        for outcome in self.known().values():
-            names |= {*outcome.parts, *(one.name for one in outcome.chapters)}
-        return sorted(names)
+    def _opened(self) -> tuple[ClassRecord, dict[str, Outcome]]:
+        """The record and the outcomes in today's form, whichever halab wrote them."""
+        record, known = self._class(), self.known()
+        entries = {entry.student: entry for entry in record.entries}
+        for id, old in known.items():
+            entry, attempts = entries.get(id), record.attempts.setdefault(id, {})
+            known[id] = _old_results.outcome(old, entry, partial(_term.unpacked, self.evidence(id)))
+            for name, part in known[id].parts.items():
+                if name not in attempts and not part.error:
+                    graded = Attempt(
+                        work=part.work, place=entry.files.get(name, "") if entry else ""
+                    )
+                    attempts[name] = _old_results.attempts([graded], name, entry)
+        return record, known
 
     def _upgrade(self) -> None:
-        """Give the results of halab 0.3 and earlier the records of their chapters."""
-        entries = {entry.student: entry for entry in self._class().entries}
-        for name, old in self.known().items():
-            if not old.parts:
-                evidence = _term.unpacked(self.evidence(name))
-                new = _term.upgraded(old, entries.get(name), evidence)
-                if new.parts:
-                    self._write_notebooks(name, evidence)
-                    self._append(new)
-
-    def _enter(
-        self, entries: list[Entry], assigned: list[str], *, listed: bool, roster: bool
-    ) -> list[str]:
-        """Record a download, and which chapters count. Returns what to tell the teacher.
-
-        Raises LabError, UsageError.
-        """
-        _grades._sorted_out(self.folder / _OVERRIDES, (), {})  # refuse before anything changes
-        record, known, said = self._class(), self.known(), []
-        for name, heir in record.add(entries, known, roster=roster):
-            if name in known:
-                self._inherit(heir, known[name])
-                said.append(f"note: the results of {name} now belong to {heir}")
-        record.entries = [one.model_copy(update={"due": assigned}) for one in record.entries]
-        record.listed |= listed
-        record.write(self.folder)
-        moved = MOVED.partition("{")[0]
-        for entry in record.entries:
-            said += [f"note: {entry.student}: {one}" for one in entry.notes if moved in one]
-        return said
+        """Save the outcomes of an older halab in today's form."""
+        before = self.known()
+        for name, outcome in self._opened()[1].items():
+            if outcome != before[name]:
+                if not before[name].parts:
+                    self._write_notebooks(name, _term.unpacked(self.evidence(name)))
+                self._append(outcome)
 
     def _inherit(self, heir: str, old: Outcome) -> None:
         """Give a corrected id the chapters that were graded under the wrong one."""
-        own = self.known().get(heir)
-        parts = {name: part for name, part in old.parts.items() if not own or name not in own.parts}
-        if parts:
-            path = self.evidence(old.student)
-            outcome = old.model_copy(update={"student": heir, "parts": parts})
+        outcome, path = (
+            _term.inherited(heir, self.known().get(heir), old),
+            self.evidence(old.student),
+        )
+        if outcome.parts:
             self.add(Graded(outcome, path.read_bytes() if path.exists() else b""))
 
     def _rows(self, known: dict[str, Outcome]) -> list[Grade]:
@@ -130,7 +117,7 @@ class Results:
         return self._sorted_out(known)[0]
 
     def _sorted_out(self, known: dict[str, Outcome]) -> tuple[list[Grade], list[str]]:
-        """The rows, and a sentence for each override that cannot be meant."""
+        """The rows, and a sentence for each override that halab cannot apply."""
         entries = {name: Entry(student=name) for name in known}
         record = self._class()
         entries |= {entry.student: entry for entry in record.entries}
@@ -139,8 +126,7 @@ class Results:
         worth = tables._worth(list(grades.values()))
         right, wrong = _grades._sorted_out(self.folder / _OVERRIDES, entries, worth)
         for name, grade in grades.items():
-            attempts = record.attempts.get(name, {})
-            grade.held.update(_grades.held(grade.outcome, attempts, worth))
+            grade.held.update(_grades.held(grade.outcome, record.counts(name), worth))
         for override in right:
             grades[override.student].overrides.append(override)
         for student, why in wrong:
@@ -149,44 +135,68 @@ class Results:
         said = [f"{why}; {who} gets no grade" if who else why for who, why in wrong]
         return list(grades.values()), said
 
-    def _finish(self, book: _gradebooks.Gradebook | None) -> tuple[list[Grade], list[str]]:
+    def _finish(
+        self, book: _gradebooks.Gradebook | None, week: list[str]
+    ) -> tuple[list[Grade], list[str]]:
         """Write all tables and pages again, and fill in a teacher's export.
 
         Returns the grades, and what to tell the teacher about the export.
         """
         known = self.known()
-        grades, said = self._rows(known), []
+        grades = self._rows(known)
         self._write_class(known)
         worth = tables._worth(grades)
-        most = sum(worth.values())
-        shown = [one for one in grades if one.overrides or self._own(one.entry.student).exists()]
-        texts = [(one, pages._for_student(one, worth)) for one in shown]
-        for grade, text in texts:
+        for grade, text in self._pages(grades):
             folder = self._own(grade.entry.student)
             folder.mkdir(parents=True, exist_ok=True)
             write_text(folder / "feedback.html", text)
             if grade.outcome.report and grade.total is not None:
-                write_text(folder / "gradescope.json", tables._gradescope(grade, most))
+                scores = tables._gradescope(grade, sum(worth.values()))
+                write_text(folder / "gradescope.json", scores)
             else:
                 (folder / "gradescope.json").unlink(missing_ok=True)
             self._give(folder, *folder.iterdir())
-        for platform in ("Moodle", "Canvas"):
-            if packed := _gradebooks.feedback(platform, texts, book):
-                write_bytes(self.folder / f"{platform.lower()}-feedback.zip", packed)
-        if book:
-            text, count, notes = book._fill(grades, most)
-            write_text(self.folder / book.file, text)
-            graded = sum(one.total is not None for one in grades)
-            numbers = ",".join(name[:2] for name in worth)
-            said = [f"{count} of {graded} grades written, each the total of chapters {numbers}"]
-            said += [f"note: {note}" for note in notes]
-            said += [f"upload {self.folder / book.file} to {book.platform}"] if count else []
-            if count and (pack := self.folder / f"{book.platform.lower()}-feedback.zip").exists():
-                said.append(f"the students' pages are in {pack}")
+        said = self._write_uploads(grades, book, week)
         if not (self.folder / _OVERRIDES).exists():
             write_text(self.folder / _OVERRIDES, ",".join(_grades.COLUMNS) + "\n")
         self._give(*self.folder.iterdir())
         return grades, said
+
+    def _pages(self, grades: list[Grade]) -> list[tuple[Grade, str]]:
+        worth = tables._worth(grades)
+        shown = [one for one in grades if one.overrides or self._own(one.entry.student).exists()]
+        return [(one, pages._for_student(one, worth)) for one in shown]
+
+    def _write_uploads(
+        self, grades: list[Grade], book: _gradebooks.Gradebook | None, week: list[str]
+    ) -> list[str]:
+        """Write the files for the platform; those of a `week` have its numbers in their names."""
+        totals = [one.entry.student for one in grades if week and "" in one.decided]
+        digest, ending = _points_of(grades, week), "".join(f"-{name[:2]}" for name in week)
+        grades = [one.of_week(week) for one in grades] if week else grades
+        texts, written, said = self._pages(grades), {}, []
+        for platform in ("Moodle", "Canvas"):
+            if packed := _gradebooks.feedback(platform, texts, book):
+                written[platform] = self.folder / f"{platform.lower()}-feedback{ending}.zip"
+                write_bytes(written[platform], packed)
+        if book:
+            worth = tables._worth(grades)
+            text, count, notes = book._fill(grades, sum(worth.values()))
+            written["grades"] = self.folder / book.file.replace(".csv", f"{ending}.csv")
+            write_text(written["grades"], text)
+            graded = sum(one.total is not None for one in grades)
+            numbers = ",".join(name[:2] for name in worth)
+            said = [f"{count} of {graded} grades written, each the total of chapters {numbers}"]
+            notes += [f"the total that you set for {id} is no part of one week" for id in totals]
+            said += [f"note: {note}" for note in notes]
+            said += [f"upload {written['grades']} to {book.platform}"] if count else []
+            if count and book.platform in written:
+                said.append(f"the students' pages are in {written[book.platform]}")
+        if week and written:
+            record = self._class()
+            record.weeks |= {path.name: (week, digest) for path in written.values()}
+            record.write(self.folder)
+        return said
 
     def evidence(self, student: str) -> Path:
         """The archive with a student's evidence."""
@@ -279,6 +289,9 @@ class Results:
         if not table.is_file() or table.read_bytes() != text.encode():
             for name in _gradebooks.FILES.values():  # nobody must upload the old grades
                 (self.folder / name).unlink(missing_ok=True)
+        for name, (week, digest) in self._class().weeks.items():
+            if digest != _points_of(grades, week):
+                (self.folder / Path(name).name).unlink(missing_ok=True)
         write_text(table, text)
         # Canvas keeps an adjustment until it gets another one.
         adjusted = canvas.is_file() and tables._ADJUSTMENT.encode() in canvas.read_bytes()
@@ -297,6 +310,15 @@ class Results:
         user = caller()
         for path in paths:
             os.chown(path, user.pw_uid, user.pw_gid, follow_symlinks=False)
+
+
+def _points_of(grades: list[Grade], week: list[str]) -> str:
+    """A digest of the grades in some chapters."""
+    rows = [grade.of_week(week) for grade in grades]
+    totals = [
+        (one.entry.student, one.total, one.decisions) for one in rows if one.total is not None
+    ]
+    return _short(repr(totals))
 
 
 def folder_name(student: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -27,6 +27,7 @@ NUMBER = re.compile(r"_\d+$")
 _FILLER = re.compile(r"(lab|ha|hw|homework|work|workbook|chapter|final|late|copy|submission|v)?\d*")
 #: Words in the name of a folder that a teacher makes for several students.
 _BATCH = re.compile(r"(late|week|group|section|team|lab|hw|chapter)\d*|[a-z]|\d\d?")
+_ONE_BY_ONE = "grade each download with its own worksheet as --roster"
 _UMLAUTS = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 
 
@@ -51,7 +52,9 @@ def identify(hand_ins: list[HandIn], students: list[Student]) -> tuple[list[Hand
 
 
 def _identify(
-    hand_ins: list[HandIn], students: list[Student]
+    hand_ins: list[HandIn],
+    students: list[Student],
+    sources: Mapping[str, Collection[str]] | None = None,
 ) -> tuple[list[HandIn], dict[str, str]]:
     """Return the hand-ins, and for each whose student is in doubt: its name -> why."""
     index = _Index(students, hand_ins)
@@ -65,7 +68,7 @@ def _identify(
                     part = by_owners.setdefault((frozenset(ids), depth), HandIn(hand_in.student))
                     getattr(part, files).append(replace(file, sender=sender))
         parts += [(set(ids), depth, part) for (ids, depth), part in by_owners.items()]
-    rivals = _rivals([(ids, part) for ids, _, part in parts])
+    rivals = _rivals([(ids, part) for ids, _, part in parts], sources or {})
     # A name inside an upload never competes with a student's own upload, nor splits an upload.
     sent = {(min(ids), depth) for ids, depth, part in parts if len(ids) == 1 and part.notebooks}
     nameless = {part.student for ids, _, part in parts if not ids and part.notebooks}
@@ -102,34 +105,37 @@ def _claimed(hand_in: HandIn) -> str:
     return claims.pop() if len(claims) == 1 else ""
 
 
-def _rivals(parts: list[tuple[set[str], HandIn]]) -> dict[str, str]:
+def _rivals(
+    parts: list[tuple[set[str], HandIn]], sources: Mapping[str, Collection[str]]
+) -> dict[str, str]:
     """Hand-ins of different people in a platform that fit the same student: name -> a sentence.
 
     Moodle numbers its participants anew for each assignment. So two numbers are one student if they
     are in different downloads, with different notebooks or with a new number for a classmate, too.
+    The same id in `halab submit` also shows that, and so do the `sources` of earlier commands.
     """
     by_student = defaultdict(list)
     for ids, part in parts:
         sender = part.files[0].sender
         if len(ids) == 1 and sender and sender.number:
             names = {file.place.name.rpartition("_")[2] for file in part.notebooks}
-            by_student[min(ids)].append((part.student, sender, names))
+            by_student[min(ids)].append((part.student, sender, names, _claimed(part)))
     renumbered: Counter[tuple] = Counter()
     for claims in by_student.values():
-        senders = [sender for _, sender, _ in claims]
+        senders = [sender for _, sender, _, _ in claims]
         pairs = {(a.above, b.above) for a in senders for b in senders if a.number != b.number}
         renumbered.update(pairs)
     found = {}
     for student, claims in by_student.items():
-        for name, sender, files in claims:
-            for other_name, other, other_files in claims:
+        for name, sender, files, id in claims:
+            for other_name, other, other_files, other_id in claims:
                 differ = sender.platform == other.platform and sender.number != other.number
                 apart = sender.platform == "Moodle" and sender.above != other.above
                 anew = files.isdisjoint(other_files) or renumbered[sender.above, other.above] > 1
-                if differ and not (apart and anew):
-                    found[name] = (
-                        f"{name} and {other_name} are two people, and both match {student}"
-                    )
+                known = id == other_id != "" or {name, other_name} & {*sources.get(student, ())}
+                if differ and not (apart and (anew or known)):
+                    why = f"{name} and {other_name} are two people, and both match {student}"
+                    found[name] = f"{why}; if they are one, {_ONE_BY_ONE}" if apart else why
     return found
 
 

@@ -46,7 +46,7 @@ def isolate() -> None:
 def confine(host: Host) -> None:
     """Confine the notebooks of a lab until it ends. Call `isolate` before the lab starts.
 
-    Afterwards `halab reset` does not work in this lab, because it runs our solutions. Raises
+    Afterwards `halab reset` does nothing in this lab, because it needs our solutions. Raises
     LabError.
     """
     mounts = host.student_mounts

@@ -8,29 +8,33 @@ from typing import TYPE_CHECKING
 import click
 
 if TYPE_CHECKING:
-    from halab.classes._entries import Planned
+    from halab.classes._request import Row
 
 
-def show(planned: list[Planned], *, as_json: bool) -> None:
+def show(rows: list[Row], *, as_json: bool) -> None:
     """Print who is who, which file counts for each chapter, and what halab did not understand."""
-    entries = [one.entry for one in planned]
     if as_json:
-        for entry in entries:
-            click.echo(json.dumps(entry.model_dump()))
+        for row in rows:
+            click.echo(json.dumps(row.entry.model_dump() | {"to_grade": row.to_grade}))
         return
-    for entry in entries:
-        lines = [f"{chapter}: {place}" for chapter, place in entry.files.items()]
+    for row in rows:
+        entry, lines = row.entry, []
+        for name, place in entry.files.items():
+            lines.append(
+                f"{name}: {place} ({'to grade' if name in row.to_grade else 'no new lab'})"
+            )
         lines += [f"no answer in {entry.open_exercises}"] if entry.unanswered else []
         lines += [f"note: {note}" for note in entry.notes + entry.problems]
         head = ", ".join(filter(None, [entry.student, entry.name, entry.when]))
-        click.echo("\n  ".join(map(_printable, [head, *lines])))
-    absent = sum(one.hand_in is None for one in planned)
-    noted = sum(bool(one.hand_in and (one.entry.notes or one.entry.problems)) for one in planned)
-    click.echo(
-        f"hand-ins: {len(planned) - absent}, {noted} with notes; handed in nothing: {absent}"
+        click.echo("\n  ".join(map(printable, [head, *lines])))
+    present = [row.entry for row in rows if row.handed_in]
+    noted, absent = (
+        sum(bool(one.notes or one.problems) for one in present),
+        len(rows) - len(present),
     )
+    click.echo(f"hand-ins: {len(present)}, {noted} with notes; handed in nothing: {absent}")
 
 
-def _printable(text: str) -> str:
+def printable(text: str) -> str:
     """A file's name must not move the terminal's cursor."""
     return "".join(letter if letter.isprintable() else "?" for letter in text)

@@ -6,6 +6,7 @@ import json
 import subprocess
 import tempfile
 from pathlib import Path, PurePosixPath
+from textwrap import indent
 from typing import TYPE_CHECKING
 
 import click
@@ -17,6 +18,9 @@ from halab.lab.lab import current
 
 if TYPE_CHECKING:
     from halab.course._submission import Manifest
+
+#: What `halab grade` says about a class, and about a folder that `--check` removes.
+FOR_TEACHERS = ("students: ", "the points are in ", "chapters that count: ")
 
 
 @click.command()
@@ -65,7 +69,7 @@ def submit(
         folder /= "work"
     every = last is None and listed is None
     chosen = chapters.names() if every else chapters._chosen(None, last, listed)
-    manifest, notebooks = _look(folder, student.strip(), chosen)
+    manifest, notebooks = _look(folder, student.strip(), chosen, every=every)
     out = out or folder / f"{folder_name(manifest.student)}.zip"
     if out.suffix != ".zip":
         raise UsageError(f"--out {out} is no zip file", fix="end its name with .zip")
@@ -79,9 +83,11 @@ def submit(
     return _replay(out, list(notebooks)) if check else 0
 
 
-def _look(folder: Path, student: str, chosen: list[str]) -> tuple[Manifest, dict[str, Path]]:
+def _look(
+    folder: Path, student: str, chosen: list[str], *, every: bool
+) -> tuple[Manifest, dict[str, Path]]:
     """Choose the notebooks as a teacher's halab will, and print what they lack."""
-    from halab.classes import _choice, copies
+    from halab.classes import _choice, _missing_files, copies
     from halab.classes.hand_ins import HandIn, Notebook
     from halab.course._submission import Manifest
 
@@ -91,17 +97,18 @@ def _look(folder: Path, student: str, chosen: list[str]) -> tuple[Manifest, dict
         if path.is_file()
     ]
     choice = _choice.choose(HandIn(student, files), chosen)
-    begun = {name: seen for name, seen in choice.counts.items() if seen.begun}
-    for name, seen in choice.counts.items():
+    begun = {name: seen for name, (seen, _) in choice.counts.items() if seen.begun}
+    for name, (seen, _) in choice.counts.items():
         left = f"no answer to {', '.join(seen.unanswered)}" if seen.unanswered else "all answered"
         left += "; these are the course's own solutions" if seen.ours else ""
         click.echo(f"{name}: {f'{seen.file.place.name}, {left}' if seen.begun else 'not begun'}")
     # A backup must not stand in for the chapter's own file.
     needed = tuple(f"{name}.ipynb" if name in begun else name for name in chosen)
-    for note in choice.notes:
+    for note in choice.problems:
         if note.startswith(needed) and copies.UNREADABLE in note:
             raise UsageError(note, fix="repair the file, or leave its chapter out with --chapters")
-        click.echo(f"note: {note}")
+        if not (every and note.startswith("not handed in")):  # an edition may lack chapters
+            click.echo(f"note: {note}")
     if not begun:
         raise UsageError(
             f"{folder} has no chapter with an answer",
@@ -109,7 +116,10 @@ def _look(folder: Path, student: str, chosen: list[str]) -> tuple[Manifest, dict
         )
     unanswered = {name: list(seen.unanswered) for name, seen in begun.items() if seen.unanswered}
     manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
-    return manifest, {name: Path(seen.file.place) for name, seen in begun.items()}
+    notebooks = {name: Path(seen.file.place) for name, seen in begun.items()}
+    for note in _missing_files.notes(folder, notebooks):
+        click.echo(f"warning: {note}")
+    return manifest, notebooks
 
 
 def _replay(path: Path, packed: list[str]) -> int:
@@ -122,13 +132,26 @@ def _replay(path: Path, packed: list[str]) -> int:
         click.echo("a new lab runs your notebooks now; each chapter takes a few minutes")
         options = ("--chapters", ",".join(packed), "--out", str(out), "--json")
         command = python("halab", "grade", str(copy), *options)
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        pipe, merged = subprocess.PIPE, subprocess.STDOUT
+        with subprocess.Popen(command, stdout=pipe, stderr=merged, text=True) as process:
             for line in process.stdout or ():
-                if chapter := json.loads(line).get("running"):
-                    click.echo(f"{chapter} …")
+                if line.startswith('{"student": '):
+                    if chapter := json.loads(line).get("running"):
+                        click.echo(f"{chapter} …")
+                elif not line.startswith(FOR_TEACHERS):
+                    click.echo(line, nl=False, err=True)
         outcomes = list(Results(out).known().values()) if out.exists() else []
+        page = path.with_name(f"{path.stem}-feedback.html")
+        page.unlink(missing_ok=True)
+        for written in out.glob("students/*/feedback.html"):
+            write_bytes(page, written.read_bytes())
     if not outcomes or not outcomes[0].report:
         why = outcomes[0].error if outcomes else "see above"
         raise LabError(f"your file is written, but it got no grade: {why}", fix="halab doctor")
     click.echo(str(outcomes[0].report))
+    for chapter, part in outcomes[0].parts.items():
+        for cell in part.failed_cells:
+            click.echo(f"{chapter}: an error in {cell.name}:\n{indent(cell.source, '  | ')}")
+            click.echo(indent(cell.error, "    "))
+    click.echo(f"the same as a page: {page.absolute()}")
     return StudentError.exit_code if outcomes[0].report.exit_code else 0

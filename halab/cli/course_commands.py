@@ -31,7 +31,7 @@ from halab.core.files import full_path, write_text
 from halab.core.locks import only_one
 from halab.course import _clusters, _texts
 from halab.desk._narration import narrated
-from halab.host import student_side
+from halab.host import _saved, student_side
 from halab.lab.lab import current
 
 if TYPE_CHECKING:
@@ -348,6 +348,10 @@ def reset(chapter: str) -> int:
 
     (name,) = chapters.pick(chapter, chapter)
     lab = current()
+    if lab.host.inside and _saved.confined(lab.settings.paths).exists():
+        # A hand-in cannot run our solutions, so a reset would leave it without a cluster.
+        screen.print("halab resets nothing while it grades a hand-in")
+        return 0
     chapters.refuse_strangers_folder()
     if not lab.host.inside:
         host = started_host()

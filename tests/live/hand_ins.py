@@ -186,6 +186,20 @@ def solved_with_halab_0_2(folder):
 
 
 @sample(c01=16)
+def written_by_papermill(folder: Path) -> None:
+    notebook = solved(ONE)
+    at = next(k for k, c in enumerate(notebook.cells) if "parameters" in c.metadata.get("tags", []))
+    tags = {"tags": ["injected-parameters"]}
+    notebook.cells.insert(at + 1, new_code_cell('# Parameters\nlab_name = "mine"', metadata=tags))
+    save(notebook, folder, ONE)
+
+
+@sample(c01=16)
+def a_reset_for_the_next_chapter(folder: Path) -> None:
+    save(added(ONE, f'halab.reset("{TWO}")'), folder, ONE)
+
+
+@sample(c01=16)
 def saved_on_windows(folder: Path) -> None:
     notebook = solved(ONE)
     for cell in notebook.cells:

@@ -380,6 +380,7 @@ def test_ids_that_have_lost_their_zeros_still_match_and_keep_their_edition(teach
         ("login,name\na,A\nA,B\n", "twice, in lines 2 and 3"),
         ("id,name\na,A\n,B\n", "line 3, is a line without an id"),
         (b"\xd0\xcf\x11\xe0", "Excel 2003"),
+        pytest.param("id\n" + "a\n" * 50_000, "keep only the lines of your class", id="too long"),
     ],
 )
 def test_a_roster_that_cannot_be_trusted_is_refused_with_the_cause(teacher, roster, cause):

@@ -11,6 +11,7 @@ import zipfile
 import pytest
 
 from halab.classes import _entries, hand_ins, roster
+from halab.course.variant import Variant
 from tests.downloads import CANVAS, MOODLE, ONE, PEOPLE, ROSTER, TWO, answered, download, zipped
 
 FILE, BOTH = f"{ONE}.ipynb", (ONE, TWO)
@@ -119,7 +120,7 @@ def test_an_upload_that_only_submit_names_is_matched_with_a_note(plan, outer, ea
     inner = {"halab-submission.json": json.dumps({"student": "aberg"}), FILE: answered("x")}
     planned = plan({f"cdunn/{FILE}": answered("c"), f"{outer}.zip": zipped(inner)}, each=each)
     assert planned["aberg"].entry.notes == [f"{outer} counts for aberg only by a name inside it"]
-    assert planned["aberg"].guessed
+    assert planned["aberg"].found[0].attempt.guessed
 
 
 @pytest.mark.parametrize("name", [POSING[0], POSING[2]])
@@ -278,7 +279,8 @@ def test_each_member_gets_the_files_of_the_team(plan, group, folder):
     entries = [one.entry for one in planned.values()]
     assert [(one.number, one.notes) for one in entries] == [("501", []), ("502", []), ("503", [])]
     assert entries[0].upload == "Anna Berg_501_assignsubmission_file"
-    assert planned["aberg"].edition == planned["cdunn"].edition
+    attempts = [planned[id].found[0].attempt for id in ("aberg", "cdunn")]
+    assert [(one.variant, one.problems) for one in attempts] == [(Variant.of("cdunn"), [])] * 2
 
 
 def test_a_teachers_own_roster_may_name_the_teams(plan):
@@ -385,6 +387,12 @@ def test_every_roster_of_the_first_form_is_read_and_any_cell_finds_its_student(t
         found, notes = roster.identify(hand_ins.find([tmp_path / "class.zip"]), students)
         assert not notes, (text.getvalue(), folders)
         assert all(one.notebooks[0].read().decode() == one.student for one in found)
+
+
+def test_the_test_student_of_canvas_is_left_out_if_the_names_are_split(tmp_path):
+    text = "LastName,FirstName,ID,SIS Login ID,Section\nBerg,Anna,5,aberg,S\nStudent,Test,9,x,S\n"
+    (tmp_path / "roster.csv").write_text(text)
+    assert [one.id for one in roster.read(tmp_path / "roster.csv")] == ["aberg"]
 
 
 def test_a_login_in_ilias_may_have_underscores(plan):

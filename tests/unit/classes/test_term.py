@@ -170,9 +170,9 @@ def test_a_second_week_adds_its_chapter_and_keeps_the_first(term, second):
 
 
 def test_a_new_attempt_replaces_its_chapter_and_the_old_result_stays_readable(term):
-    term.week("01-02", ada={ONE: 10, TWO: 20})
-    said = term.week("01-02", ada={ONE: 12, TWO: 20})
-    assert term.labs == [("ada", "01")] and term.column("points")[0] == "32"
+    term.week("01-02", ada={ONE: 10, TWO: 24})
+    said = term.week("01-02", ada={ONE: 12, TWO: 24})
+    assert term.labs == [("ada", "01")] and term.column("points")[0] == "36"
     assert f"ada: {ONE}: 10 of 16 points -> 12 of 16 points" in said
     assert "10 of 16" in (term.out / "students/ada/earlier/1/feedback.html").read_text()
     assert "mark 10" in term.kept("ada", "earlier/1/evidence.tar.xz")[f"executed/{ONE}.ipynb"]
@@ -273,17 +273,17 @@ def test_an_older_download_does_not_bring_its_attempt_back(term):
     term.week("01", ada={ONE: 16})
     assert "is an earlier attempt" in term.run(first)
     assert term.column("points")[0] == "16" and not term.labs
-    term.week("01", ada={ONE: 5})  # the student goes back to it
-    assert term.column("points")[0] == "5"
+    assert "no time tells their order" in term.week("01", ada={ONE: 5})
+    assert term.column("points")[0] == "16"
 
 
 @pytest.mark.parametrize("packed", [False, True])
-def test_a_file_that_goes_back_to_its_earlier_answers_counts(term, packed):
-    for points in (16, 5, 16):
+def test_a_file_that_is_replaced_counts_if_its_content_is_new(term, packed):
+    for points, counts in ((16, "16"), (5, "5"), (16, "5")):
         name, text = f"ada/{ONE}.ipynb", answered(points)
         term.write(*(("in/all.zip", zipped({name: text})) if packed else (f"in/{name}", text)))
         term.run(str(term.folder / "in"), "--to", "01")
-        assert term.column("points")[0] == str(points)
+        assert term.column("points")[0] == counts
 
 
 def test_the_platforms_time_decides_between_downloads(term):
@@ -497,7 +497,7 @@ def test_an_edition_has_only_the_chosen_chapters(tmp_path):
         "ada,,+3,",
     ],
 )
-def test_an_override_that_cannot_be_meant_costs_only_that_student_the_grade(term, line):
+def test_an_override_that_halab_cannot_apply_costs_only_that_student_the_grade(term, line):
     term.override("ada,01,3,", line)
     sheet = term.write("export.csv", worksheet())
     said = term.week("01", "--fill", sheet, ada={ONE: 16}, ben={ONE: 8}, status=2)

@@ -11,7 +11,7 @@ import nbformat
 import pytest
 from nbformat.v4 import new_markdown_cell
 
-from halab.classes import hand_ins, job
+from halab.classes import hand_ins, job, pool
 from halab.classes.results import Results
 from halab.cli import class_commands, lab_commands
 from halab.core import _course
@@ -238,7 +238,7 @@ def test_results_keep_their_points_their_roster_and_their_overrides(tmp_path, mo
     asked = []
     monkeypatch.setattr(runner, "again", same_verdicts)
     monkeypatch.setattr(class_commands, "as_root", lambda: None)
-    monkeypatch.setattr(class_commands, "_grade", lambda jobs, *_, **__: len(jobs))
+    monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-797b6cf", tmp_path) / "results"
     before, overrides = table(out / "class.csv"), (out / "overrides.csv").read_bytes()
     verdicts = {name: one.report for name, one in Results(out).known().items()}
