@@ -345,8 +345,6 @@ LEFT = {
     "halab.drills.two_node": "checks/ch07_fencing",
     "halab.lab.fencing_setup": "checks/ch07_fencing",
 }
-#: A module of today -> the module that has taken some of its names, and these names.
-GAVE_AWAY = {"halab.course._resume": ("halab.course._clusters", "choose restore set_aside")}
 
 
 class Finder:
@@ -397,18 +395,6 @@ def of_the_package(name: str) -> Any:
 def add_old_names(module: str) -> None:
     """Let a module answer for the names that the module of that name had in 0.1."""
     vars(sys.modules[module])["__getattr__"] = partial(_old_name, module.removeprefix("halab."))
-
-
-def add_moved_names(module: str) -> None:
-    """Let a module of today answer for the names that it gave away."""
-    home, names = GAVE_AWAY[module]
-
-    def moved(name: str) -> Any:
-        if name not in names.split():
-            raise AttributeError(f"module {module!r} has no attribute {name!r}")
-        return getattr(import_module(home), name)
-
-    vars(sys.modules[module])["__getattr__"] = moved
 
 
 def _old_name(module: str, name: str) -> Any:

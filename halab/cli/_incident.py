@@ -56,9 +56,9 @@ def inside(command: Callable[..., None]) -> Callable[..., int]:
 def _resume_practice(lab: Lab) -> None:
     """Boot an incident's cluster, if the machine was rebooted meanwhile."""
     if _clusters.in_practice(lab) and _saved.stopped(lab.settings.paths).exists():
-        from halab.course import _resume
+        from halab.course import _boot
 
-        _resume.resume(lab, printer())
+        _boot.resume(lab, printer())
 
 
 def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:

@@ -196,7 +196,7 @@ def _newest_run() -> Path:
 
 def _inside(lab: Lab, request: Request, names: list[str]) -> int:
     """Run the chapters `names` in turn, and print the verdicts."""
-    from halab.course import _resume, chain
+    from halab.course import _boot, chain
     from halab.course.reset import reset_to
 
     part, line = request.part, printer()
@@ -212,7 +212,7 @@ def _inside(lab: Lab, request: Request, names: list[str]) -> int:
         elif part and part.reset:
             reset_to(lab, first, line)
         else:
-            _resume.resume(lab, line)
+            _boot.resume(lab, line)
             # A student's notebooks never get our solutions: `halab grade` has confined that lab.
             if not request.notebooks and _clusters.is_empty(lab):
                 reset_to(lab, names[0], line)

@@ -70,9 +70,9 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
             return _resume_inside(host) if empty else run_inside(host, "up")
     whole = False
     if _saved.stopped(lab.settings.paths).exists():
-        from halab.course import _resume  # slow to import
+        from halab.course import _boot  # slow to import
 
-        whole = _resume.resume(lab, printer())
+        whole = _boot.resume(lab, printer())
     # `lab.up` replaces the student's own rule for NAT, so a lab that is whole again does without.
     if not whole and not empty:
         lab.up(printer())

@@ -174,7 +174,7 @@ def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
 
 
 def _resume(lab: Lab, line: Line) -> None:
-    from halab.course._resume import resume
+    from halab.course._boot import resume
 
     resume(lab, line)
 

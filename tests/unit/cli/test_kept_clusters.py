@@ -14,8 +14,8 @@ from halab.core.errors import LabError
 from halab.core.locks import only_one
 from halab.core.paths import CHECKS
 from halab.course import (
+    _boot,
     _clusters,
-    _resume,
     begin,
     chain,
     checkpoints,
@@ -90,8 +90,8 @@ def engine(inside, settings, tmp_path, monkeypatch):
         (prerequisites, "reached", lambda lab: 0),
         (prerequisites, "_missing", lambda record, lab: {}),
         (begin._mutual_ssh, "allow", lambda lab: None),
-        (_resume, "_booted", lambda node, line: True),
-        (_resume, "until_settled", lambda lab: None),
+        (_boot, "_booted", lambda node, line: True),
+        (_boot, "until_settled", lambda lab: None),
         (checkpoints, "keep", lambda *_: None),
         (checkpoints, "newest", lambda lab, before: len(before)),
         (checkpoints, "restore", lambda *_: build(engine, "ours")),
