@@ -177,7 +177,19 @@ def _file_in(folder: Path, name: str) -> ModuleSpec | None:
     return spec_from_file_location(name, file) if file.is_file() else None
 
 
+def _is_checks(entry: str) -> bool:
+    return Path(entry).name == CHECKS.name and Path(entry).resolve() == CHECKS.resolve()
+
+
+def _on_path(entry: str) -> ReleasedNames:
+    """A program that puts `checks/` on sys.path finds the released names there (sys.path_hooks)."""
+    if not _is_checks(entry):
+        raise ImportError(entry)
+    return ReleasedNames()
+
+
 _bare_names = BareNames([])
 sys.meta_path += [Package(), _bare_names]
-# A program that puts `checks/` on sys.path finds the released names there, as it always has.
-sys.path_importer_cache[str(CHECKS)] = ReleasedNames()
+sys.path_hooks.insert(0, _on_path)  # type: ignore[arg-type]
+for searched in list(filter(_is_checks, sys.path_importer_cache)):
+    del sys.path_importer_cache[searched]

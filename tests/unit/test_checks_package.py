@@ -126,11 +126,10 @@ from further import drilled
 assert chapter_15 is tools and drbd is tools.drbd""")
 
 
-def test_a_program_with_checks_on_its_path_finds_the_released_names():
-    python("""import sys
-from halab.grading import runner
-sys.path.insert(0, str(runner.CHECKS))
-from test_05_apache import test_resource""")
+@pytest.mark.parametrize("order", ["{halab}; {path}", "{path}; {halab}"])
+def test_a_program_with_checks_on_its_path_finds_the_released_names(order):
+    path = f"sys.path.insert(0, os.path.relpath({str(CHECKS)!r}))"
+    python(f"import os, sys; {order.format(halab='import halab', path=path)}; import facts")
 
 
 def test_a_teachers_chapter_gets_its_own_helpers_and_our_chapters_keep_ours(tmp_path, monkeypatch):
