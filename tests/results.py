@@ -16,26 +16,31 @@ from threading import Lock
 from halab.core.files import write_text
 from tools import inputs
 
+#: A line with a string inside an f-string's braces. Each version of Python quotes it differently.
+NESTED_QUOTES = re.compile(r"""\bf['"].*\{[^{}\n]*['"].*""")
 _writing = Lock()
 
 
-def digest(code):
-    """Return a digest of pieces of code, in any order."""
-    # Each version of Python prints the quotes of an f-string in its own way.
-    pieces = {re.sub(r"""(\\?['"])+""", '"', piece) for piece in code}
-    return hashlib.sha256("\n".join(sorted(pieces)).encode()).hexdigest()[:12]
+def digest(code, data=()):
+    """Return a digest of pieces of Python code and of other texts, each in any order."""
+    pieces = {NESTED_QUOTES.sub(_one_kind_of_quotes, piece) for piece in code}
+    return hashlib.sha256("\n".join(sorted({*pieces, *data})).encode()).hexdigest()[:12]
+
+
+def _one_kind_of_quotes(line):
+    return re.sub(r"""(\\?['"])+""", '"', line[0])
 
 
 @cache
-def functions_in(path, *, strings=True):
-    """Return name -> code of a file's functions, without docstrings, and perhaps any strings."""
+def functions_in(path, *, sentences=True):
+    """Return name -> code of a file's functions, without docstrings and perhaps sentences."""
     found = {}
     for function in ast.parse(path.read_bytes()).body:
         if isinstance(function, ast.FunctionDef):
             if ast.get_docstring(function):
                 del function.body[0]
             for node in ast.walk(function):
-                if not strings and isinstance(node, ast.Constant) and isinstance(node.value, str):
+                if not sentences and isinstance(node, ast.Constant) and " " in str(node.value):
                     node.value = ""
             found[function.name] = ast.unparse(function)
     return found

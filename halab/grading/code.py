@@ -9,6 +9,7 @@ import json
 import re
 import textwrap
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from functools import cache
 from pathlib import Path
 from types import ModuleType
@@ -94,7 +95,9 @@ def _constant(value: object) -> str:
 
 
 def _members(value: object) -> list[str]:
-    """Return the members of a set in a fixed order. Raises TypeError for anything else."""
+    """Return a constant that JSON lacks, such as a set, as a list. Raises TypeError for others."""
+    if isinstance(value, timedelta | slice):
+        return [repr(value)]
     if not isinstance(value, set | frozenset):
         raise TypeError(type(value))
     return sorted(map(_constant, value))

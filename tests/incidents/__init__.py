@@ -23,7 +23,7 @@ def digest(incident):
     """
     demands = service.outcome()._demands(incident.after).model_dump_json()
     own = {incident.model_dump_json(exclude=PROSE), COMMON.read_text(), demands}
-    return results.digest(own | _judging())
+    return results.digest(_judging(), own)
 
 
 @cache
@@ -32,8 +32,8 @@ def _judging():
     for name in ("prepare", "has_page", "setup", "judge", "logged"):
         for piece in code_of(getattr(outcome, name), (CHECKS,)):
             code.add(re.sub(r"(?m)^ *_steps\.say\(.*\n", "", piece))
-    # The strings of these functions are all for people.
-    serving = results.functions_in(Path(service.__file__), strings=False)
+    serving = results.functions_in(Path(service.__file__), sentences=False)
     proving = results.functions_in(HERE / "__main__.py")
     code |= {serving[name] for name in ("start", "check", "_judge")}
+    code.add(results.functions_in(Path(service.__file__))["script"])
     return code | {proving[name] for name in ("prove", "expect")}

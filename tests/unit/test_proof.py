@@ -11,7 +11,7 @@ import pytest
 from halab.core.paths import ROOT
 from tests import proof
 from tests.mutants import ALTERNATIVES, MUTANTS
-from tests.results import Results
+from tests.results import Results, digest
 from tools import inputs
 
 DIGESTS = """
@@ -92,8 +92,8 @@ def test_a_check_or_its_helper_outdates_its_mutants_and_its_chapters_alternative
 
 
 def test_a_mutant_or_an_incident_outdates_itself_and_what_contains_it(copy):
-    copy.switch_off("tests/mutants/environment.py", "no_gateway")
     copy.replace("notebooks/incidents/bergen.toml", "resource clear", "resource unban")
+    copy.replace("tests/mutants/environment.py", "ip route del default", "ip route del 'default'")
     assert copy.outdated() == {"no-gateway", "incident bergen", "incident bristol"}
 
 
@@ -105,6 +105,11 @@ def test_the_comparison_outdates_every_mutant(copy):
 def test_the_judge_outdates_every_incident(copy):
     copy.switch_off("checks/**/outcome.py", "_remains")
     assert copy.outdated() == {name for name in copy.before if name.startswith("incident ")}
+
+
+def test_the_quotes_of_a_shell_count_and_those_of_python_do_not():
+    assert digest(["""run('echo "$x"')"""]) != digest(["""run("echo '$x'")"""])
+    assert digest(['''f"{x['a']}"''']) == digest(["f'{x['a']}'"])
 
 
 def test_results_say_where_their_sweep_ran_and_what_was_retried(monkeypatch, tmp_path):
