@@ -1,26 +1,26 @@
 """What the host's NAT rules do to packets between the nodes.
 
 Such packets pass these rules only with the kernel's br_netfilter, and never on Open vSwitch. The
-host's own packets always pass them. So the host sends a datagram in a node's name, and reads its
+host's own packets always pass them. So the host sends a packet in a node's name, and reads its
 source address as it leaves through the bridge. That gives the same verdict on every machine.
 """
 
-import secrets
+import random
 import socket
 from contextlib import suppress
-from itertools import permutations
+from itertools import permutations, product
 
 from halab.core import answers
 from halab.core.errors import LabError
 from halab.core.timeouts import eventually
 from halab.lab.lab import Lab
 
-#: Nothing on a node listens at this port (RFC 863).
-DISCARD = 9
+#: What the host sends: to UDP's discard port (RFC 863), and the first packet of a web request.
+PROBES = ((socket.SOCK_DGRAM, 9), (socket.SOCK_STREAM, 80))
 #: Only a socket for all protocols sees outgoing frames (packet(7)).
 ETH_P_ALL = 3
-#: Places in an IPv4 header (RFC 791). An ICMP error would quote the datagram, too.
-PROTOCOL, SOURCE = 9, slice(12, 16)
+#: Places in an IPv4 header (RFC 791).
+TTL, SOURCE, DESTINATION = 8, slice(12, 16), slice(16, 20)
 
 
 def translated(lab: Lab) -> dict[str, str]:
@@ -30,39 +30,41 @@ def translated(lab: Lab) -> dict[str, str]:
 
 def _translated(lab: Lab) -> dict[str, str]:
     found = {}
-    for sender, receiver in permutations(lab.nodes, 2):
+    for (sender, receiver), (kind, port) in product(permutations(lab.nodes, 2), PROBES):
+        own = str(sender.address)
         try:
-            source = _leaves_as(str(sender.address), str(receiver.address), lab.settings.bridge)
+            source = _leaves_as(own, str(receiver.address), kind, port, lab.settings.bridge)
         except OSError as error:
             problem = f"the host cannot send to {receiver.name}: {error}"
             raise LabError(problem, fix="halab status") from None
-        if source != str(sender.address):
+        if source != own:
             found[sender.name] = source
     return found
 
 
-def _leaves_as(source: str, destination: str, bridge: str) -> str:
-    """Send a datagram, and return the source address that it has on the bridge."""
-    token = secrets.token_bytes(16)
-    with (
-        socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as tap,
-        socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender,
-    ):
+def _leaves_as(source: str, destination: str, kind: int, port: int, bridge: str) -> str:
+    """Send a packet, and return the source address that it has on the bridge."""
+    mark = random.randrange(129, 255)  # no other packet has such a TTL, and NAT leaves it alone
+    with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as tap:
         tap.bind((bridge, ETH_P_ALL))
         tap.setblocking(False)
-        # It may bind to a foreign address (ip(7)). Its new port has no earlier translation.
-        sender.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
-        sender.bind((source, 0))
 
         def seen() -> str:
-            try:
-                sender.sendto(token, (destination, DISCARD))
-            except PermissionError:  # a filter of the student's drops it before any translation
-                return source
+            with socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK) as sender:
+                # It may bind to a foreign address (ip(7)). Its new port has no earlier translation.
+                sender.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
+                sender.setsockopt(socket.SOL_IP, socket.IP_TTL, mark)
+                sender.bind((source, 0))
+                try:
+                    with suppress(BlockingIOError):  # TCP has sent its first packet
+                        sender.connect((destination, port))
+                        sender.send(b"?")
+                except PermissionError:  # a filter of the student's drops it before any translation
+                    return source
             with suppress(BlockingIOError):
                 while packet := tap.recv(2048):
-                    if packet.endswith(token) and packet[PROTOCOL] == socket.IPPROTO_UDP:
+                    if packet[DESTINATION] == socket.inet_aton(destination) and packet[TTL] == mark:
                         return socket.inet_ntoa(packet[SOURCE])
             return ""
 
-        return eventually(seen, within="fact", what=f"the host's datagram to {destination}")
+        return eventually(seen, within="fact", what=f"the host's packet to {destination}")

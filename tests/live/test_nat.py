@@ -15,7 +15,7 @@ BRIDGED = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
 RULES = {
     "masquerade": False,
     "ip saddr {net} masquerade": False,
-    "oifname != lo masquerade": False,
+    "ip protocol tcp masquerade": False,
     "snat to {uplink}": False,
     "oifname eth0 masquerade": True,
     "oifname eth0 snat to {uplink}": True,
