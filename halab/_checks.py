@@ -122,11 +122,6 @@ def released(bare: str) -> ModuleType:
     return whole
 
 
-def split_from(module: ModuleType) -> str:
-    """The released module of which this one was a part; "" for any other module."""
-    return next((bare for bare in SPLIT if module.__name__ in homes(bare)), "")
-
-
 class ReleasedNames:
     """What bare names find in `checks/` (importlib.abc.PathEntryFinder and Loader)."""
 

@@ -51,7 +51,7 @@ def _part(value: Any, folders: tuple[Path, ...]) -> tuple[str, list[Any]]:
         return "", []
     tree = ast.parse(textwrap.dedent(inspect.getsource(value)))
     found = list(_used(_plain(tree), vars(module)))
-    lines = [_with_released_prefixes(tree, vars(module))]
+    lines = [ast.unparse(tree)]
     used: list[Any] = []
     for one in found:
         if callable(one) or isinstance(one, ModuleType):
@@ -72,14 +72,6 @@ def _used(tree: ast.AST, names: dict) -> Iterator[object]:
             module = names.get(node.value.id)
             if isinstance(module, ModuleType):
                 yield vars(module).get(node.attr)
-
-
-def _with_released_prefixes(tree: ast.Module, names: dict) -> str:
-    """Return code as it read before its modules were split, so that stored digests still match."""
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Name) and isinstance(module := names.get(node.id), ModuleType):
-            node.id = _checks.split_from(module) or node.id
-    return ast.unparse(tree)
 
 
 def _constant(value: object) -> str:

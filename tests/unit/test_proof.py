@@ -75,7 +75,7 @@ def test_wording_and_other_parts_of_halab_outdate_nothing(copy):
     copy.replace("checks/**/test_01_environment.py", "forwarding is off", "nothing is passed on")
     copy.replace("checks/**/test_01_environment.py", "Every node runs", "All nodes run")
     copy.replace("checks/**/outcome.py", "looking at the service", "watching the service")
-    copy.replace("halab/course/_incident_service.py", "your ticket is on its way", "ready")
+    copy.replace("halab/course/_incident_service.py", "your ticket is on its way", "nearly ready")
     copy.replace("notebooks/incidents/aarhus.toml", 'ticket = """', 'ticket = """Help! ')
     copy.replace("tests/mutants/environment.py", "has lost its default route", "has no gateway")
     copy.replace("halab/grading/export.py", "\n\n\ndef ", "\n\nX = 1\n\n\ndef ")

@@ -3,7 +3,6 @@
 import ast
 
 from halab._checks.ch05_apache import test_05_apache as apache
-from halab._checks.ch13_membership import test_13_membership as membership
 from halab.core.paths import CHECKS
 from halab.grading import code
 from tests.mutants import MUTANTS, affected
@@ -21,11 +20,6 @@ def test_the_code_of_a_check_includes_its_helpers_in_every_folder_of_checks() ->
     text = "\n".join(code.code_of(apache.test_resource, (CHECKS,)))
     assert "def test_resource(" in text and "def require_managed(" in text
     assert "def require_on_every_node(" not in text  # halab's own
-
-
-def test_a_split_module_keeps_its_released_name_in_the_code_that_stored_digests_have() -> None:
-    text = "\n".join(code.code_of(membership.split, (CHECKS,)))
-    assert "either_member.fencing_problem(" in text and "survivor.fencing_problem(" not in text
 
 
 def test_comments_and_docstrings_do_not_count() -> None:
