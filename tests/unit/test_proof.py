@@ -55,7 +55,8 @@ class Copy:
         (path,) = self.root.glob(file)
         lines = path.read_text().splitlines()
         (function,) = [f for f in ast.parse(path.read_text()).body if vars(f).get("name") == name]
-        lines.insert(function.body[0].lineno - 1, "    return []")
+        first = function.body[bool(ast.get_docstring(function))]
+        lines.insert(first.lineno - 1, "    return []")
         path.write_text("\n".join(lines))
 
     def outdated(self):
