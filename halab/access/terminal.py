@@ -53,6 +53,7 @@ def run(program: list[str]) -> int:
     child, terminal = pty.fork()
     if child == 0:
         termios.tcsetwinsize(0, size)
+        signal.signal(signal.SIGHUP, signal.SIG_DFL)  # nohup(1) would make it ignore the end
         os.execvp(program[0], program)
 
     def resize(*_: object) -> None:

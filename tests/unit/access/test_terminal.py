@@ -4,6 +4,7 @@ import subprocess
 import sys
 
 import pexpect
+import pytest
 
 from halab.access import terminal
 from halab.core.process import Process
@@ -34,13 +35,14 @@ def test_a_person_types_to_the_program_and_gets_the_terminal_back() -> None:
     assert person.exitstatus == 0
 
 
-def test_the_program_ends_with_its_client() -> None:
-    argv = [sys.executable, "-I", terminal.__file__, "sh", "-c", "echo $$; exec sleep 60"]
+@pytest.mark.parametrize("nohup", [[], ["nohup"]])
+def test_the_program_ends_with_its_client(nohup) -> None:
+    argv = [*nohup, sys.executable, "-I", terminal.__file__, "sh", "-c", "echo $$; exec sleep 60"]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as joined:
         assert joined.stdin and joined.stdout
         program = Process.of(int(joined.stdout.readline()))
         joined.stdin.close()
-    eventually(lambda: not program.alive, within=10)
+        eventually(lambda: not program.alive, within=10)
 
 
 def test_a_program_gets_a_terminal_of_the_same_size_and_its_status_counts() -> None:
