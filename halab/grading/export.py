@@ -8,6 +8,7 @@ import csv
 import html
 import io
 import re
+import warnings
 from typing import Any
 from xml.etree import ElementTree
 
@@ -128,7 +129,10 @@ def into_gradebook(report: Report, gradebook: Any, student: str) -> None:
             gradebook.update_or_create_grade_cell(
                 check.id, name, name, max_score=check.max_points, cell_type="code"
             )
-        gradebook.update_or_create_submission(name, student)
+        with warnings.catch_warnings():
+            # nbgrader queries before it adds the new submission to its session. That is harmless.
+            warnings.filterwarnings("ignore", r"Object of type <Submitted\w+> not in session")
+            gradebook.update_or_create_submission(name, student)
         _add_new_grades(gradebook, name, student)
         points = {check.id: check.points for check in chapter.checks}
         for grade in gradebook.find_submission_notebook(name, name, student).grades:

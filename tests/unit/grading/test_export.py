@@ -410,3 +410,14 @@ def test_a_held_back_check_that_is_run_later_is_added_to_the_submission(
         (1, False),
         (2, False),
     )
+
+
+@pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
+def test_a_real_gradebook_takes_a_second_student_without_a_warning(report, monkeypatch):
+    from nbgrader.api import Gradebook
+
+    monkeypatch.setenv("PATH", f"{sys.prefix}/bin", prepend=":")  # nbgrader calls alembic by name
+    with Gradebook("sqlite:///grades.db") as gradebook:
+        for student in ("ann", "bob"):
+            export.into_gradebook(report, gradebook, student)
+            assert gradebook.find_student(student).score == sum(c.points for c in report.chapters)
