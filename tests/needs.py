@@ -1,6 +1,7 @@
-"""What a test does when this machine lacks something: it is skipped, and in CI it fails."""
+"""What tests need of this machine, and what they do without it."""
 
 import os
+import subprocess
 from typing import NoReturn
 
 import pytest
@@ -9,7 +10,17 @@ from halab.cli import doctor
 from halab.core.settings import Settings
 
 
+def _can_mount() -> bool:
+    """Try it, because the user id does not tell: root in an ordinary container may not mount."""
+    command = ["unshare", "--mount", "mount", "-t", "tmpfs", "probe", "/tmp"]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+needs_mounts = pytest.mark.skipif(not _can_mount(), reason="needs the privilege to mount")
+
+
 def cannot_run(why: str) -> NoReturn:
+    """Skip a test that needs a lab or Docker. With `CI=true`, fail it."""
     if os.environ.get("CI", "").lower() not in ("", "0", "false"):
         pytest.fail(f"CI must run this test, but {why}", pytrace=False)
     pytest.skip(why)

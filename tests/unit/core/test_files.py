@@ -19,10 +19,9 @@ from halab.core.files import (
 )
 from halab.core.locks import held, lock, only_one
 from halab.core.settings import Settings, load
+from tests.needs import needs_mounts
 
-ROOT = pytest.mark.skipif(
-    os.geteuid() != 0, reason="needs root: a file is given to another user, or mounted"
-)
+ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: a file is given to another user")
 STRANGER = 12345
 
 
@@ -271,7 +270,7 @@ def test_only_regular_files_are_opened(tmp_path: Path) -> None:
 # -- removing --------------------------------------------------------------------------------------
 
 
-@ROOT
+@needs_mounts
 @pytest.mark.parametrize("name", ["plain", "with a blank"])
 def test_removing_a_folder_never_removes_files_behind_a_mount(name: str, tmp_path: Path) -> None:
     source, folder = tmp_path / "source", tmp_path / ".building-x"

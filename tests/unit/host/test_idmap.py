@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from halab.host.idmap import STUDENTS
+from tests.needs import needs_mounts
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount")
+pytestmark = needs_mounts
 
 #: Mounts a folder on itself, and writes a file there as root of the student's side.
 WRITE = f"""

@@ -15,8 +15,9 @@ from halab.core.paths import ROOT
 from halab.host import _ownership, student_mounts, student_side
 from halab.host.idmap import STUDENTS
 from halab.host.student_mounts import DEVICES
+from tests.needs import needs_mounts
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make the namespaces")
+pytestmark = needs_mounts
 
 #: Plays the supervisor, in mounts and a network of its own, until stdin ends.
 SUPERVISOR = """

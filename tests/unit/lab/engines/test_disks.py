@@ -12,8 +12,9 @@ from halab.core.command import quote, run_here
 from halab.core.errors import LabError
 from halab.lab.engines.lxc import Lxc
 from halab.lab.engines.vm import Vm, archive
+from tests.needs import needs_mounts
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: mounts and owners")
+pytestmark = needs_mounts
 NAME = "01-environment-0123456789ab"
 #: The /dev of a container that got no loop device.
 BARE_DEV = "mount -t tmpfs bare /dev && mknod -m 666 /dev/null c 1 3"

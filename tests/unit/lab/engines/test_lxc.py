@@ -1,4 +1,3 @@
-import os
 import subprocess
 import time
 from pathlib import Path
@@ -15,6 +14,7 @@ from halab.host import cgroups
 from halab.host.lab_host import Host
 from halab.lab.engines import selection
 from halab.lab.engines.lxc import OWN_FILE_SYSTEM, Lxc
+from tests.needs import needs_mounts
 
 
 class FakeHost:
@@ -57,7 +57,7 @@ class NamespaceHost(FakeHost):
         return Result("host", script, done.returncode, done.stdout, done.stderr)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: a folder is mounted")
+@needs_mounts
 @pytest.mark.parametrize("state", ["plain", "with a blank"])
 @pytest.mark.parametrize("stays", [False, True])
 def test_removing_a_disk_never_removes_files_behind_a_mount(
