@@ -214,8 +214,15 @@ def test_the_stub_fails_clearly_in_python_and_in_a_shell() -> None:
 
 @pytest.fixture(scope="module")
 def course(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A course in which nbgrader has generated every assignment."""
     folder = tmp_path_factory.mktemp("course") / "new"
     student_edition.write_course(folder)
+    argv = [sys.executable, "-m", "nbgrader", "generate_assignment", "*"]
+    env = os.environ | {
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    }  # it calls alembic by name
+    done = subprocess.run(argv, cwd=folder, env=env, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
     return folder
 
 
@@ -223,12 +230,6 @@ def test_nbgrader_releases_what_we_give_to_students(
     path: Path, course: Path, edition: Path
 ) -> None:
     """`generate_assignment` accepts the metadata, and releases the same sources as we do."""
-    argv = [sys.executable, "-m", "nbgrader", "generate_assignment", path.stem]
-    env = os.environ | {
-        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    }  # it calls alembic by name
-    done = subprocess.run(argv, cwd=course, env=env, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
     released = cells(course / "release" / path.stem / path.name)
     assert [c.source for c in released] == [c.source for c in cells(edition / path.name)]
     locked = {c.id for c in released if c.metadata.get("editable") is False}

@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import nbformat
@@ -31,6 +32,7 @@ def sanitised(text: str) -> str:
     return text
 
 
+@cache
 def committed() -> list[str]:
     """Every text that is compared."""
     cells = [

@@ -19,7 +19,7 @@ def in_the_background(folder: Path, body: str, minutes: float = 1) -> str:
 def test_a_test_that_hangs_fails(tmp_path: Path) -> None:
     """The child reads a pipe that stays open until pytest ends."""
     body = "with subprocess.Popen('cat', stdin=os.pipe()[0]) as child: child.wait()"
-    output = in_the_background(tmp_path, body, minutes=0.05)
+    output = in_the_background(tmp_path, body, minutes=0.02)
     assert "Timeout" in output and "1 failed" in output
 
 

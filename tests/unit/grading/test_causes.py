@@ -8,6 +8,7 @@ import pytest
 from halab.grading import runner
 from halab.grading.report import Check, Report
 
+pytestmark = pytest.mark.usefixtures("forked_checker")
 Write = Callable[..., Path]
 CHAPTERS = ["02-corosync", "03-pacemaker", "04-virtual-ip"]
 

@@ -8,6 +8,7 @@ import pytest
 from halab.grading import runner
 from halab.grading.report import Check, Report
 
+pytestmark = pytest.mark.usefixtures("forked_checker")
 #: Two checks that ask, and one that counts how often it runs.
 CHECKS = """
 from pathlib import Path

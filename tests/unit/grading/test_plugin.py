@@ -1,4 +1,4 @@
-"""The plugin's verdicts on a small folder of checks, run in a process as `halab check` does."""
+"""The plugin's verdicts on a small folder of checks, run in a process of their own."""
 
 import json
 import shutil
@@ -12,6 +12,7 @@ from halab.core.settings import Settings
 from halab.grading import runner
 from halab.grading.report import Check, Report
 
+pytestmark = pytest.mark.usefixtures("forked_checker")
 Write = Callable[..., Path]
 
 FIVE = '''

@@ -24,7 +24,9 @@ from halab.course.checking import FellShort
 from halab.grading import runner
 from halab.grading.report import Check, Report
 from halab.lab.lab import current
+from tests.needs import needs_mounts
 
+forked = pytest.mark.usefixtures("forked_checker")
 Write = Callable[..., Path]
 
 
@@ -37,6 +39,7 @@ def test_the_report_is_about_the_lab_that_runs(write: Write, path: Path, about: 
     assert runner.run(["02-corosync"], path).lab.instance == about["instance"]
 
 
+@forked
 def test_a_second_chapter_is_added_to_the_report(write: Write, path: Path) -> None:
     write("def test_it(): pass\n")
     write("def test_it(): assert False\n", "test_03_pacemaker")
@@ -48,6 +51,7 @@ def test_a_second_chapter_is_added_to_the_report(write: Write, path: Path) -> No
     ]
 
 
+@forked
 def test_grading_again_replaces_the_chapters_verdicts(write: Write, path: Path) -> None:
     write("def test_old(): pass\ndef test_it(): assert False\n")
     runner.run(["02-corosync"], path)
@@ -56,6 +60,7 @@ def test_grading_again_replaces_the_chapters_verdicts(write: Write, path: Path) 
     assert {n: c.verdict for n, c in verdicts(report).items()} == {"it": "passed"}
 
 
+@forked
 def test_verdicts_about_another_instance_of_the_lab_are_dropped(
     write: Write, path: Path, about: dict
 ) -> None:
@@ -76,6 +81,7 @@ def test_checks_without_a_lab_are_the_labs_failure(write: Write, path: Path) -> 
     assert not path.exists()
 
 
+@forked
 def test_a_module_with_a_syntax_error_is_the_checkers_failure(write: Write, path: Path) -> None:
     write("def test_it(:\n")
     with pytest.raises(LabError, match="the checks did not run to the end"):
@@ -143,6 +149,7 @@ def test_chapters_are_named_by_their_files_in_order(write: Write) -> None:
     assert runner.chapters() == ["01-environment", "03-pacemaker"]
 
 
+@forked
 def test_a_chapters_last_cell_shows_the_table_when_all_passed(
     write: Write, path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -155,6 +162,7 @@ def test_a_chapters_last_cell_shows_the_table_when_all_passed(
 @pytest.mark.parametrize(
     ("raised", "error"), [("AssertionError()", FellShort), ("OSError()", LabError)]
 )
+@forked
 def test_a_chapters_last_cell_raises_after_a_failure(
     write: Write, path: Path, monkeypatch: pytest.MonkeyPatch, raised: str, error: type[Exception]
 ) -> None:
@@ -207,6 +215,7 @@ def test_held_back_checks_belong_to_the_chapter_of_their_number(
     ]
 
 
+@forked
 def test_a_held_back_check_may_have_the_name_of_a_public_one(more: Path, path: Path) -> None:
     (more / "test_02_corosync.py").write_text(
         "def test_members(): assert False\ndef test_quorum(): pass\n"
@@ -220,6 +229,7 @@ def test_a_held_back_check_may_have_the_name_of_a_public_one(more: Path, path: P
     }
 
 
+@forked
 def test_held_back_checks_of_other_chapters_are_not_run(more: Path, path: Path) -> None:
     for name in ("test_02_extra.py", "test_03_extra.py", "helper.py"):
         (more / name).write_text("def test_extra(): pass\n")
@@ -251,6 +261,7 @@ def test_lab(): raise HostDown("x")
 """
 
 
+@forked
 def test_held_back_checks_that_raise_change_no_public_verdict(more: Path, path: Path) -> None:
     alone = [
         (c.id, c.verdict, c.points, c.message)
@@ -262,6 +273,7 @@ def test_held_back_checks_that_raise_change_no_public_verdict(more: Path, path: 
     assert [(c.verdict, c.points) for c in checks if c.held_back] == [("error", 0)] * 5
 
 
+@forked
 def test_a_held_back_module_with_a_syntax_error_leaves_no_pass(more: Path, path: Path) -> None:
     (more / "test_02_extra.py").write_text("def test_extra(:\n")
     with pytest.raises(LabError, match="the checks did not run to the end"):
@@ -269,6 +281,7 @@ def test_a_held_back_module_with_a_syntax_error_leaves_no_pass(more: Path, path:
     assert {c.verdict for c in verdicts(Report.load(path)).values()} <= {"error"}
 
 
+@forked
 def test_a_score_says_how_many_held_back_checks_were_not_run(
     more: Path, path: Path, write: Write
 ) -> None:
@@ -312,6 +325,7 @@ def test_a_folder_may_have_a_space_in_its_name(
 @pytest.mark.parametrize(
     "text", ["02-corosync = ", "02-corosync = 'two'", "02-corosync = -1", "02-corosinc = 1"]
 )
+@forked
 def test_a_wrong_number_of_held_back_checks_is_wrong_use(
     path: Path, write: Write, text: str
 ) -> None:
@@ -320,6 +334,7 @@ def test_a_wrong_number_of_held_back_checks_is_wrong_use(
         runner.run(["02-corosync"], path)
 
 
+@forked
 def test_two_held_back_checks_of_one_name_are_wrong_use(
     more: Path, path: Path, write: Write
 ) -> None:
@@ -501,6 +516,7 @@ def test_four(): pass
 """
 
 
+@forked
 def test_only_the_named_checks_and_their_needs_run(write: Write, path: Path) -> None:
     write(NEEDY)
     report = runner.run(["02-corosync"], path, only=["02-corosync/three"])
@@ -511,6 +527,7 @@ def test_only_the_named_checks_and_their_needs_run(write: Write, path: Path) -> 
     }
 
 
+@forked
 def test_an_unknown_check_is_an_error(write: Write, path: Path) -> None:
     write(NEEDY)
     with pytest.raises(LabError):
@@ -567,6 +584,7 @@ def test_checks_repair_the_cluster_and_hold_the_lock_when_the_grader_is_killed(
     eventually(lambda: not held_by_anybody(lock), within=20)
 
 
+@forked
 def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: Path) -> None:
     write("def test_it(): pass\n", "test_06_drills")
     lab = current()
@@ -587,14 +605,13 @@ def full(tmp_path: Path) -> Iterator[Path]:
     """A folder on a disk without space."""
     folder = tmp_path / "full"
     folder.mkdir()
-    command = ["mount", "-t", "tmpfs", "-o", "size=4k", "full", str(folder)]
-    if os.geteuid() or subprocess.run(command, check=False, capture_output=True).returncode:
-        pytest.skip("needs root, who may mount")
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4k", "full", str(folder)], check=True)
     (folder / "other").write_bytes(bytes(4096))
     yield folder
     subprocess.run(["umount", str(folder)], check=True)
 
 
+@needs_mounts
 def test_a_report_that_cannot_be_written_is_told_without_a_traceback(
     write: Write, full: Path
 ) -> None:
@@ -604,6 +621,7 @@ def test_a_report_that_cannot_be_written_is_told_without_a_traceback(
     assert "INTERNALERROR" not in str(raised.value)
 
 
+@needs_mounts
 def test_a_full_disk_of_the_lab_costs_no_verdict(
     write: Write, path: Path, full: Path, settings: Settings
 ) -> None:

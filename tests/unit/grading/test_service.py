@@ -54,6 +54,7 @@ def notebook(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[li
         thread.join()
 
 
+@pytest.mark.usefixtures("forked_checker")
 def test_verdicts_are_kept_among_the_labs_records(write: Write, settings: Settings) -> None:
     write("def test_it(): pass\n")
     write("def test_it(): assert False\n", "test_03_pacemaker")
@@ -68,6 +69,7 @@ def test_verdicts_are_kept_among_the_labs_records(write: Write, settings: Settin
     ]
 
 
+@pytest.mark.usefixtures("forked_checker")
 def test_the_verdicts_of_an_exercise_are_no_grade(write: Write, settings: Settings) -> None:
     write("def test_it(): pass\ndef test_other(): pass\n")
     answer = service.grade(["02-corosync", "--only=02-corosync/it"])
