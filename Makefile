@@ -25,7 +25,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean proof drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean proof drills soak pictures
 
 ##@ Take the course
 
@@ -67,26 +67,32 @@ wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, w
 ##@ Test the code
 
 # If the machine refuses a lab's packages, the tests that need a lab say so.
-test: ## the quick proof: lint, unit tests, and chapters 01 to 05 on a real lab (that needs root)
+test: ## the quick proof: lint, unit tests, and chapters 01 to 05 on a real lab, as root or with sudo (REQUIRE_LABS=1: fail if no lab can run)
 	@sh .ci/setup || test -x .venv/bin/ruff
-	-@sh halab/cli/install-packages.sh chromium
-	@$(MAKE) --no-print-directory --old-file=setup lint test-unit
-	$(PY) -m pytest --numprocesses 2 --dist loadfile -m quick tests/live tests/browser
+	@$(PY) -m tests.quick
 
-test-all: test test-live test-install ## `make test`, the other tests on containers, and the installation tests; not the slow ones
+test-all: test test-lengthy test-live test-install ## `make test`, `make test-lengthy`, the other tests on containers, and the installation tests; not the slow ones
 
 lint: setup ## style, types, and which package may import which
 	$(PY) -m ruff check . && $(PY) -m ruff format --check . && $(PY) -m mypy && $(dir $(PY))lint-imports
 
-test-unit: setup ## the tests that need no lab
-	$(PY) -m pytest --numprocesses 2 --dist worksteal tests/unit tests/notebooks
+# By default, pytest keeps thousands of folders, and a later run waits while it removes them.
+UNIT := --numprocesses 2 --dist worksteal -o tmp_path_retention_policy=failed tests/unit tests/notebooks
+test-unit: setup ## all tests that need no lab (OPTIONS: more options of pytest)
+	$(PY) -m pytest $(UNIT) $(OPTIONS)
+
+test-lengthy: ## what CI always adds to `make test`: the lengthy unit tests, nbval on chapter 01, and an exercise in a browser
+	@sh .ci/setup chromium
+	$(PY) -m pytest $(UNIT) -m lengthy
+	$(PY) -m tests.as_root $(PY) -m pytest --verbose --numprocesses 2 --dist loadfile -m quick \
+		--ignore tests/live/test_journey.py tests/live tests/browser
 
 SLOWEST := --durations=20 --durations-min=10 # pytest prints how long the slowest tests took
 LIVE := chromium node-configurable-http-proxy openvswitch-switch slirp4netns sudo
 # Debian 13 has Docker's client in a package of its own.
 DOCKER := sh .ci/setup docker.io && { command -v docker >/dev/null || sh .ci/setup docker-cli; }
 
-test-live: ## the tests on real labs that `make test` leaves out
+test-live: ## the tests on real labs that `make test` and `make test-lengthy` leave out
 	@sh .ci/setup $(LIVE)
 	$(PY) -m tests.parts --live
 

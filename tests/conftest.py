@@ -3,6 +3,7 @@
 Those marked `slow` run only with `-m slow` or `-m "slow or not slow"`.
 """
 
+import gc
 import signal
 from collections.abc import Generator
 from pathlib import Path
@@ -20,6 +21,8 @@ LONGEST = 180
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "slow: takes long; deselected unless asked for with -m")
     config.addinivalue_line("markers", "quick: needs a lab or Docker, and CI runs it every time")
+    config.addinivalue_line("markers", "lengthy: needs no lab, but `make test` leaves it out")
+    gc.set_threshold(50_000)  # by default, Python searches all modules and tests for garbage often
     # A script's `&` makes a command ignore SIGINT and SIGQUIT, and its children inherit that.
     if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)

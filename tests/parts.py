@@ -45,7 +45,7 @@ def parts() -> dict[str, list[str]]:
 
 
 def run(names: list[str]) -> int:
-    """Run these modules, without the tests of `make test`. Returns pytest's worst exit status."""
+    """Run these modules, without the tests marked `quick`. Returns pytest's worst exit status."""
     pytest = [sys.executable, "-m", "pytest", "-m", "not quick", "--durations=20"]
     side_by_side = ["--numprocesses=2", "--dist=loadfile", "--no-loadscope-reorder"]
     status = 0

@@ -39,4 +39,6 @@ jobs:
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v5
-      - run: make test test-live
+      - run: make test test-lengthy test-live
+        env:
+          REQUIRE_LABS: 1

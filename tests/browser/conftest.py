@@ -61,7 +61,7 @@ def url(live: Live, folder: Path) -> Iterator[str]:
 @pytest.fixture(scope="session")
 def browser() -> Iterator[Browser]:
     if not shutil.which("chromium"):
-        cannot_run("chromium is not installed; `make test` installs it")
+        cannot_run("chromium is not installed; `make test-lengthy` installs it")
     with chromium() as browser:
         yield browser
 

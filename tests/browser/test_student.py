@@ -10,19 +10,17 @@ from playwright.sync_api import Browser, expect
 from halab.course import chapters, exercises
 from tests.browser.conftest import started
 from tests.browser.desk import Desk
-from tests.live.livelab import Live
+from tests.live.livelab import Live, owners_folder
 
 FULL = re.compile(r"\b(\d+) of \1 points")
 
 
 @pytest.fixture(scope="module")
-def opened(
-    browser: Browser, live: Live, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Desk]:
+def opened(browser: Browser, live: Live) -> Iterator[Desk]:
     """A second JupyterLab on the same lab, with blank exercises. Chapter 03 is done."""
     if not live.halab("check", "03").ok:
         assert live.halab("reset", "04-virtual-ip", timeout=300).ok
-    with started(live, tmp_path_factory.mktemp("student") / "work") as url:
+    with owners_folder() as folder, started(live, folder / "work") as url:
         yield Desk.open(browser, url)
 
 

@@ -7,6 +7,7 @@ import pickle
 import select
 import subprocess
 import sys
+import tempfile
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -19,6 +20,7 @@ from typing import Any
 import psutil
 import pytest
 
+from halab.cli.lab_host_entry import as_owner
 from halab.core.command import Result
 from halab.core.settings import PREFIX, Settings
 from halab.course import chapters
@@ -197,6 +199,15 @@ def _enter(lab: Lab) -> None:
         if setns(space, 0):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     os.environ[INSIDE] = os.environ[f"{PREFIX}NAME"] = lab.settings.name
+
+
+@contextmanager
+def owners_folder() -> Iterator[Path]:
+    """Give a temporary folder of the labs' owner. Under sudo, that user cannot enter pytest's."""
+    with as_owner():
+        folder = tempfile.TemporaryDirectory()
+    with folder as name:
+        yield Path(name)
 
 
 @contextmanager

@@ -16,6 +16,7 @@ import nbformat
 import pexpect
 import pytest
 
+from halab.cli.lab_host_entry import as_owner
 from halab.cluster import corosync, pacemaker, scheduler
 from halab.core.command import Result
 from halab.core.timeouts import eventually
@@ -26,7 +27,7 @@ from halab.grading import runner
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from tests.live import hand_ins
-from tests.live.livelab import Live, finish, labs
+from tests.live.livelab import Live, finish, labs, owners_folder
 from tests.mutants import at_stage, everywhere, stop_in_turn
 from tests.sampling import sample
 
@@ -43,10 +44,11 @@ def newest(live: Live) -> Path:
 
 
 @pytest.fixture(scope="module")
-def ran(tmp_path_factory) -> Iterator[tuple[Live, Result, Path]]:
+def ran() -> Iterator[tuple[Live, Result, Path]]:
     """A lab after chapters 01 to 05 of the student edition, the run's result, and its folder."""
-    work = hand_ins.filled_in(tmp_path_factory.mktemp("work"))
-    with labs() as make:
+    with owners_folder() as folder, labs() as make:
+        with as_owner():
+            work = hand_ins.filled_in(folder)
         live = make()
         result = live.halab("run", "--notebooks", str(work), "--to", CHAPTERS[-1], timeout=1200)
         yield live, result, newest(live)
@@ -79,6 +81,12 @@ def test_the_whole_student_edition_gets_every_point(new_lab, tmp_path):
     required = {name for name, one in exercises.known().items() if one.chapter in pick(None, None)}
     assert green_cells(newest(live)) == required
     assert sum(check["points"] for check in all_checks(newest(live) / "report.json")) == 180
+
+
+@pytest.fixture
+def tmp_path() -> Iterator[Path]:
+    with owners_folder() as folder:
+        yield folder
 
 
 @pytest.fixture

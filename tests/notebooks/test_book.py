@@ -154,6 +154,7 @@ def test_no_chapter_shows_the_markers_of_a_solution(pages: dict[str, Page]) -> N
     assert shown == ["docs/chapters.html"]  # it tells teachers how to write an exercise
 
 
+@pytest.mark.lengthy
 def test_each_answer_is_folded_with_its_output_and_its_tabs(site):
     with chromium() as browser:
         page = browser.new_page()
@@ -186,6 +187,7 @@ def test_each_answer_is_folded_with_its_output_and_its_tabs(site):
         ("10-operations", "not_defined pingd or pingd lt 1"),
     ],
 )
+@pytest.mark.lengthy
 def test_a_later_listing_does_not_show_an_answer(site, name, answer):
     with chromium() as browser:
         page = browser.new_page()
@@ -221,6 +223,7 @@ def test_the_solutions_of_the_exam_and_of_the_drawn_incidents_are_left_out(site,
     assert [name for name in drawn + causes if is_explained(name)] == []
 
 
+@pytest.mark.lengthy
 def test_the_sheet_fills_both_sides_of_one_sheet_of_paper(site):
     with chromium() as browser:
         page = browser.new_page()
@@ -284,6 +287,7 @@ def test_a_run_that_is_not_there_is_refused(tmp_path: Path) -> None:
         book.build(tmp_path / "book", tmp_path)
 
 
+@pytest.mark.lengthy
 def test_a_warning_is_an_error(tmp_path: Path) -> None:
     root = tmp_path / "repository"
     for folder in ("docs", "notebooks", "tests/mutants", "tests/vm"):
@@ -321,6 +325,7 @@ def test_the_lexer_keeps_all_text() -> None:
         )
 
 
+@pytest.mark.lengthy
 def test_axe_finds_nothing_wrong_in_a_chapter(site: Path) -> None:
     with chromium() as browser:
         for scheme in ("light", "dark"):

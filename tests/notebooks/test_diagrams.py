@@ -65,6 +65,7 @@ def test_a_diagram_has_words_and_fits_every_edition(name):
     assert not re.search(r"pacemaker0|192\.168", drawn + DIAGRAMS[name]().words)
 
 
+@pytest.mark.lengthy
 def test_no_text_is_cut_off_or_covers_another():
     wrong = []
     with chromium() as browser:

@@ -155,6 +155,7 @@ def test_a_students_notebooks_never_get_our_solutions(engine, tmp_path):
     assert _clusters.is_empty(current())
 
 
+@pytest.mark.lengthy
 def test_twenty_runs_do_not_push_a_students_cluster_out(engine):
     for _ in range(20):
         ok("run", "--to", "13")
