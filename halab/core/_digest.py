@@ -1,6 +1,6 @@
 """A digest of the files that decide what chapters do. Kept disks and grades carry one.
 
-Whole folders count, because no list could name each file that a helper imports or reads. Neither
+For a grade, whole folders count. For kept disks, only what can leave a trace on a node. Neither
 the place of a file nor its time counts, so a checkout and a wheel agree, on any machine.
 """
 
@@ -12,14 +12,22 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from halab.core import _course
+from halab.core import _course, _imports
 from halab.core.paths import CHECKS, NOTEBOOKS, PACKAGE
 
 #: At the top of a folder: prose, what runs and students write, and where a wheel differs.
 LEFT_OUT = re.compile(r".*\.md|runs|work|_data|ruff\.toml")
 TESTS = "test_*.py"
+#: The parts of halab that only judge or show a cluster, by their names from `_named`. For kept
+#: disks they count only if a chapter's code imports them.
+BYSTANDERS = re.compile(r"0/(classes/|cli/class_|grading/|desk/|templates/.*\.(html|md|js|svg))")
+#: It runs the cells, so it counts with all that it imports.
+EXTENSION = PACKAGE / "desk" / "_extension.py"
+#: A cell gets the code of a chapter in this way.
+TOOLS = re.compile(r"""tools\(\s*["']?(\d+)""")
 #: The metadata that says how a code cell runs, and what it is worth.
 METADATA = ("tags", "halab", "nbgrader")
+NO_NOTEBOOK = (ValueError, LookupError, TypeError, AttributeError)
 
 
 def of_course(*, checks: bool = True) -> str:
@@ -29,18 +37,45 @@ def of_course(*, checks: bool = True) -> str:
 
 
 def of_chapters(notebooks: list[Path]) -> str:
-    """The same without the notebooks, records and checks of all other chapters.
+    """The same for what these chapters leave on the nodes' disks. Raises UsageError.
 
-    A teacher's folder counts only if one of these chapters is in it. Raises UsageError.
+    No check counts, and of our helpers only those that the chapters use. A teacher's chapter may
+    load a file in any way, so with it all helpers count, ours and those in the teacher's folder.
     """
     parents = [path.parent for path in notebooks]
-    named = _named([folder for folder in _course.own_folders() if folder in parents])
+    own = [folder for folder in _course.own_folders() if folder in parents]
+    named = _named(own)
+    for path in _no_part_of(notebooks, named):
+        named.pop(path, None)
+    helpers = {path for path, name in named.items() if path.suffix == ".py" and name[:2] != "0/"}
+    optional = helpers | {path for path, name in named.items() if BYSTANDERS.match(name)}
+    used = {EXTENSION, *_called_by(notebooks, optional), *(helpers if own else ())}
+    for path in optional - _imports.closure(used, optional):
+        del named[path]
+    return _of(named | {path: path.name for path in notebooks})
+
+
+def _no_part_of(notebooks: list[Path], present: Collection[Path]) -> list[Path]:
+    """All checks, and the notebooks, records and data of the other chapters."""
+    found = [path for path in present if path.match(TESTS)]
+    found += [CHECKS / "held-back.toml", NOTEBOOKS / "measured.json"]
     for record in _course.records().values():
         if record.notebook not in notebooks:
-            tests = record.code.with_name(f"test_{record.name.replace('-', '_')}.py")
-            for path in (record.notebook, record.notebook.with_suffix(".toml"), tests):
-                named.pop(path, None)
-    return _of(named | {path: path.name for path in notebooks})
+            found += [record.notebook, record.notebook.with_suffix(".toml")]
+            if record.folder == NOTEBOOKS:
+                found += files(NOTEBOOKS / record.name[3:])  # such as `exam/` of `09-exam`
+    return found
+
+
+def _called_by(notebooks: list[Path], among: set[Path]) -> set[Path]:
+    """The code of these chapters, and what else their cells ask for."""
+    cells = "\n".join(source for path in notebooks for source in _sources(path))
+    numbers = {number.zfill(2) for number in TOOLS.findall(cells)}
+    found = _imports.named_in(cells, NOTEBOOKS, among)
+    for record in _course.records().values():
+        if record.notebook in notebooks or record.name[:2] in numbers:
+            found.add(record.code)
+    return found
 
 
 def files(folder: Path) -> Iterator[Path]:
@@ -84,14 +119,27 @@ def _entries(folder: Path) -> Iterator[Path]:
                 yield folder / name
 
 
+def _sources(notebook: Path) -> list[str]:
+    """The text of each code cell; none if the notebook cannot be read."""
+    with suppress(OSError, *NO_NOTEBOOK):
+        return [cell[0] for cell in _code_cells(notebook)]
+    return []
+
+
+def _code_cells(notebook: Path) -> list[list]:
+    """The text and the `METADATA` of each code cell."""
+    code = []
+    for cell in json.loads(notebook.read_bytes())["cells"]:
+        if cell["cell_type"] == "code":
+            code.append(["".join(cell["source"]), *map(cell["metadata"].get, METADATA)])
+    return code
+
+
 def _of_file(path: Path) -> str:
     """Of a notebook only the code cells count. Raises OSError."""
     if path.suffix == ".ipynb":
-        with suppress(ValueError, LookupError, TypeError, AttributeError):
-            code = []
-            for cell in json.loads(path.read_bytes())["cells"]:
-                if cell["cell_type"] == "code":
-                    code.append(["".join(cell["source"]), *map(cell["metadata"].get, METADATA)])
+        with suppress(*NO_NOTEBOOK):
+            code = _code_cells(path)
             return hashlib.sha256(json.dumps(code, sort_keys=True).encode()).hexdigest()
     digest = hashlib.sha256()  # `hashlib.file_digest` takes three times as long for small files
     with path.open("rb", buffering=0) as file:

@@ -6,10 +6,13 @@ import shutil
 import subprocess
 import sys
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
+from halab.core import _digest
 from halab.core.paths import CHECKS, NOTEBOOKS, PACKAGE
+from halab.course import chapters
 
 #: Answers each line with the digests. It runs in the copy, and so has that copy's paths.
 PROGRAM = """
@@ -62,7 +65,9 @@ def changed_by(top, digests):
     """Edit or make a file for a moment, and return which digests differ."""
 
     def changed(name, edit):
-        path, before = top / name, digests()
+        # A helper is known by its name alone, in whichever folder of checks/ it lies.
+        path = top / name if "/" in name else next((top / "checks").rglob(name))
+        before = digests()
         old = path.read_text() if path.exists() else None
         path.parent.mkdir(exist_ok=True)
         path.write_text(edit(old or ""))
@@ -78,18 +83,31 @@ def changed_by(top, digests):
     ("name", "changed"),
     [
         ("halab/lab/disk_files.py", ALL),
-        ("halab/grading/plugin.py", ALL),
+        ("halab/desk/magics.py", ALL),
+        ("halab/desk/_node_cells.py", ALL),
+        ("halab/grading/expect.py", ALL),
+        ("halab/grading/plugin.py", "50 grade"),  # one of our helpers imports it
+        ("halab/grading/export.py", "grade"),
+        ("halab/classes/results.py", "grade"),
+        ("halab/cli/class_commands.py", "grade"),
+        ("halab/desk/hub_server.py", "grade"),
+        ("halab/templates/class.html.j2", "grade"),
         ("halab/cluster/trial_start.sh", ALL),
         ("halab/templates/hosts.j2", ALL),
-        ("checks/ch07_fencing/fencing_setup.py", ALL),
-        ("checks/held-back.toml", ALL),
-        ("checks/ch02_corosync/test_02_corosync.py", "02 08 50 grade"),
-        ("checks/ch12_database/test_12_database.py", "grade"),
+        ("chapter_01.py", ALL),
+        ("trouble.py", "02 08 50 grade"),
+        ("fencing_setup.py", "08 50 grade"),
+        ("shop.py", "50 grade"),
+        ("checks/held-back.toml", "grade"),
+        ("test_02_corosync.py", "grade"),
+        ("test_12_database.py", "grade"),
         ("notebooks/01-environment.toml", ALL),
         ("notebooks/07-fencing.toml", "08 grade"),
-        ("notebooks/exam/nodes.sh", ALL),
-        ("notebooks/incidents/odesa.toml", ALL),
-        ("notebooks/incidents/common.sh", ALL),
+        ("notebooks/exam/nodes.sh", "09 grade"),
+        ("notebooks/incidents/odesa.toml", "08 grade"),
+        ("notebooks/incidents/common.sh", "08 grade"),
+        ("notebooks/page.html", ALL),
+        ("own/test_50_motd.py", "grade"),
         ("own/50-motd.toml", "50 grade"),
         ("own/helper.py", "50 grade"),
         ("own/data/page.md", "50 grade"),
@@ -98,6 +116,51 @@ def changed_by(top, digests):
 )
 def test_a_file_counts_for_all_that_can_use_it(changed_by, name, changed):
     assert changed_by(name, lambda text: f"{text}\n# corrected\n") == changed
+
+
+@pytest.mark.parametrize(
+    ("line", "helper"),
+    [
+        ('halab.tools("15-storage")', "shop.py"),
+        ("from halab.grading import export", "halab/grading/export.py"),
+        ('lab[1].put((CHECKS / "at_boot.py").read_text(), "/root/x")', "at_boot.py"),
+    ],
+)
+def test_a_file_counts_once_a_cell_uses_it(top, changed_by, line, helper):
+    path = top / "notebooks/02-corosync.ipynb"
+    text = path.read_text()
+    assert "02" not in changed_by(helper, lambda text: f"{text}\n# corrected\n")
+    notebook = json.loads(text)
+    notebook["cells"].append({"cell_type": "code", "metadata": {}, "source": line})
+    path.write_text(json.dumps(notebook))
+    try:
+        assert "02" in changed_by(helper, lambda text: f"{text}\n# corrected\n")
+    finally:
+        path.write_text(text)
+
+
+def test_every_helper_that_python_loads_for_a_chapter_counts(monkeypatch):
+    """The digest only reads the code, so compare it with what the imports really do."""
+    program = """
+import json, os, sys
+from halab.core import _course
+import halab.desk.magics
+for record in _course.records().values():
+    if not os.fork():
+        _course.code(record.code)
+        files = [getattr(module, "__file__", None) for module in list(sys.modules.values())]
+        print(json.dumps([record.name, files]), flush=True)
+        os._exit(0)
+    os.wait()
+"""
+    monkeypatch.setattr(_digest, "_of", set)
+    lines = subprocess.check_output([sys.executable, "-c", program], text=True).splitlines()
+    assert len(lines) == len(chapters.names())
+    for name, files in map(json.loads, lines):
+        loaded = {Path(file) for file in files if file and not file.endswith("__init__.py")}
+        ours = {path for path in loaded if {PACKAGE, CHECKS} & set(path.parents)}
+        assert chapters._records()[name].code in ours
+        assert not ours - _digest.of_chapters(chapters.up_to(name)), name
 
 
 @pytest.mark.parametrize(
