@@ -24,11 +24,19 @@ from nbclient.exceptions import CellTimeoutError, DeadKernelError
 from papermill.exceptions import PapermillExecutionError
 
 from halab.core import _course, errors
-from halab.core.errors import LabError, StudentError
+from halab.core.errors import HalabError, LabError, StudentError
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
-from halab.course import _clusters, chapters, checkpoints, papermill_engine, student_edition
+from halab.course import (
+    _clusters,
+    _health,
+    _lessons,
+    chapters,
+    checkpoints,
+    papermill_engine,
+    student_edition,
+)
 from halab.grading.report import Report, lab_facts
 from halab.host import student_side
 
@@ -41,6 +49,8 @@ if TYPE_CHECKING:
 CELL_DEADLINE = 300
 #: The same for a cell on nodes. It ends itself much earlier, unless an installation goes on.
 _ON_NODES = 1800
+#: What a kernel imports while it waits for its chapter. A reset draws no figures.
+_FOR_A_RUN, _FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
 #: What a run says about a chapter, by its exit code.
 VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
 #: Errors of a cell that are the lab's although no class of `halab.core.errors` has that name: a
@@ -67,6 +77,8 @@ class Run:
         self.path = self.folder / "report.json"
         #: Keep the disks after each chapter? Only a run that began with an empty lab may do so.
         self.keeps_disks = names[:1] == chapters.names()[:1]
+        #: Run only the cells that build lasting state, as a reset does (`halab.course._lessons`)?
+        self.skips_lessons = False
         #: Called before each cell, with the chapter, the cells that are done, and all its cells.
         self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
         #: Called before a chapter that does not build on the one which ran before it.
@@ -94,7 +106,8 @@ class Run:
         self._forget_earlier_results()
         os.environ["HALAB_REPORT"] = str(self.path)
         with _clusters.one_command(), ExitStack() as stack:
-            kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks)
+            imports = _FOR_A_RESET if self.skips_lessons else _FOR_A_RUN
+            kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
             for k, name in enumerate(self.names):
                 if k and not chapters._goes_on(name, self.names[k - 1]):
                     self.on_branch(name)
@@ -123,9 +136,10 @@ class Run:
     ) -> int:
         """Execute one chapter and return its exit code."""
         settings = self.lab.settings
+        shortened = self._without_lessons(name) if self.skips_lessons else None
         try:
             papermill.execute_notebook(
-                self._notebook(name),
+                shortened or self._notebook(name),
                 _plain(self.folder / f"{name}.ipynb"),
                 km=kernel,
                 kernel_name="python3",
@@ -150,20 +164,40 @@ class Run:
             why = f"{type(error).__name__}: {str(error).splitlines()[0]}"
             return self._ended_early(name, "LabError", why)
         graded = self.report.chapter(name)
-        if not graded.checks:
+        if graded.checks:
+            return graded.exit_code
+        if not shortened:
             return self._ended_early(name, "StudentError", "the chapter ended without being graded")
-        return graded.exit_code
+        try:
+            _health.until_healthy(self.lab, name)
+        except HalabError as error:
+            return self._ended_early(name, "LabError", error.one_line)
+        finally:
+            self.lab.close()  # the next chapter may restart a node
+        return 0
+
+    def _without_lessons(self, name: str) -> NotebookNode | None:
+        """The cells of a chapter that a reset runs. None if the chapter marks no lesson."""
+        notebook = self._complete(name)
+        if not any(map(_lessons.is_lesson, notebook.cells)):
+            return None
+        notebook.cells = _lessons.building_cells(notebook)
+        return notebook
 
     def _notebook(self, name: str) -> str | NotebookNode:
         """The notebook of a chapter that this run executes, or its path."""
         if self.notebooks:
             return _plain(self.notebooks / f"{name}.ipynb")
         settings = self.lab.settings
-        solutions = _solutions(name, settings)
-        if solutions or settings.node_name != Settings.model_fields["node_name"].default:
-            notebook = student_edition.read(name, settings.node_name)
-            return student_edition._with_solutions(notebook, solutions)
+        renamed = settings.node_name != Settings.model_fields["node_name"].default
+        if renamed or _solutions(name, settings):
+            return self._complete(name)
         return _plain(chapters.path(name))
+
+    def _complete(self, name: str) -> NotebookNode:
+        """The course's own chapter, with the names and the solutions for this lab."""
+        notebook = student_edition.read(name, self.lab.settings.node_name)
+        return student_edition._with_solutions(notebook, _solutions(name, self.lab.settings))
 
     def _ended_early(self, name: str, kind: str, message: str) -> int:
         """Write into the run's folder why a chapter stopped, and return its exit code.
@@ -183,6 +217,8 @@ class Run:
         """One line about a chapter: verdict, points, and why it ended early if it did."""
         chapter = self.report.chapter(name)
         text = f"{VERDICTS[code]}, {chapter.points:g} of {chapter.max_points:g} points"
+        if self.skips_lessons and not chapter.checks:
+            text = VERDICTS[code] if code else "built"
         error = self.folder / f"{name}.error"
         if error.exists():
             text += f" ({error.read_text().splitlines()[0]})"
@@ -223,9 +259,11 @@ def _new_folder() -> Path:
 class Kernels:
     """The kernels of a run, one for each chapter, each started when it is first asked for."""
 
-    def __init__(self, stack: ExitStack, count: int, *, safe_path: bool = False) -> None:
+    def __init__(
+        self, stack: ExitStack, count: int, *, safe_path: bool = False, imports: str = _FOR_A_RUN
+    ) -> None:
         """`stack` ends, when it is closed, the kernels that still run then."""
-        self._safe_path = safe_path
+        self._start = partial(start_kernel, safe_path=safe_path, imports=imports)
         self._ends = [stack.enter_context(ExitStack()) for _ in range(count)]
         self._started: dict[int, AsyncKernelManager] = {}
 
@@ -234,7 +272,7 @@ class Kernels:
         if number >= len(self._ends):
             return None
         if number not in self._started:
-            self._started[number] = start_kernel(self._ends[number], safe_path=self._safe_path)
+            self._started[number] = self._start(self._ends[number])
         return self._started[number]
 
     def end(self, number: int) -> None:
@@ -242,7 +280,9 @@ class Kernels:
         self._ends[number].close()
 
 
-def start_kernel(stack: ExitStack, *, safe_path: bool = False) -> AsyncKernelManager:
+def start_kernel(
+    stack: ExitStack, *, safe_path: bool = False, imports: str = _FOR_A_RUN
+) -> AsyncKernelManager:
     """Start a kernel of this project that listens on no port; it ends when `stack` is closed.
 
     The kernels that are installed in the user's home are not considered (JUPYTER_PREFER_ENV_PATH).
@@ -257,7 +297,7 @@ def start_kernel(stack: ExitStack, *, safe_path: bool = False) -> AsyncKernelMan
     )
     # Of an installed package the notebooks' folder is no place to write to.
     folder = NOTEBOOKS if IN_CHECKOUT else Path.cwd()
-    options = ["--IPKernelApp.exec_lines=import halab.desk.figures"]
+    options = [f"--IPKernelApp.exec_lines=import {imports}"]
     env = dict(os.environ)
     if safe_path:  # Python and IPython each add the working directory
         env["PYTHONSAFEPATH"] = "1"

@@ -22,7 +22,7 @@ from halab.cluster import corosync, pacemaker, stonith
 from halab.core import _course, _digest, _steps
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
-from halab.course import _resume, chapters, prerequisites
+from halab.course import _health, _resume, chapters
 from halab.drills import until
 from halab.host.broker import Client
 from halab.lab.fence_device import FenceDevice
@@ -121,10 +121,9 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
         _renew(lab, _AUTHKEY)
         lab.each(lambda node: node.check_output(_IF_STARTED))
         getattr(code, "booted", _start_at_once)(lab)
-    lasting = records[-1:] if records[-1].rebuilds else records
     _steps.say(f"waiting until all is as at the end of {done[-1].stem}")
     eventually(
-        lambda: not any(prerequisites._result_of(one).missing(lab) for one in lasting),
+        lambda: not _health.missing_results(lab, done[-1].stem),
         within="election",
         retry=(HalabError,),
         what=f"the lab is at the end of {done[-1].stem} again",

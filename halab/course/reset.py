@@ -32,10 +32,11 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     The lab's cluster is kept for `halab restore`.
 
     The newest kept disks are restored, and the chapters after them are run again. Nodes of an
-    inventory lose their cluster instead, and all chapters from 02 on are run again. Each chapter
-    that runs is graded as always, and only the disks of a chapter that passed are kept.
+    inventory lose their cluster instead, and all chapters from 02 on are run again. A chapter
+    runs without the cells that it marks as lessons. Its disks are kept only if it passes its
+    checks or, where it skips those too, if the cluster is healthy and has settled.
 
-    Raises UsageError for an unknown chapter, LabError when a chapter on the way does not pass.
+    Raises UsageError for an unknown chapter, LabError when a chapter on the way fails.
     """
     (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
     with _clusters.one_command():
@@ -61,11 +62,11 @@ def _to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
         lab.up(line)  # instead of chapter 01, which switches the host's network off
         done = 1
     run = chain.Run(lab, before[done:], folder=folder)
-    run.keeps_disks = True
+    run.keeps_disks = run.skips_lessons = True
     run.on_cell = _note_cell
     if run.names and run.execute(line):
         raise LabError(
-            f"the lab did not reach the end of {before[-1]}: a chapter does not pass; see {folder}",
+            f"the lab did not reach the end of {before[-1]}: a chapter failed; see {folder}",
             fix=ANEW,
         )
     if run.names:

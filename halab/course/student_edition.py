@@ -17,7 +17,7 @@ from nbformat.v4 import new_code_cell
 from halab.core.errors import UsageError
 from halab.core.files import make_folder, write_text
 from halab.core.paths import NOTEBOOKS
-from halab.course import chapters, pcs
+from halab.course import _lessons, chapters, pcs
 from halab.course._merge import stamped
 from halab.course.callouts import add_boxes
 from halab.course.exercises import BEGIN, END, in_notebook
@@ -150,6 +150,7 @@ def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbforma
     The pcs commands of an exercise are complete only if the reader sees its solution (`solved`).
     """
     made = deepcopy(notebook)
+    _lessons.remove_tags(made)
     add_boxes(made)
     made = pcs.add_folds(made, solved)
     made.metadata["halab"] = {"version": SERIES}

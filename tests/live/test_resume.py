@@ -92,7 +92,7 @@ def test_a_reset_keeps_the_cluster_and_takes_disks_with_new_keys(cluster):
 def test_labs_from_the_cache_share_no_key(cluster, new_lab):
     other = new_lab()
     said = ok(other, "reset", "03")
-    assert "from kept disks" in said and "passed" not in said
+    assert "from kept disks" in said and "02-corosync:" not in said
     mine, theirs = (ok(lab, "ssh", "pacemaker01", KEYS).splitlines() for lab in (cluster, other))
     assert len(mine) == 2 and not set(mine) & set(theirs)
     ok(other, "ssh", "pacemaker03", "systemctl restart corosync")  # it joins with the new key

@@ -52,7 +52,7 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
     monkeypatch.setattr(
         chain,
         "start_kernel",
-        lambda end, safe_path: it.life.append("starts") or end.callback(it.life.append, "ends"),  # type: ignore[attr-defined]
+        lambda end, **_: it.life.append("starts") or end.callback(it.life.append, "ends"),  # type: ignore[attr-defined]
     )
     it.life = []  # type: ignore[attr-defined]
     return it

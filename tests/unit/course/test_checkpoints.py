@@ -82,7 +82,7 @@ def lacks_only_chapter_03(record, lab):
 
 @pytest.fixture(autouse=True)
 def reached(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(checkpoints.prerequisites, "_missing", lacks_only_chapter_03)
+    monkeypatch.setattr(checkpoints._health.prerequisites, "_missing", lacks_only_chapter_03)
     monkeypatch.setattr(checkpoints._resume, "until_settled", lambda lab: None)
     monkeypatch.setattr(checkpoints, "_in_cache", lambda lab: [])
     monkeypatch.setattr(checkpoints, "_renew", lambda lab, path: b"")

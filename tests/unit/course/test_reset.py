@@ -33,6 +33,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             self.lab, self.names = lab, names
 
         def execute(self, line: Any) -> int:
+            assert self.skips_lessons and self.keeps_disks
             self.lab.done.append(f"run {' '.join(self.names)}")
             return self.lab.ends
 
