@@ -81,6 +81,6 @@ def test_a_reset_takes_saved_disks_and_runs_no_chapter(cluster: Live) -> None:
     assert done.ok, done.stdout + done.stderr
     # The line says that saved disks were used. No chapter ran, so none has passed.
     assert "04-virtual-ip" in done.stdout and "disks" in done.stdout
-    assert "passed" not in done.stdout
+    assert "built" not in done.stdout
     assert cluster.halab("check", "04", timeout=TIME_LIMIT).ok
     assert cluster.halab("check", "05", timeout=TIME_LIMIT).status == 1
