@@ -9,7 +9,7 @@ from pathlib import Path
 from pydantic import BaseModel
 
 from halab.classes import _old_results
-from halab.classes._attempts import Attempt, counting
+from halab.classes._attempts import Attempt, counting, remark, with_attempt
 from halab.classes._entries import Entry
 from halab.classes._term import notes_merged
 from halab.core.files import caller
@@ -116,6 +116,15 @@ class ClassRecord(BaseModel):
                 now[name].notes.append(note)
         self.entries, self.replaced = list(now.values()), sorted(replaced - handed_in)
         return renamed
+
+    def refusal(self, student: str, chapter: str, new: Attempt, *, graded: bool) -> str:
+        """For programs of 0.4: record an attempt, and say why it does not count."""
+        own = self.attempts.setdefault(student, {})
+        if graded and not own.get(chapter):
+            own[chapter] = [Attempt()]
+        own[chapter] = with_attempt(own.get(chapter, []), Attempt(**new.model_dump()))
+        best = counting(own[chapter])
+        return "" if best and best.work == new.work else remark(own[chapter], new)
 
     def _inherit(self, heir: str, name: str) -> None:
         """Give a corrected id the attempts of the wrong one. Its own count as seen later."""

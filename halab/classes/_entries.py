@@ -92,6 +92,7 @@ class Planned:
 
     `worksheet`: the number of an upload to Moodle -> its time, if the roster tells it.
     `confirmed`: the roster has this student, and the upload came under the student's own name.
+    `to_grade`: in a preview, the chapters that would get a lab.
     """
 
     entry: Entry
@@ -99,6 +100,7 @@ class Planned:
     found: list[Found] = field(default_factory=list)
     worksheet: dict[str, str] = field(default_factory=dict)
     confirmed: bool = False
+    to_grade: list[str] = field(default_factory=list)
 
 
 def plan(

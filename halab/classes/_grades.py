@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halab.classes import _sheet, _term
-from halab.classes._attempts import Attempt
+from halab.classes._attempts import Attempt, counting
 from halab.classes._entries import Entry
 from halab.classes._text import plain
 from halab.classes.job import Outcome
@@ -128,15 +128,17 @@ class Grade:
         return "; ".join(map(str, self.overrides))
 
 
-def held(outcome: Outcome, counts: dict[str, Attempt], worth: dict[str, float]) -> dict[str, str]:
+def held(
+    outcome: Outcome, attempts: dict[str, list[Attempt]], worth: dict[str, float]
+) -> dict[str, str]:
     """The chapters whose points would be wrong in a total, although no lab failed."""
     found = {}
     for one in outcome.chapters:
         if one.max_points < worth.get(one.name, 0):
             found[one.name] = "graded with fewer checks than a classmate; use --regrade"
-    for name, attempt in counts.items():
-        part = outcome.parts.get(name)
-        if not (part and part.work == attempt.work):
+    for name, known in attempts.items():
+        attempt, part = counting(known), outcome.parts.get(name)
+        if attempt and not (part and part.work == attempt.work):
             found[name] = "handed in, but not graded yet"
     return found
 

@@ -23,7 +23,7 @@ from halab.classes._attempts import remark
 from halab.classes._class_record import MOVED, ClassRecord
 from halab.classes._entries import Planned
 from halab.classes._grades import Grade
-from halab.classes._request import Progress, Request, Row, Terminal
+from halab.classes._request import Progress, Request, Terminal
 from halab.classes.job import Job, Outcome
 from halab.classes.results import Results
 from halab.core.errors import LabError, StudentError, UsageError
@@ -118,7 +118,7 @@ class Grading:
         for id in sorted({*self.known, *(entry.student for entry in self.record.entries)}):
             counts, outcome = self.record.counts(id), self.known.get(id)
             names = _jobs.to_grade(counts, outcome, self.due, named.get(id, ())) if named else []
-            names += _jobs.outdated(outcome, present, self.due) if outcome and present else []
+            names += _term.outdated(outcome, present, self.due) if outcome and present else []
             found[id] = sorted(counts.keys() & names)
         return found
 
@@ -132,7 +132,7 @@ class Grading:
                 found += [f"{new.place} {why}"] if why else []
         return found
 
-    def preview(self) -> list[Row]:
+    def preview(self) -> list[Planned]:
         """What the same command would grade."""
         for name, heir in self._record_downloads():
             own = self.known.get(heir)
@@ -146,7 +146,7 @@ class Grading:
                 entry.notes += self._remarks(one, to_grade[id])
             if one or to_grade[id]:
                 entry.problems = Grade(Outcome(student=id, digest=""), entry).problems
-                rows.append(Row(entry, bool(one and one.hand_in), to_grade[id]))
+                rows.append(Planned(entry, one.hand_in if one else None, to_grade=to_grade[id]))
         return rows
 
     def enter(self, kept: Results) -> None:
@@ -288,7 +288,7 @@ class Grading:
             with self.terminal.as_owner():
                 said += _gradebooks.enter_into_nbgrader(grades, request.gradebook)
         said.append(f"the points are in {kept.folder / 'class.html'} and class.csv")
-        for line in [*said, *self._outdated(kept, after), *_summary(grades), *filled]:
+        for line in [*said, *what_is_outdated(kept), *what_counts(grades), *filled]:
             self.terminal.say(line)
         if wrong := kept._sorted_out(after)[1]:
             fix = f"correct {kept.folder / 'overrides.csv'}, and run this again"
@@ -301,16 +301,19 @@ class Grading:
             self.terminal.warn(f"fewer than {least:g} points: {', '.join(short)}")
         return StudentError.exit_code if short else 0
 
-    def _outdated(self, kept: Results, known: dict[str, Outcome]) -> list[str]:
-        """A sentence about the grades that today's halab might give differently, if any."""
-        present, old = _empty(kept)._part(), []
-        for outcome in known.values():
-            old += [outcome.parts[name] for name in _jobs.outdated(outcome, present, self.assigned)]
-        what, option = "halab, the checks or the incidents have", "--again"
-        if all(part.conditions == present.conditions for part in old):
-            what, option = "the checks have", "--regrade"
-        note = f"{what} changed since {len(old)} of the grades; they stay until you add {option}"
-        return [f"note: {note}"] if old else []
+
+def what_is_outdated(kept: Results) -> list[str]:
+    """A sentence about the grades that today's halab might give differently, if there are any."""
+    present, old = _empty(kept)._part(), []
+    record, known = kept._opened()
+    for outcome in known.values():
+        names = _term.outdated(outcome, present, record.assigned or outcome.parts)
+        old += [outcome.parts[name] for name in names]
+    what, option = "halab, the checks or the incidents have", "--again"
+    if all(part.conditions == present.conditions for part in old):
+        what, option = "the checks have", "--regrade"
+    note = f"{what} changed since {len(old)} of the grades; they stay until you add {option}"
+    return [f"note: {note}"] if old else []
 
 
 def _empty(kept: Results | None) -> Job:
@@ -345,7 +348,7 @@ def _gradebook(request: Request, terminal: Terminal) -> _gradebooks.Gradebook | 
     return book
 
 
-def _summary(grades: list[Grade]) -> list[str]:
+def what_counts(grades: list[Grade]) -> list[str]:
     """A sentence about the maximum, the overrides, and each student whose lab gave no grade."""
     worth = tables._worth(grades)
     numbers = ",".join(name[:2] for name in worth)

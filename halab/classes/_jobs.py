@@ -10,7 +10,7 @@ import nbformat
 from halab.classes import _downloads, _term, copies
 from halab.classes._attempts import Attempt
 from halab.classes._failed_cells import failed_cells
-from halab.classes.job import Job, Outcome, _Attempt, _Part
+from halab.classes.job import Job, Outcome, _Attempt
 from halab.classes.pool import Graded
 from halab.classes.results import Results
 from halab.core.errors import LabError
@@ -38,16 +38,6 @@ def to_grade(
             names.append(name)
             works[name] = counts[name].work
     return names
-
-
-def outdated(outcome: Outcome, present: _Part, due: Collection[str]) -> list[str]:
-    """The chapters of `due` that another halab, other checks or other incidents have graded."""
-    found = []
-    for name, part in outcome.parts.items():
-        same = (part.checks, part.conditions) == (present.checks, present.conditions)
-        if name in due and not (same or part.error):
-            found.append(name)
-    return found
 
 
 def prepare(

@@ -27,7 +27,7 @@ def outcome(old: Outcome, entry: Entry | None, evidence: Callable[[], _term.File
     if not parts and (old.report or old.error):  # halab 0.3
         stored = _term.stored_job(evidence())
         parts = {one.name: _Part() for one in old.chapters}
-        parts |= {name: stored._part(_work(n.encode())) for name, n in stored.notebooks.items()}
+        parts |= {name: stored._part(work(n.encode())) for name, n in stored.notebooks.items()}
         if old.error and entry:
             parts |= {name: _Part() for name in entry.files}
         for part in parts.values():
@@ -71,7 +71,7 @@ def same_work(data: bytes, known: list[Attempt], ran: Callable[[], str]) -> str:
         return ""
     copy = copies.copy_of(data)
     # halab 0.3 knew only our copy of the notebook, in which no given cell is missing.
-    works = {job._work(copy), _work(data), _work(nbformat.writes(copy.notebook).encode())}
+    works = {job._work(copy), work(data), work(nbformat.writes(copy.notebook).encode())}
     typed = filter(_choice._is_typed_into, copies._read(data).cells)
     hidden = {cell.source.strip() for cell in typed}.intersection(copy._code)
     if hidden and (text := ran()):
@@ -80,7 +80,7 @@ def same_work(data: bytes, known: list[Attempt], ran: Callable[[], str]) -> str:
     return min(works & unmatched, default="")
 
 
-def _work(notebook: bytes) -> str:
+def work(notebook: bytes) -> str:
     """The old digest of a notebook's code."""
     code = []
     for cell in copies._parsed(notebook).cells:

@@ -15,7 +15,7 @@ from halab.course import chapters
 from halab.host import student_mounts
 
 if TYPE_CHECKING:
-    from halab.classes._entries import Entry
+    from halab.classes._entries import Planned
     from halab.classes.job import Outcome
     from halab.core.settings import Settings
 
@@ -89,15 +89,6 @@ class Request:
             raise UsageError("Dask is not installed", fix=install)
 
 
-@dataclass(frozen=True)
-class Row:
-    """A student in the preview. `to_grade` are the chapters that would get a lab."""
-
-    entry: Entry
-    handed_in: bool
-    to_grade: list[str]
-
-
 class Progress(Protocol):
     """Shows the labs while they run."""
 
@@ -112,7 +103,7 @@ class Terminal:
 
     say: Callable[[str], None]
     warn: Callable[[str], None]
-    preview: Callable[[list[Row]], None]
+    preview: Callable[[list[Planned]], None]
     progress: Callable[[], AbstractContextManager[Progress]]
     as_root: Callable[[], None]
     as_owner: Callable[[], AbstractContextManager[None]]

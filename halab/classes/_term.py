@@ -9,7 +9,9 @@ import io
 import lzma
 import tarfile
 from collections.abc import Collection, Iterable
+from importlib import import_module
 from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
 
 from halab.classes.job import Job, Outcome, _Part
 from halab.grading.report import Report
@@ -51,6 +53,16 @@ def inherited(heir: str, own: Outcome | None, old: Outcome) -> Outcome:
     """The chapters that were graded under a wrong id, and that the right id lacks."""
     parts = {name: part for name, part in old.parts.items() if not own or name not in own.parts}
     return old.model_copy(update={"student": heir, "parts": parts})
+
+
+def outdated(outcome: Outcome, present: _Part, assigned: Collection[str]) -> list[str]:
+    """The assigned chapters that another halab, other checks or other incidents have graded."""
+    found = []
+    for name, part in outcome.parts.items():
+        same = (part.checks, part.conditions) == (present.checks, present.conditions)
+        if name in assigned and not (same or part.error):
+            found.append(name)
+    return found
 
 
 def without(outcome: Outcome, names: Collection[str]) -> Outcome:
@@ -132,3 +144,11 @@ def evidence_merged(path: Path, evidence: bytes, replaced: Collection[str]) -> b
 def stored_job(evidence: Files) -> Job:
     """The job with the notebooks that the grader ran; an empty one without evidence."""
     return Job.model_validate_json(evidence[JOB]) if evidence else Job(student="", notebooks={})
+
+
+if not TYPE_CHECKING:  # or mypy would accept every name
+
+    def __getattr__(name: str) -> object:
+        if name not in ("is_graded", "repeated", "upgraded"):
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module("halab.classes._released"), name)

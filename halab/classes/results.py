@@ -126,7 +126,7 @@ class Results:
         worth = tables._worth(list(grades.values()))
         right, wrong = _grades._sorted_out(self.folder / _OVERRIDES, entries, worth)
         for name, grade in grades.items():
-            grade.held.update(_grades.held(grade.outcome, record.counts(name), worth))
+            grade.held.update(_grades.held(grade.outcome, record.attempts.get(name, {}), worth))
         for override in right:
             grades[override.student].overrides.append(override)
         for student, why in wrong:

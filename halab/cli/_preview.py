@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 import click
 
 if TYPE_CHECKING:
-    from halab.classes._request import Row
+    from halab.classes._entries import Planned
 
 
-def show(rows: list[Row], *, as_json: bool) -> None:
+def show(planned: list[Planned], *, as_json: bool) -> None:
     """Print who is who, which file counts for each chapter, and what halab did not understand."""
     if as_json:
-        for row in rows:
+        for row in planned:
             click.echo(json.dumps(row.entry.model_dump() | {"to_grade": row.to_grade}))
         return
-    for row in rows:
+    for row in planned:
         entry, lines = row.entry, []
         for name, place in entry.files.items():
             lines.append(
@@ -27,10 +27,10 @@ def show(rows: list[Row], *, as_json: bool) -> None:
         lines += [f"note: {note}" for note in entry.notes + entry.problems]
         head = ", ".join(filter(None, [entry.student, entry.name, entry.when]))
         click.echo("\n  ".join(map(printable, [head, *lines])))
-    present = [row.entry for row in rows if row.handed_in]
+    present = [row.entry for row in planned if row.hand_in]
     noted, absent = (
         sum(bool(one.notes or one.problems) for one in present),
-        len(rows) - len(present),
+        len(planned) - len(present),
     )
     click.echo(f"hand-ins: {len(present)}, {noted} with notes; handed in nothing: {absent}")
 
