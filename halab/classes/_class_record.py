@@ -119,10 +119,10 @@ class ClassRecord(BaseModel):
 
     def refusal(self, student: str, chapter: str, new: Attempt, *, graded: bool) -> str:
         """For programs of 0.4: record an attempt, and say why it does not count."""
-        own = self.attempts.setdefault(student, {})
+        own, new = self.attempts.setdefault(student, {}), Attempt(**new.model_dump())
         if graded and not own.get(chapter):
             own[chapter] = [Attempt()]
-        own[chapter] = with_attempt(own.get(chapter, []), Attempt(**new.model_dump()))
+        own[chapter] = with_attempt(own.get(chapter, []), new)
         best = counting(own[chapter])
         return "" if best and best.work == new.work else remark(own[chapter], new)
 
