@@ -22,7 +22,7 @@ class Attempt(BaseModel):
         when, packed: the platform's time, and that of `halab submit`; empty if there is none.
         answered, begun, ours: see `halab.classes._choice.Seen`.
         guessed: only a name inside the upload makes it this student's.
-        aside: it does not count, because `--only` left its chapter out.
+        aside: it does not count, because `--only` or an earlier halab left it out.
         old_files: the places and times of the files in which halab 0.4 or earlier saw it.
         place, changed: where the file was, and its own time.
         submitted, late, unanswered, problems, notes: see `halab.classes._entries.Entry`.

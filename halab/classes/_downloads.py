@@ -36,9 +36,12 @@ def add(
     old = _old_results.downloads(
         (new, record.attempts[student].get(seen.chapter, [])) for student, seen, new in files
     )
+    graded_from = _old_results.graded_from(record.attempts.values())
     for student, seen, new in files:
-        new.aside = bool(only) and seen.chapter not in only
-        known = record.attempts[student].get(seen.chapter, [])
+        own = record.attempts[student]
+        known = own.get(seen.chapter, [])
+        left_out = _old_results.was_left_out(new, seen.chapter, own, old, graded_from)
+        new.aside = seen.chapter not in only if only else left_out
         earlier = _old_results.came_earlier(new, known, old)
         record.attempts[student][seen.chapter] = with_attempt(known, new, seen_before=earlier)
         if kept and not preview:
@@ -51,6 +54,8 @@ def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
 
     A worksheet may be older or newer than the download. So an upload keeps the time with which
     halab first saw it, and a time belongs only to the first upload that came with it.
+    Unpacking or downloading again changes the times of the files, so an upload that came without
+    a time never gets one.
     """
     uploads = defaultdict(list)
     for seen, attempt in one.found:
@@ -60,7 +65,9 @@ def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
         digest = job._short(repr([number, sorted((a.notebook, a.changed) for a in attempts)]))
         time = one.worksheet.get(number, "") if len(one.worksheet) == 1 else ""
         is_in_doubt = time in times.values() or [n for _, n in uploads].count(number) > 1
-        times.setdefault(digest, "" if is_in_doubt else time)
+        content = job._short(repr([number, sorted(a.notebook for a in attempts)]))
+        times.setdefault(digest, "" if is_in_doubt or times.get(content) == "" else time)
+        times.setdefault(content, times[digest])
         for attempt in attempts:
             attempt.when = times[digest]
 

@@ -113,7 +113,8 @@ class Grading:
     def _to_grade(self) -> dict[str, list[str]]:
         """Student -> the chapters that need a lab."""
         named = {one.entry.student: [seen.chapter for seen, _ in one.found] for one in self.planned}
-        present = _empty(self.kept)._part() if self.request.again else None
+        checks = _held_back(self.request) or (self.kept and self.kept.checks()) or {}
+        present = job._empty(checks)._part() if self.request.again else None
         found = {}
         for id in sorted({*self.known, *(entry.student for entry in self.record.entries)}):
             counts, outcome = self.record.counts(id), self.known.get(id)
@@ -129,6 +130,8 @@ class Grading:
             settled = seen.chapter in counts and counts[seen.chapter].work == new.work
             if seen.chapter in self.assigned and (seen.chapter in to_grade or not settled):
                 why = remark(self.record.attempts[one.entry.student][seen.chapter], new)
+                if new.aside and not self.request.week:
+                    why = f"was left out by an earlier halab; --only {seen.chapter[:2]} accepts it"
                 found += [f"{new.place} {why}"] if why else []
         return found
 
@@ -316,8 +319,8 @@ def what_is_outdated(kept: Results) -> list[str]:
     return [f"note: {note}"] if old else []
 
 
-def _empty(kept: Results | None) -> Job:
-    return job._empty((kept and kept.checks()) or {})
+def _empty(kept: Results) -> Job:
+    return job._empty(kept.checks() or {})
 
 
 def _held_back(request: Request) -> dict[str, str]:

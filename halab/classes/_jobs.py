@@ -33,7 +33,9 @@ def to_grade(
             needs_lab = name in named
         else:
             after = parts[name].after or {}
-            needs_lab = name in lost and not after.items() <= works.items()
+            corrected = {one for one, work in after.items() if works.get(one) != work}
+            failed = {one for one, part in parts.items() if part.error and one not in names}
+            needs_lab = name in lost and bool(corrected) and corrected.isdisjoint(failed)
         if needs_lab:
             names.append(name)
             works[name] = counts[name].work

@@ -22,6 +22,10 @@ from halab.core.errors import StudentError
 
 MOODLE = re.compile(r"(.*?)(?:_(\d+))?_assignsubmission_[a-z]+_?")
 CANVAS = re.compile(r"([^\s_]*(?:_[^\s\d_]+)*?)(_late)?_(\d+)_(\d+_|link\.|text\.)", re.I)
+_MONATE = (
+    *("Januar", "Februar", "März", "April", "Mai", "Juni"),
+    *("Juli", "August", "September", "Oktober", "November", "Dezember"),
+)
 BLACKBOARD = re.compile(r".*?_([^_]+)_attempt_(\d{4}-\d\d-\d\d)-(\d\d)-(\d\d)-(\d\d)")
 BRIGHTSPACE = re.compile(r"(\d+)-\d+ - (.+?) - (.*?\d{4}),? (\d\d?)[:_]?(\d\d)( ?[AaPp]\.?[Mm])?")
 ILIAS = re.compile(r"(.+)_([^_]+)_(\d+)")
@@ -233,7 +237,13 @@ def _ilias(parts: tuple[str, ...], at: int) -> list[Sender]:
 
 
 def worksheet_time(text: str) -> str:
-    """A time in Moodle's worksheet, if it names its month in English. 03/11 may be either month."""
+    """A time in Moodle's worksheet, if it names its month. 03/11 may be either month.
+
+    halab finds this column only in English and German worksheets.
+    """
+    german = re.fullmatch(r"\w+, (\d\d?)\. (\w+) (\d{4}), (\d\d?:\d\d)", text)
+    if german and german[2] in _MONATE:
+        text = f"{german[3]}-{_MONATE.index(german[2]) + 1:02}-{german[1]:0>2} {german[4]}"
     has_date = re.search(r"[A-Za-z]{3,} (\d\d?, )?\d{4}|\d{4}-\d\d-\d\d", text)
     return _moment(text) if has_date else ""
 

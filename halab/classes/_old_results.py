@@ -6,6 +6,7 @@ Nor did they record a draft of a chapter that was not assigned, or the time of `
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from pathlib import PurePosixPath
 
@@ -109,7 +110,34 @@ def came_earlier(new: Attempt, known: list[Attempt], old_downloads: set[str]) ->
         return False
     place, changed = graded[-1]
     is_other_download = _download(new.place) in old_downloads - {_download(place)}
-    return is_other_download or YEAR_2000 < new.changed < changed
+    times = [time for one in known if one.work == new.work for _, time in one.old_files]
+    return is_other_download or new.changed in times or YEAR_2000 < new.changed < changed
+
+
+def graded_from(students: Iterable[dict[str, list[Attempt]]]) -> dict[str, set[str]]:
+    """Chapter -> the downloads from which an old halab has taken it, for any of these students."""
+    found: dict[str, set[str]] = defaultdict(set)
+    for own in students:
+        for chapter, known in own.items():
+            found[chapter] |= {_download(place) for one in known for place, _ in one.old_files}
+    return found
+
+
+def was_left_out(
+    new: Attempt,
+    chapter: str,
+    own: dict[str, list[Attempt]],
+    old_downloads: set[str],
+    sources: dict[str, set[str]],
+) -> bool:
+    """Whether a file is a student's only attempt at a chapter that an old halab graded without it.
+
+    `own` are the student's attempts by chapter, and `sources` is what `graded_from` returns.
+    """
+    download = _download(new.place)
+    was_read = download in old_downloads and any(download in d for d in graded_from([own]).values())
+    is_alone = all(one.work == new.work for one in own.get(chapter, ()))
+    return was_read and is_alone and bool(sources[chapter]) and download not in sources[chapter]
 
 
 def _download(place: str) -> str:

@@ -34,7 +34,10 @@ CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
 UNREADABLE = "Jupyter cannot open the file as a notebook"
 #: The tags of the cells that papermill adds, and its parameters in a file that has lost its tags.
 _PAPERMILL = ("injected-parameters", "papermill-error-cell-tag")
-_PARAMETERS = re.compile(r"# Parameters(\n(lab_name|engine|nodes) = .*)+\s*")
+_PARAMETERS = re.compile(
+    r'# Parameters(\n(engine = ".*"|nodes = \d+))+\s*'
+    r'|# Parameters(?=(\n.*)*\nlab_name = ")(\n\w+ = .*)+\s*'
+)
 
 
 @dataclass(frozen=True)

@@ -2,14 +2,16 @@
 
 import itertools
 import json
+import os
 import random
 import shutil
 import zipfile
 
 import pytest
 
-from halab.classes import _attempts, _layouts, copies, job
+from halab.classes import _attempts, _layouts, _old_results, _term, copies, job
 from halab.classes._attempts import Attempt
+from halab.classes.results import Results
 from tests.downloads import ONE, TWO, answered, untouched, zipped
 from tests.released import unpack
 from tests.unit.classes import test_term
@@ -88,7 +90,9 @@ def test_a_repetition_changes_nothing_and_with_times_neither_does_the_order():
         ("Tuesday, 3 November 2026, 11:41 PM", "2026-11-03 23:41:00"),
         ("Tuesday, November 3, 2026, 9:05 AM", "2026-11-03 09:05:00"),
         ("2026-11-03 23:41:00", "2026-11-03 23:41:00"),
-        *[(text, "") for text in ("", "3 May, 9:15", "03/11/2026 23:41", "Dienstag, 3. Mai 2026")],
+        ("Dienstag, 3. März 2026, 23:41", "2026-03-03 23:41:00"),
+        ("Sonntag, 1. November 2026, 09:05", "2026-11-01 09:05:00"),
+        *[(text, "") for text in ("", "3 May, 9:15", "03/11/2026 23:41", "mardi 3 mars 2026")],
     ],
 )
 def test_a_time_in_a_worksheet_is_read_right_or_not_at_all(text, time):
@@ -196,6 +200,18 @@ def test_a_worksheet_of_another_day_gives_no_upload_a_wrong_time(term):
     assert [run(1, 1), run(2, 2), run(1, 5), run(3, 1), run(1, 6)] == ["1", "2", "2", "3", "3"]
 
 
+def test_an_old_download_with_new_file_times_gets_no_time_from_its_worksheet(term):
+    first = moodle(term, 1, {"ada": {ONE: 16, TWO: 3}}, packed=False, timed=True)
+    second = moodle(term, 2, {"ada": {TWO: 24}}, packed=False)
+    term.run(first[0], "--chapters", "01")
+    term.run(second[0], "--chapters", "02")
+    shutil.unpack_archive(first[0], term.folder / "again")
+    for path in (term.folder / "again").rglob("*"):
+        os.utime(path, (2e9, 2e9))
+    grade(term, str(term.folder / "again"), *first[1:])
+    assert not term.labs and term.column("points")[0] == "40"
+
+
 def test_a_draft_counts_once_its_chapter_does_but_only_a_download_starts_labs(term):
     term.week("01", ada={ONE: 16, TWO: 3})
     assert "ada has no total (02: handed in, but not graded" in term.run("--chapters", "01-02")
@@ -265,6 +281,42 @@ def test_a_correction_regrades_the_chapters_that_lost_points_after_it(term):
     assert not term.labs
 
 
+def test_a_correction_whose_lab_failed_regrades_nothing_until_it_runs(term):
+    first = term.download(ada={ONE: 16, TWO: 3})
+    term.run(first, "--to", "02")
+    second, term.down = term.download(ada={ONE: "016"}), True
+    term.run(second, status=3)
+    term.down = False
+    term.week("02", ben={TWO: 5})
+    assert term.labs == [("ben", "02")]
+    term.run(second)
+    assert term.labs == [("ada", "01", "02")]
+
+
+@pytest.mark.parametrize(
+    ("source", "runs"),
+    [
+        ('# Parameters\nlab_name = "mine"\nnodes = 3\n', False),
+        ('# Parameters\nverbose = True\nlab_name = "mine"\n', False),
+        ("# Parameters\nnodes = lab.nodes", True),
+        ("# Parameters\nnodes = 3\ntoken = 5000", True),
+    ],
+)
+def test_without_tags_only_papermills_parameters_are_left_out(source, runs):
+    copy = copies.copy_of(edited(ONE, "hosts", "added below", source).encode())
+    assert (source.strip() in copy._code) == runs
+
+
+def test_the_preview_of_again_knows_the_new_checks(term):
+    path = term.download(ada={ONE: 16})
+    term.run(path, "--to", "01")
+    term.write("own/test_01_own.py", "")
+    argv = (path, "--to", "01", "--again", "--checks", str(term.folder / "own"))
+    assert "(to grade)" in term.run(*argv, "--dry-run")
+    term.run(*argv)
+    assert term.labs == [("ada", "01")]
+
+
 # -- one week --------------------------------------------------------------------------------------
 
 
@@ -288,6 +340,8 @@ def test_two_weeks_end_in_two_worksheets_and_the_preview_tells_what_gets_a_lab(t
     grade(term, *first, "--only", "01")
     assert not term.labs and term.column("points") == ["40", "20", "4"]
     assert filled(term, "-01") == ["100.00", "50.00", "25.00"]
+    assert filled(term, "-02") == ["100.00", "50.00", ""]
+    grade(term, "--only", "02", "--fill", second[2])
     assert filled(term, "-02") == ["100.00", "50.00", ""]
     with zipfile.ZipFile(term.out / "moodle-feedback-02.zip") as archive:
         page = archive.read("Ben South_21_assignsubmission_file/feedback.html").decode()
@@ -337,6 +391,19 @@ def test_old_downloads_start_no_lab_and_change_no_grade(term, old, order):
         assert not term.labs and term.table() == before
 
 
+def test_a_draft_that_old_results_left_out_counts_only_if_the_teacher_says_so(term, old):
+    ada, path, kept = "ada@example.org", term.out / "class.json", Results(term.out)
+    kept._append(_term.without(kept.known()[ada], [TWO]))  # she handed in nothing in week 2
+    record = json.loads(path.read_text())
+    del record["attempts"][ada][TWO]
+    path.write_text(json.dumps(record))
+    for _ in range(2):
+        assert "--only 02 accepts it" in grade(term, *old[1], "--chapters", "01")
+        assert not term.labs and term.column("points") == ["16", "36"]
+    grade(term, *old[1], "--only", "02")
+    assert term.labs == [(ada, "02")] and term.column("points") == ["25", "36"]
+
+
 def test_old_results_go_on_and_a_renamed_download_brings_no_draft_back(term, old):
     renamed = shutil.copy(old[1][0], term.folder / "renamed.zip")
     grade(term, str(renamed), *old[1][1:])
@@ -346,3 +413,12 @@ def test_old_results_go_on_and_a_renamed_download_brings_no_draft_back(term, old
     assert term.labs == [("ben@example.org", "01")] and term.column("points") == ["40", "27"]
     grade(term, "--again")
     assert term.labs == [("ada@example.org", "01", "02"), ("ben@example.org", "02")]
+
+
+@pytest.mark.parametrize("packed", [True, False])
+def test_a_known_file_of_old_results_is_not_new_in_a_download_of_another_name(packed):
+    old = [Attempt(work=work, place=f"{work}/ada/01.ipynb", changed=1) for work in ("x", "y")]
+    known = _old_results.attempts(old, ONE, None)
+    new = a("x", place="renamed/ada/01.ipynb", changed=1, packed="1" * packed)
+    earlier = _old_results.came_earlier(new, known, set())
+    assert _attempts.counting(_attempts.with_attempt(known, new, seen_before=earlier)).work == "y"
