@@ -12,6 +12,7 @@ import socket
 import sys
 import time
 from contextlib import AbstractContextManager, ExitStack, suppress
+from itertools import cycle
 
 import pexpect
 from pexpect.fdpexpect import fdspawn
@@ -31,6 +32,11 @@ SILENT_POLLS = 3
 PREPARING = 0.05
 #: Ctrl-C, as a terminal sends it (termios(3), VINTR).
 INTERRUPT = "\x03"
+#: Keys that lead back to the shell. Ctrl-Z suspends what ignores Ctrl-C: vi wants Escape before it,
+#: and nano Ctrl-T.
+_WAYS_OUT = (INTERRUPT, "\x1b\x1a", "\x14\x1a")
+#: Ctrl-D: the end of the input, for a program that asks on the terminal (termios(3), VEOF).
+_NO_ANSWER = "\x04"
 
 
 def program(uri: str, name: str) -> list[str]:
@@ -49,6 +55,7 @@ class Console:
         self.name, self.connection = name, connection
         self._open: fdspawn | None = None
         self._link = ExitStack()
+        self._own_shell = False
 
     def __enter__(self) -> "Console":
         link = self._link.enter_context(self.connection)
@@ -68,8 +75,12 @@ class Console:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._open = None
-        self._link.close()
+        with self._link, suppress(OSError, pexpect.TIMEOUT, pexpect.EOF):
+            pty, self._open = self._open, None
+            if pty and self._own_shell:  # a person needs echo, and a terminal that editors know
+                self._own_shell = False
+                pty.sendline("stty echo cols 80; echo le''ft; TERM=vt220 exec bash")
+                pty.expect("left\r?\n", timeout=seconds(1))
 
     @property
     def _pty(self) -> fdspawn:
@@ -95,7 +106,7 @@ class Console:
         pty.sendline(f"printf '%s%s\\n' {halves}; {typed}; printf '%s%s=%s\\n' {halves} $?")
         try:
             pty.expect(f"{mark}\r?\n", timeout=limit)
-            pty.expect(f"{mark}=([0-9]+)\r?\n", timeout=limit)
+            self._await_end(f"{mark}=([0-9]+)\r?\n", limit)
         except KeyboardInterrupt:
             self._interrupt()  # the command would occupy the console for the next user
             raise
@@ -104,20 +115,30 @@ class Console:
             message = f"{self.name} console: `{line}` did not end within {limit:g} s"
             raise DeadlinePassed(message) from None
         except pexpect.EOF:
+            self._own_shell = False
             message = f"the console of {self.name} closed while `{line}` was running"
             raise Unreachable(message, fix=STATUS) from None
         text = re.sub(r"\x1b\[[?0-9;]*[a-zA-Z]", "", pty.before or "").replace("\r", "")
         assert isinstance(pty.match, re.Match)
         return Result(f"{self.name} console", line, int(pty.match[1]), text, "")
 
-    def _interrupt(self) -> None:
-        """End the running command with Ctrl-C.
+    def _await_end(self, end: str, limit: float) -> None:
+        """Wait for the end of a command, and answer none of its prompts. Raises as pexpect does."""
+        deadline = time.monotonic() + limit
+        while self._pty.expect([end, pexpect.TIMEOUT], timeout=min(1, limit)):
+            if time.monotonic() >= deadline:
+                raise pexpect.TIMEOUT("no end")
+            if (self._pty.before or "").endswith(" login: "):
+                raise pexpect.EOF("the shell has ended")
+            self._pty.send(_NO_ANSWER)
 
-        The signal misses a command that the shell is just starting. So it is sent again, three
-        times at most, until the shell answers.
+    def _interrupt(self) -> None:
+        """End the running command, or suspend it.
+
+        Ctrl-C misses a command that the shell is just starting, so it is sent up to three times.
         """
-        for _ in range(3):
-            self._pty.send(INTERRUPT)
+        for keys in (INTERRUPT, INTERRUPT, *_WAYS_OUT):
+            self._pty.send(keys)
             mark = secrets.token_hex(4)
             self._pty.sendline(f"printf '%s%s\\n' {mark[:4]} {mark[4:]}")
             with suppress(pexpect.TIMEOUT):
@@ -137,6 +158,7 @@ class Console:
         machine that shuts down waits until its console has taken its messages, so we must read
         them. Raises DeadlinePassed.
         """
+        self._own_shell = False
         self._pty.sendline(command)
         try:
             self._pty.expect(pexpect.EOF if closes else "login: ", timeout=seconds("boot"))
@@ -152,8 +174,8 @@ class Console:
         pty, deadline = self._pty, time.monotonic() + seconds("boot")
         pty.expect("Escape character")
         pty.expect(pexpect.TIMEOUT, timeout=PREPARING)
-        silent = 0
-        while True:
+        silent, ways_out = 0, cycle(_WAYS_OUT)
+        while not self._own_shell:
             if time.monotonic() > deadline:
                 raise pexpect.TIMEOUT("no prompt")
             pty.sendline("")
@@ -166,16 +188,20 @@ class Console:
                 pty.expect(r"[Pp]assword: ")
                 pty.sendline(CONSOLE_PASSWORD)
                 pty.expect(r"[#] $")
-            if shown in ("login", "prompt"):
-                break
             silent = silent + 1 if shown == "nothing" else 0
-            if silent == SILENT_POLLS:
-                pty.send(INTERRUPT)
+            if shown in ("login", "prompt"):
+                self._own_shell = self._plain_shell()
+            # A prompt may also be that of a program, such as crm.
+            if not self._own_shell and (silent == SILENT_POLLS or shown == "prompt"):
+                pty.send(next(ways_out))
                 silent = 0
+
+    def _plain_shell(self) -> bool:
+        """Replace the shell by a plain one. False if no shell answers."""
         # Without line editing, a tab in a here-document is a tab.
-        pty.sendline("exec env TERM=dumb LC_ALL=C.UTF-8 bash --norc --noprofile --noediting")
-        pty.sendline("stty -echo cols 200; PS1='# '; PS2=''; printf 're%s\\n' ady")
-        pty.expect("ready\r?\n")
+        self._pty.sendline("exec env TERM=dumb LC_ALL=C.UTF-8 bash --norc --noprofile --noediting")
+        self._pty.sendline("stty -echo cols 200; PS1='# ' PS2='' IGNOREEOF=9999; echo re''ady")
+        return not self._pty.expect(["ready\r?\n", pexpect.TIMEOUT], timeout=seconds(5))
 
 
 def _with_input(line: str, input: bytes | None) -> str:

@@ -27,7 +27,7 @@ from halab.cli.lab_host_entry import (
 )
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import full_path
-from halab.core.settings import load
+from halab.core.settings import CONSOLE_PASSWORD, load
 from halab.course import _clusters, _packages
 from halab.host import _saved, student_side
 from halab.host.broker import Client
@@ -191,6 +191,7 @@ def console(node: str) -> None:
     """
     lab = enter()
     with lab.engine.console(lab.node(node).identity) as link:
+        click.echo(f"Press Enter. If {node} asks, log in as root, password {CONSOLE_PASSWORD}.")
         terminal.attach(link.fileno())
 
 

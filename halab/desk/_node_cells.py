@@ -12,13 +12,17 @@ from IPython.display import DisplayHandle
 from halab.access import ssh
 from halab.core.command import Result
 from halab.core.errors import HalabError
+from halab.core.timeouts import seconds
 from halab.course import questions
+from halab.desk._no_terminal import SCREEN, WAITING
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: The exit status of a cell that took too long: 128 and SIGALRM. By itself timeout(1) gives 124,
 #: which is also pacemaker's status for a request that took too long (crm_error(8)).
 TIMED_OUT = 142
+#: Seconds after which a full screen that does not change counts as waiting for a key.
+KEY_WAIT = 2
 INSTALLERS = "-x 'apt|apt-get|dpkg'"
 #: Ends the cell's process group when its channel closes, also after a restart of the kernel. The
 #: shells go first, so no further line runs. An installation may finish: a killed dpkg blocks apt.
@@ -69,10 +73,15 @@ def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
     with node.ssh._unreachable("this cell"), node.ssh._channel(float("inf")) as channel:
         # With 0, timeout(1) sets no limit. It only makes the process group.
         channel.exec_command(ssh._login_line(node.ssh.root, script, 0))
+        last_output = time.monotonic()
         while not (finished := ssh._finished(channel)) and not ended.is_set():
             select.select([channel], [], [], 0.2)
             if channel.recv_ready():
                 printed += channel.recv(ssh.CHUNK)
+                last_output = time.monotonic()
+            still = time.monotonic() - last_output > seconds(KEY_WAIT)
+            if still and WAITING.search(printed[-20:].decode(errors="replace")):
+                break
             if channel.recv_stderr_ready():  # the login shell's, not the cell's
                 channel.recv_stderr(ssh.CHUNK)
         status = channel.recv_exit_status() if finished else TIMED_OUT
@@ -90,6 +99,6 @@ def _installs(node: Node, limit: float) -> bool:
 def _last_lines(printed: dict[str, bytearray]) -> str:
     lines = []
     for name, output in printed.items():
-        last = output[-4000:].decode(errors="replace").splitlines()[-6:]
+        last = SCREEN.sub("", output[-4000:].decode(errors="replace")).splitlines()[-6:]
         lines += [f"--- {name}", *last] if last and len(printed) > 1 else last
     return "\n".join(lines)

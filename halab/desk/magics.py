@@ -25,13 +25,20 @@ from IPython.core.magic import Magics, cell_magic, magics_class
 from IPython.core.magic_arguments import argument, magic_arguments, parse_argstring
 
 from halab.core.command import Result, run_here
-from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, LabError, UsageError
+from halab.core.errors import (
+    CommandFailed,
+    DeadlinePassed,
+    HalabError,
+    LabError,
+    Unreachable,
+    UsageError,
+)
 from halab.core.long_texts import LONGEST, shortened
 from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
-from halab.desk import _node_cells
+from halab.desk import _no_terminal, _node_cells
 from halab.desk._node_cells import TIMED_OUT
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
@@ -47,13 +54,10 @@ REPEATED = "Blind faith: not fencing unseen nodes"
 INSTALLS = re.compile(r"\b(apt|dpkg)\b")
 #: Quotes that word processors and web pages write, and no shell understands.
 TYPOGRAPHIC = re.compile("[\u2018\u2019\u201c\u201d]")
-#: Commands that ask a person something, or open an editor. With a `<` they read something else.
-ASKS = re.compile(
-    r"^\s*(read|passwd|vi|vim|nano|crm configure edit)\b[^<\n]*$"
-    r"|^\s*crm( configure| resource| node)?\s*$",
-    re.MULTILINE,
-)
-NO_INPUT = "[a cell gets no input; use `halab ssh NODE` in a terminal instead]"
+#: Runs a command in the console's own shell, which keeps its folder and its variables. With files
+#: for input and output, a pager only prints, and vi gives up.
+_TYPED = """{start}; halab_out=$(mktemp); {{ {command}
+}} < /dev/null &>> $halab_out; halab_code=$?; cat $halab_out; rm $halab_out; (exit $halab_code)"""
 #: The file for the last output that was too long for the notebook.
 WHOLE = "long-output.txt"
 #: What bash says about a command whose end is missing: a quote, `done`, the end of a here-document.
@@ -84,6 +88,7 @@ class LabMagics(Magics):
         lab = self._lab()
         if undo := self._undo(args.exercise):
             lab.host.run(undo)
+        _no_terminal.warn_if_endless(cell)
         # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
         done = _run("host", lab.host.run, "exec bash -c %s", script(lab, cell))
         _show(done, args.fails, cell)
@@ -99,7 +104,7 @@ class LabMagics(Magics):
         args = parse_argstring(self.node, line)
         lab = self._lab()
         if args.node.startswith("{"):  # IPython leaves an expression that fails as it is
-            raise UsageError(f"{args.node} has no value yet", fix="run the cells from the top")
+            raise UsageError(f"{args.node} has no value yet", fix="run the cell that sets it")
         node = lab.node(args.node)
         if undo := self._undo(args.exercise):
             node.run(undo)
@@ -147,8 +152,8 @@ class LabMagics(Magics):
                 console.run(undo)
             for command in commands:
                 print(f"root@console:~# {command}")
-                # As in the other magics, a command that asks something gets no answer.
-                typed = f"export PAGER=cat; {variables(lab)}{{ {command}\n}} < /dev/null"
+                _no_terminal.warn_if_endless(command)
+                typed = _TYPED.format(start=_start(lab), command=command)
                 _show(_run(f"{args.node} console", console.run, typed), args.fails, command)
 
     def _undo(self, name: str | None) -> str:
@@ -239,12 +244,16 @@ def script(lab: Lab, cell: str) -> str:
     """
     # timeout(1) ends a cell that takes too long, so we still get what the cell has printed.
     limit = f"--preserve-status --signal ALRM {0.95 * seconds(DEADLINE):g}"
-    return f"exec timeout {limit} bash -c {shlex.quote(_text(lab, cell))} < /dev/null 2>&1"
+    text = _no_terminal.ON_HOST + _text(lab, cell)
+    return f"exec timeout {limit} bash -c {shlex.quote(text)} < /dev/null 2>&1"
 
 
 def _text(lab: Lab, cell: str) -> str:
-    start = "set -e; export LC_ALL=C.UTF-8 TERM=dumb PAGER=cat"
-    return f"{start}; {variables(lab)}\n{cell.translate(PASTED)}"
+    return f"set -e; {_start(lab)}\n{cell.translate(PASTED)}"
+
+
+def _start(lab: Lab) -> str:
+    return variables(lab) + _no_terminal.ENVIRONMENT
 
 
 def console_commands(cell: str) -> list[str]:
@@ -274,6 +283,7 @@ def _missing_end(command: str) -> str:
 
 def _run_on(lab: Lab, nodes: tuple[Node, ...], cell: str) -> dict[str, Result]:
     """Run a cell on these nodes. If it installs, an earlier installation ends first."""
+    _no_terminal.warn_if_endless(cell)
     if INSTALLS.search(cell):
         with suppress(LabError):  # the cell may not need the node that is silent
             _node_cells.run(lab, _node_cells.running(lab), _node_cells.FINISH, seconds(DEADLINE))
@@ -281,11 +291,14 @@ def _run_on(lab: Lab, nodes: tuple[Node, ...], cell: str) -> dict[str, Result]:
 
 
 def _run(where: str, run: Callable[..., Result], command: str, *args: str) -> Result:
-    """Run a script. Raises DeadlinePassed with a message that does not repeat the whole script."""
+    """Run a script. Its errors get messages that do not repeat the whole script."""
     try:
         return run(command, *args, timeout=DEADLINE)
     except DeadlinePassed:
         raise _late(where) from None
+    except Unreachable:
+        message = f"{where}: the shell has ended, as it does after `exit` or `reboot`"
+        raise Unreachable(message, fix="leave such commands out of this cell") from None
 
 
 def _late(where: str) -> DeadlinePassed:
@@ -311,11 +324,14 @@ def _cleaned(text: str, cell: str) -> str:
 
 def _show(result: Result, fails: bool, cell: str = "") -> None:
     """Print the output. Raises CommandFailed unless the exit status is as `fails` says."""
-    text = _shortened(_cleaned(result.stdout, cell))
-    if text:
+    gave_up = _no_terminal.wanted_terminal(result.stdout)
+    output = _no_terminal.SCREEN.sub("", result.stdout) if gave_up else result.stdout
+    if text := _shortened(_cleaned(output, cell)):
         print(text)
-    if ASKS.search(cell):
-        print(NO_INPUT)
+    if advice := _no_terminal.advice(result, cell):
+        print(advice)
+    if gave_up and not result.ok and (not fails or result.status == TIMED_OUT):
+        raise CommandFailed(f"{result.where}: a command of the cell needs a terminal")
     if result.status == TIMED_OUT:
         raise _late(result.where)
     if fails and result.ok:

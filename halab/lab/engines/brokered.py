@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import base64
 import socket
-from contextlib import AbstractContextManager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from halab.access.addresses import Place
 from halab.access.hypervisor import Hypervisor
 from halab.core.capabilities import NodeState
+from halab.core.errors import UsageError
+from halab.core.locks import only_one
 from halab.host import student_side
 from halab.host.broker import Client
 from halab.host.lab_host import LIBVIRT_READ_ONLY
@@ -86,9 +89,18 @@ class Brokered(Engine):
         """Let libvirt know the machine."""
         self._broker.ask("define", node=node.name)
 
-    def console(self, node: Identity) -> AbstractContextManager[socket.socket]:
-        """Open the machine's console, while the block runs."""
-        return self._broker.talk("console", node=node.name)
+    @contextmanager
+    def console(self, node: Identity) -> Iterator[socket.socket]:
+        """Open the machine's console, while the block runs. Raises UsageError if it is in use."""
+        with ExitStack() as stack:
+            try:  # libvirt would give a container's console to both, and each half of its output
+                stack.enter_context(only_one(self.host.paths.locks / f"{node.name}.console", ""))
+            except UsageError:
+                raise UsageError(
+                    f"the console of {node.name} is in use",
+                    fix="press Ctrl-] in the terminal that shows it, or stop the cell that uses it",
+                ) from None
+            yield stack.enter_context(self._broker.talk("console", node=node.name))
 
     def undefine(self, node: Identity) -> None:
         """Let libvirt forget the machine; safe when it knows none."""

@@ -80,3 +80,21 @@ def test_leaving_waits_until_the_console_closes(console: Console) -> None:
 def test_a_console_that_was_not_entered_is_wrong_use() -> None:
     with pytest.raises(UsageError, match="the console of pacemaker01 is not open"):
         Console("pacemaker01", connection()).run("true")
+
+
+def test_a_prompt_on_the_terminal_gets_no_answer(console: Console) -> None:
+    assert console.run("read -p 'Password: ' word < /dev/tty", timeout=10).status == 1
+    assert console.check_output("sleep 1.2; echo here", timeout=10) == "here\n"
+    assert console.check_output("echo still", timeout=10) == "still\n"  # after an unread Ctrl-D
+
+
+def test_a_program_that_ignores_interrupts_does_not_keep_the_console(console, monkeypatch):
+    monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.3")
+    with pytest.raises(DeadlinePassed):
+        console.run("bash -c %s", "trap '' INT; sleep 60", timeout=1)
+    assert console.check_output("echo here", timeout=30) == "here\n"
+
+
+def test_a_command_that_logs_out_is_not_waited_for(console: Console) -> None:
+    with pytest.raises(Unreachable, match="closed while"):
+        console.run("printf 'debian login: '; sleep 30", timeout=20)

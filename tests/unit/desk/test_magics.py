@@ -178,23 +178,6 @@ def test_typographic_quotes_are_named_when_a_cell_fails() -> None:
         magics._show(Result("host", cell, 1, "", ""), False, cell)
 
 
-@pytest.mark.parametrize(
-    ("cell", "told"),
-    [
-        ("read answer", True),
-        ("crm configure\n", True),
-        ("hostname\nnano /etc/hosts", True),
-        ("read -r first < /etc/hosts", False),
-        ("crm configure show\nwhile read line; do echo $line; done < /etc/hosts", False),
-    ],
-)
-def test_a_cell_that_asks_for_input_says_that_it_gets_none(
-    capsys: pytest.CaptureFixture[str], cell: str, told: bool
-) -> None:
-    magics._show(Result("host", cell, 0, "", ""), False, cell)
-    assert ("a cell gets no input" in capsys.readouterr().out) == told
-
-
 def test_the_middle_of_a_very_long_output_is_left_out_and_a_file_has_all(
     capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -185,3 +185,11 @@ def test_the_extension_loads_a_second_time_without_a_word(capsys):
     assert shell.run_cell("%load_ext halab").success and capsys.readouterr().out == ""
     shell.run_cell("%load_ext json")
     assert "not an IPython extension" in capsys.readouterr().out
+
+
+def test_a_full_screen_that_waits_for_a_key_ends_the_cell(cells, monkeypatch, capsys):
+    monkeypatch.setattr(_node_cells, "KEY_WAIT", 0.1)
+    with pytest.raises(CommandFailed, match="needs a terminal"):
+        cells.node("pacemaker02", r"echo before; printf 'Vim: Warning\n~\e[1;1H'; sleep 60")
+    printed = capsys.readouterr().out
+    assert printed.startswith("before\n[a cell has no") and "halab ssh pacemaker02" in printed
