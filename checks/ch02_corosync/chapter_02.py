@@ -12,8 +12,11 @@ from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.second_run import END_PACEMAKER
+from ..common.second_run import END_PACEMAKER, ask_first
 from ..common.trouble import Trouble
+
+#: Succeeds if there is a corosync.conf, and it is not Debian's example.
+_OWN_FILE = "grep -sL 'cluster_name: debian$' /etc/corosync/corosync.conf | grep -q ."
 
 
 def missing(lab: Lab) -> dict[str, object]:
@@ -33,6 +36,7 @@ def restored(lab: Lab) -> None:
 
 def start_over(lab: Lab) -> None:
     """Stop the cluster, and remove corosync's configuration and key."""
+    ask_first(lab, _OWN_FILE)
     restored(lab)
     clear = "systemctl stop corosync; rm -f /etc/corosync/corosync.conf /etc/corosync/authkey"
     lab.each(lambda node: node.run(clear))

@@ -6,7 +6,7 @@ from halab.drills import until
 from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
 
-from ..common.second_run import END_PACEMAKER
+from ..common.second_run import END_PACEMAKER, IN_CIB, ask_first
 from ..common.trouble import Trouble
 
 CIB = "/var/lib/pacemaker/cib/cib.xml"
@@ -31,10 +31,12 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def start_over(lab: Lab) -> None:
     """Stop pacemaker, and give it an empty configuration with a short first election."""
+    ask_first(lab, IN_CIB + "dc-deadtime")
     if missing(lab):
         lab.each(lambda node: node.check_output(END_PACEMAKER))
     else:  # it may run resources, and has to stop them
-        lab.each(lambda node: node.check_output("systemctl stop pacemaker", timeout=120))
+        for node in lab:  # if all stop at once, the last may wait two minutes for a vote
+            node.check_output("systemctl stop pacemaker", timeout=120)
     empty = lab.nodes[0].check_output("cibadmin --empty")
     write = f"rm -f /var/lib/pacemaker/cib/*; install -o hacluster -g haclient -m 600 <(cat) {CIB}"
     cib = empty.replace("<crm_config/>", SHORT_ELECTION).encode()

@@ -6,6 +6,7 @@ from halab.core.timeouts import eventually
 from halab.drills import until
 from halab.lab.lab import Lab
 
+from ..common.second_run import IN_CIB, ask_first
 from ..common.trouble import Trouble
 
 RESOURCE = "crm_resource --resource ClusterIP"
@@ -21,6 +22,7 @@ def missing(lab: Lab) -> dict[str, Sight]:
 
 def start_over(lab: Lab) -> None:
     """Remove the address, its constraints, and the defaults of resources."""
+    ask_first(lab, IN_CIB + "ClusterIP")
     pacemaker.forget(lab.nodes[0], "ClusterIP", "rsc-options")
     until.gone(lab.nodes[0], "ClusterIP")
 

@@ -5,7 +5,7 @@ from halab.cluster import pacemaker
 from halab.drills import until
 from halab.lab.lab import Lab
 
-from ..common.second_run import serving, spare
+from ..common.second_run import IN_CIB, ask_first, serving, spare
 from ..common.trouble import Trouble
 from ..common.web_site import missing
 
@@ -18,6 +18,7 @@ RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
 
 def start_over(lab: Lab) -> None:
     """Remove the resources of this chapter, with their constraints."""
+    ask_first(lab, IN_CIB + "WebSite")
     pacemaker.forget(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")
     _replace(lab, LOCAL, PUBLIC)

@@ -12,7 +12,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import web_site
-from ..common.second_run import serving
+from ..common.second_run import IN_CIB, ask_first, serving
 from ..common.trouble import Trouble
 from . import token_timeout
 from .ledger import Ledger
@@ -42,6 +42,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def start_over(lab: Lab) -> None:
     """Set the token of chapter 02, and make the cluster healthy."""
+    ask_first(lab, IN_CIB + "migration-threshold")
     lab.each(lambda node: node.run("rm -f %s", FILE))
     token_timeout.set_token(lab, lab.settings.token)
     faults.heal(lab)

@@ -13,11 +13,10 @@ from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.second_run import serving, spare
+from ..common.second_run import ask_first, serving, spare
 from ..common.trouble import Trouble
 from . import fence_drill, two_node
-from .fencing_setup import disable as start_over
-from .fencing_setup import host_map
+from .fencing_setup import disable, host_map
 
 __all__ = [
     "FenceDevice",
@@ -44,6 +43,12 @@ def missing(lab: Lab) -> dict[str, object]:
     if on and not without:
         return {}
     return {"stonith-enabled": on, "without a device": without}
+
+
+def start_over(lab: Lab) -> None:
+    """Switch fencing off, and remove the devices, the key and the delay at boot."""
+    ask_first(lab, "test -x /usr/sbin/fence_xvm")
+    disable(lab)
 
 
 def holder_stays(lab: Lab, node: Node) -> bool:

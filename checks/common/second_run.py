@@ -1,6 +1,6 @@
 """Where a chapter or its drill begins, also if its cell has run before or was interrupted."""
 
-from halab.core.errors import HalabError
+from halab.core.errors import HalabError, UsageError
 from halab.drills import faults, until
 from halab.drills.node_repair import status_if_healthy
 from halab.lab.lab import Lab
@@ -10,6 +10,25 @@ from halab.lab.node import Node
 END_PACEMAKER = """systemctl is-active --quiet pacemaker || exit 0
 systemctl stop --no-block pacemaker; systemctl kill --signal=KILL pacemaker
 systemctl stop pacemaker; systemctl reset-failed pacemaker; true"""
+#: Succeeds if the CIB on a node's disk has the text that follows, also while pacemaker is stopped.
+IN_CIB = "cat /var/lib/pacemaker/cib/cib.xml | grep -q "
+
+
+def ask_first(lab: Lab, has_work: str) -> None:
+    """Ask a person before a chapter starts over, if the command `has_work` succeeds on a node.
+
+    After a restart of the kernel, many run all cells again. Raises UsageError to keep the work.
+    """
+    from halab.course.questions import _interactive  # IPython is slow to import
+
+    if not _interactive():
+        return
+    running = tuple(node for node in lab if node.answers)
+    if any(lab.each(lambda node: node.run(has_work).ok, running).values()):
+        loss = "This cell undoes work that you have done in this chapter and after it."
+        answer = input(f"{loss} If you only restarted the kernel, answer no. Start over? [yes/no] ")
+        if not answer.strip().lower().startswith("y"):
+            raise UsageError("your work is kept", fix="go on with the cell where you stopped")
 
 
 def serving(lab: Lab) -> Node:

@@ -1,0 +1,53 @@
+"""A chapter that starts over asks a person first, and stops its nodes in turn."""
+
+from threading import current_thread, main_thread
+
+import pytest
+
+import halab
+from halab.core.command import Result
+from halab.core.errors import UsageError
+from halab.course import questions
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+
+@pytest.fixture
+def commands(monkeypatch):
+    """The commands that ran on nodes, and whether one at a time. All succeed."""
+    ran = []
+
+    def run(node, command, *_, **__):
+        ran.append((command, current_thread() is main_thread()))
+        return Result(node.name, command, 0, "", "")
+
+    monkeypatch.setattr(Node, "run", run)
+    return ran
+
+
+def answer(monkeypatch, text):
+    monkeypatch.setattr(questions, "_interactive", lambda: True)
+    monkeypatch.setattr("builtins.input", lambda question: text)
+
+
+@pytest.mark.parametrize("chapter", ["02", "03", "04", "05", "06", "07"])
+def test_work_stays_unless_a_person_says_yes(settings, commands, monkeypatch, chapter):
+    answer(monkeypatch, "")
+    with pytest.raises(UsageError, match="your work is kept"):
+        halab.tools(chapter).start_over(Lab(settings))
+    assert all(command.startswith(("true", "cat", "grep", "test")) for command, _ in commands)
+
+
+@pytest.mark.parametrize("person", [True, False])
+def test_a_yes_and_a_batch_run_start_over(settings, commands, monkeypatch, person):
+    if person:
+        answer(monkeypatch, "Yes")
+    halab.tools("02").start_over(Lab(settings))
+    assert "rm -f /etc/corosync/corosync.conf" in commands[-1][0]
+
+
+def test_pacemaker_stops_on_one_node_after_the_other(settings, commands, monkeypatch):
+    tools = halab.tools("03")
+    monkeypatch.setattr(tools, "missing", lambda lab: {})
+    tools.start_over(Lab(settings))
+    assert commands[:3] == [("systemctl stop pacemaker", True)] * 3
