@@ -37,8 +37,9 @@ from halab.course import (
     papermill_engine,
     student_edition,
 )
+from halab.course._early_end import EarlyEnd
 from halab.grading.report import Report, lab_facts
-from halab.host import student_side
+from halab.host import _saved, student_side
 
 if TYPE_CHECKING:
     from nbformat import NotebookNode
@@ -51,6 +52,8 @@ CELL_DEADLINE = 300
 _ON_NODES = 1800
 #: What a kernel imports while it waits for its chapter. A reset draws no figures.
 _FOR_A_RUN, _FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
+#: A run shows so many lines of `CHAPTER.error`.
+_MOST_LINES = 16
 #: What a run says about a chapter, by its exit code.
 VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
 #: Errors of a cell that are the lab's although no class of `halab.core.errors` has that name: a
@@ -116,6 +119,8 @@ class Run:
                 code = self._chapter(name, kernels.get(k), halfway=partial(kernels.get, k + 1))
                 line(f"{name}: {self._verdict(name, code)}")
                 if code:
+                    for text in self._why(name)[1:_MOST_LINES]:
+                        line(f"  {text.strip()[:300]}")
                     return code
                 # `halab reset` promises what the course's own chapters do.
                 if self.keeps_disks and not self.notebooks:
@@ -158,8 +163,7 @@ class Run:
                 },
             )
         except PapermillExecutionError as error:
-            why = f"cell {error.exec_count}: {error.ename}: {error.evalue}"
-            return self._ended_early(name, error.ename, why)
+            return self._cell_failed(name, error)
         except (DeadKernelError, CellTimeoutError, RuntimeError) as error:
             why = f"{type(error).__name__}: {str(error).splitlines()[0]}"
             return self._ended_early(name, "LabError", why)
@@ -199,6 +203,17 @@ class Run:
         notebook = student_edition.read(name, self.lab.settings.node_name)
         return student_edition._with_solutions(notebook, _solutions(name, self.lab.settings))
 
+    def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
+        """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
+        end = EarlyEnd(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
+        kind = error.ename
+        # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.
+        confined = _saved.confined(self.lab.settings.paths).exists()
+        if not (confined or self.skips_lessons or self.report.chapter(name).checks):
+            kind = end.judge(self.path)
+        why = f"{end.cell}: {error.ename}: {error.evalue}\n{end.finding}"
+        return self._ended_early(name, kind, why.strip())
+
     def _ended_early(self, name: str, kind: str, message: str) -> int:
         """Write into the run's folder why a chapter stopped, and return its exit code.
 
@@ -219,10 +234,13 @@ class Run:
         text = f"{VERDICTS[code]}, {chapter.points:g} of {chapter.max_points:g} points"
         if self.skips_lessons and not chapter.checks:
             text = VERDICTS[code] if code else "built"
+        why = self._why(name)
+        return f"{text} ({why[0]})" if why else text
+
+    def _why(self, name: str) -> list[str]:
+        """The lines that say why a chapter ended early, if it did."""
         error = self.folder / f"{name}.error"
-        if error.exists():
-            text += f" ({error.read_text().splitlines()[0]})"
-        return text
+        return error.read_text().splitlines() if error.exists() else []
 
 
 def _deadline(cell: NotebookNode) -> int:

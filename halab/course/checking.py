@@ -69,19 +69,25 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
         raise FellShort(_shortfall(f'the exercise "{name}"', graded), fix=fix)
 
 
-def _name_cause(exercise: Exercise) -> None:
-    """Show the checks of an exercise if one of them fails. A cell has waited in vain after it."""
-    if runner._breaks(exercise.chapter):  # these checks would inject faults of their own
+def _name_cause(cell: str, last: Exercise | None) -> None:
+    """A cell has failed. Show the checks of the answers before it, if one of them fails.
+
+    If the cell is none of a chapter, the checks of the `last` exercise stand in for them.
+    """
+    chapter, only = (last.chapter, list(last.checks)) if last else ("", [])
+    for name, cells in questions._cells().items():
+        if cell in cells:
+            chapter, only = name, exercises._answered(name, cells[: cells.index(cell) + 1])
+    if not only or runner._breaks(chapter):  # these checks would inject faults of their own
         return
-    path = _own_report(f"{exercise.chapter}-{exercise.name}")
     try:
-        report = client.grade([exercise.chapter], path, only=exercise.checks)
+        report = client.grade([chapter], _own_report(f"{chapter}-cause"), only=only)
     finally:
         _steps.tell(_steps.Step("end"))  # the cell has ended before
-    graded = report.chapter(exercise.chapter)
+    graded = report.chapter(chapter)
     graded._scored = False
     if graded.exit_code == StudentError.exit_code:
-        print(f'The checks of your last exercise, "{exercise.name}", may show why:')
+        print("The checks of your answers so far may show why:")
         display(graded)
 
 

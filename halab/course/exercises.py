@@ -11,6 +11,7 @@ they run after the exercise itself. docs/chapters.md explains the other fields.
 """
 
 import json
+from collections.abc import Collection
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -116,6 +117,15 @@ def find(name: str) -> Exercise:
     if name not in known():
         raise unknown("exercise", name, known())
     return known()[name]
+
+
+def _answered(chapter: str, cells: Collection[str]) -> list[str]:
+    """The ids of the checks that can pass once these cells of a chapter have run."""
+    found: list[str] = []
+    for exercise in known().values():
+        if exercise.chapter == chapter and exercise.after in cells:
+            found += [check for check in exercise.checks if check not in found]
+    return found
 
 
 def tried(name: str, settings: Settings) -> bool:

@@ -57,6 +57,16 @@ def running_cell() -> str:
 
 
 @cache
+def _cells() -> dict[str, list[str]]:
+    """Return each chapter -> the ids of its cells, in order."""
+    found = {}
+    for chapter in chapters.names():
+        cells = json.loads(chapters.path(chapter).read_text())["cells"]
+        found[chapter] = [cell["id"] for cell in cells if "id" in cell]
+    return found
+
+
+@cache
 def _asked() -> dict[str, tuple[str, ...]]:
     """Return the id of each cell that predicts -> the names of its questions."""
     found = {}

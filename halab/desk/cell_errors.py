@@ -20,14 +20,17 @@ from IPython.core.inputtransformer2 import TransformerManager
 from IPython.core.interactiveshell import ExecutionResult
 
 from halab.core._messages import sentence
-from halab.core.errors import DeadlinePassed, HalabError, with_closest
+from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, Unreachable, with_closest
 from halab.course import chapters, questions
 
 INTERRUPTED = "The cell was interrupted, by you or by its deadline. You can run it again."
 FORGOTTEN = (
-    "The name {name} does not exist yet, because an earlier cell of the chapter makes it. Run "
-    "the cells from the top, also after you restarted the kernel."
+    "The name {name} does not exist yet, because an earlier cell of the chapter makes it. After a "
+    "restart of the kernel, your cluster is as you left it. Run only the chapter's first two code "
+    "cells and the cell that makes {name}, then go on here."
 )
+#: The errors that an earlier answer can cause.
+EFFECTS = (DeadlinePassed, Unreachable, CommandFailed)
 SLIPS = (KeyboardInterrupt, NameError, AttributeError, TypeError, SyntaxError)
 #: Words of other languages -> how Python writes them.
 SPELLED = {"true": True, "yes": True, "false": False, "no": False, "null": None, "none": None}
@@ -63,14 +66,19 @@ def _name_shell_command(result: ExecutionResult) -> None:
 
 
 def _name_cause(shell: Any, result: ExecutionResult) -> None:
-    """After a wait in vain, let the checks of the last exercise say what is wrong."""
-    if not isinstance(result.error_in_exec, DeadlinePassed) or not questions._interactive():
+    """After a wait in vain, or a failure of one of our cells, let the checks say what is wrong."""
+    error = result.error_in_exec
+    if not isinstance(error, EFFECTS) or not questions._interactive():
         return
-    from halab.course import checking  # slow to import
+    from halab.course import checking, exercises  # slow to import
 
-    if exercise := shell.magics_manager.registry["LabMagics"].last_exercise:
-        with suppress(HalabError):  # the cell's own error stands
-            checking._name_cause(exercise)
+    cell, last = questions.running_cell(), None
+    if isinstance(error, DeadlinePassed):
+        last = shell.magics_manager.registry["LabMagics"].last_exercise
+    elif any(cell == one.cell for one in exercises.known().values()):
+        return  # the answer's own error says more
+    with suppress(HalabError):  # the cell's own error stands
+        checking._name_cause(cell, last)
 
 
 def _name_pasted(result: ExecutionResult) -> None:
