@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 EVERY = 5
 #: So many of a student's clusters stay, and so many of halab's beside them.
 MOST, MOST_OF_HALAB = 10, 3
-#: The bytes that they take at most: notebooks can ask for more, too.
+#: The bytes from which on halab's clusters go, and a hand-in can set no more clusters aside.
 LARGEST = 10 * 10**9
 #: The tables of faults are of other families, and must not come back.
 RULES = "list ruleset ip; list ruleset ip6; list ruleset inet"
@@ -223,16 +223,21 @@ class Keeper:
         return kept
 
     def _require_room(self, spare: int) -> None:
-        """Remove halab's clusters but number `spare`, until the rest fits. Raises LabError."""
+        """Remove halab's clusters but number `spare`, until the rest fits.
+
+        A student's clusters stay, and never block a command: a move takes no space. Raises LabError
+        only if a hand-in would add one more.
+        """
         top = _saved.replaced_folder(self._paths)
         ours = [one for one in self._removable() if one.maker and one.number != spare]
         while top.exists() and _saved.size(top) > LARGEST:
-            if not ours:
-                problem = f"the replaced clusters of this lab take more than {LARGEST // 10**9} GB"
-                raise LabError(
-                    problem, fix=f"as root, remove those that you do not need from {top}"
-                )
-            remove_tree(top / str(ours.pop(0).number))
+            if ours:
+                remove_tree(top / str(ours.pop(0).number))
+            elif _saved.confined(self._paths).exists() and not spare:
+                limit = f"{LARGEST // 10**9} GB"
+                raise LabError(f"the replaced clusters of this lab take more than {limit}")
+            else:
+                return
 
     def _new_folder(self, about: Replaced) -> Path:
         """Make the folder for the present cluster, with its records. Raises LabError."""

@@ -343,8 +343,8 @@ def test_halabs_clusters_give_way_when_the_copies_get_too_large(engine, monkeypa
     ok("run")
     assert kept(engine) == ["mine", "more"]
     work(engine, "too much")
-    assert halab("run").exit_code == 3
-    assert (disks(engine), kept(engine)) == (["too much"] * 3, ["mine", "more"])
+    ok("run")
+    assert kept(engine) == ["mine", "more", "too much"]
 
 
 @pytest.mark.parametrize(("failures", "restored"), [(0, True), (1, True), (2, False)])

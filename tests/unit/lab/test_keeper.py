@@ -153,3 +153,35 @@ def test_disks_boot_without_their_record(keeper, engine, text):
     (engine.host.paths.records / _saved.CLUSTER).write_text(text)
     done = keeper.resume()
     assert len(done.nodes) == 3 and not done.recorded
+
+
+@pytest.fixture
+def crowded(keeper, engine, monkeypatch):
+    """A student's kept cluster takes more than the limit, and an incident has begun."""
+    monkeypatch.setattr(_keeper, "LARGEST", 0)
+    build(engine, "mine")
+    keeper.set_aside(_saved.INCIDENT)
+    build(engine, "incident")
+    keeper.mark("command")
+
+
+@pytest.mark.parametrize("confined", [False, True])
+def test_an_incident_can_be_left_however_large_the_kept_clusters(keeper, engine, crowded, confined):
+    if confined:
+        _saved.confined(engine.host.paths).touch()
+    keeper.bring_back(1, by="halab incident leave")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_large_clusters_of_a_student_stay_and_block_no_reset(keeper, engine, crowded):
+    keeper.set_aside("halab reset")
+    build(engine, "mine too")
+    keeper.set_aside("halab reset")
+    assert [one.maker for one in _saved.replaced(engine.host.paths)] == ["", ""]
+
+
+def test_a_hand_in_cannot_keep_clusters_beyond_the_limit(keeper, engine, crowded):
+    _saved.confined(engine.host.paths).touch()
+    with pytest.raises(LabError, match="take more than"):
+        keeper.set_aside("chapter 01")
+    assert disks(engine) == ["incident"] * 3
