@@ -60,6 +60,10 @@ START_DAEMON = ("/usr/sbin/fence_virtd", "-F", "-f", CONF, "-p", "/dev/null")
 #: What a handle holds: the process id, and when the process started, in ticks (proc(5), field 22 of
 #: stat). A shell writes it and becomes the process.
 REMEMBER = "echo $$ $(cut -d ' ' -f 22 /proc/$$/stat) > %s; exec "
+#: Runs a command again whenever it ends, at most once a second, and logs its exit status.
+#: fence_virtd does not ignore SIGPIPE, so its answer to a caller that has given up could kill it.
+_RESTART = """trap '' PIPE; while :; do sleep 1 & sh -c "$1"; status=$?
+echo "$(date) $0 ended with status $status, and starts again"; wait; done"""
 ALIVE = "read pid ticks < %s && test \"$(cut -d ' ' -f 22 /proc/$pid/stat)\" = $ticks"
 
 
@@ -152,6 +156,7 @@ class FenceDaemon:
         """Try what the daemon's user may do with its libvirt socket: action -> allowed.
 
         The machine `STRANGER` must be defined. Raises LabError when the daemon does not run."""
+        eventually(lambda: self.running, within="daemon", what="fence_virtd runs")  # it may restart
         handle = self._handle(DAEMON)
         owner = f"read pid ticks < {handle} && stat -c %u /proc/$pid"
         uid = self.host.check_output(owner).strip()
@@ -185,10 +190,14 @@ class FenceDaemon:
         self.host.check_output(command, FOLDER, path, f"{USER}:{USER}", path, input=data)
 
     def _spawn(self, name: str, *argv: str) -> None:
-        """Start a process, keep its handle, and write its output to a log in the lab's folder.
+        """Start a process and keep it running, with a handle, and a log in the lab's folder.
 
-        The process is an orphan from the start, so that the lab host's process 1 reaps it."""
-        line = REMEMBER % self._handle(name) + shlex.join(argv)
+        Its loop is an orphan from the start, so that the lab host's process 1 reaps it."""
+        self._end(name)  # an earlier loop may be between two starts
+        once = REMEMBER % self._handle(name) + shlex.join(argv)
+        line = REMEMBER % self._handle(f"{name}.loop") + shlex.join(
+            ["sh", "-c", _RESTART, name, once]
+        )
         log = self.settings.paths.logs / f"{name}.log"
         command = "setsid --fork sh -c %s < /dev/null >> %s 2>&1"
         self.host.check_output(command, line, log)
@@ -197,9 +206,13 @@ class FenceDaemon:
         return self.host.run(ALIVE % self._handle(name)).ok
 
     def _end(self, name: str) -> None:
+        self._kill(f"{name}.loop", "-$pid")  # with a process that has not written its handle yet
+        self._kill(name, "$pid")
+
+    def _kill(self, name: str, target: str) -> None:
         if not self._alive(name):
             return
-        self.host.run(f"{ALIVE % self._handle(name)} && kill -KILL $pid")
+        self.host.run(f"{ALIVE % self._handle(name)} && kill -KILL {target}")
         eventually(
             lambda: not self._alive(name), within="daemon", every=0.02, what=f"{name} has ended"
         )

@@ -1,11 +1,15 @@
 """The fence device's configuration, and how it starts: without privileges, with a handle."""
 
+from types import SimpleNamespace
 from typing import Any, Literal
 
 import pytest
 
 from halab.core.command import Result, quote
 from halab.core.settings import Settings
+from halab.core.shell import ThisMachine
+from halab.core.timeouts import eventually
+from halab.lab import fence_daemon
 from halab.lab.fence_daemon import CONF, KEY, OTHER, SOCKET, STRANGER, USER, FenceDaemon
 
 
@@ -15,6 +19,7 @@ class FakeHost:
     def __init__(self) -> None:
         self.settings = Settings(name="mine", nodes=2, engine="vm")
         self.commands: list[str] = []
+        self.started = False
         self.files: dict[str, bytes] = {}
 
     def run(self, command: str, *args: object, input: bytes | None = None, **_: Any) -> Result:
@@ -22,10 +27,9 @@ class FakeHost:
         self.commands.append(line)
         if input is not None:
             self.files[line.split("cat > ")[1].split(";")[0].split(" ")[0]] = input
-        started = any("setsid" in c for c in self.commands)
-        alive = not line.startswith("read pid") or (
-            started and not any("kill -KILL" in c for c in self.commands)
-        )
+        if "setsid" in line or "kill -KILL" in line:
+            self.started = "setsid" in line
+        alive = not line.startswith("read pid") or self.started
         return Result(
             "host", line, 0 if alive else 1, "UNCONN" if line.startswith("ss ") else "", ""
         )
@@ -62,16 +66,21 @@ def test_started_as_nobody_with_the_key_and_a_handle(device: FenceDaemon) -> Non
     assert 0 < USER < 1_000_000  # below the nodes' own ids
 
 
-def test_ended_by_the_handle(device: FenceDaemon) -> None:
-    device.start(b"secret")
-    device.stop()
-    host: Any = device.host
-    assert any(
-        c.startswith("read pid ticks < /run/halab/fence/fence_virtd.pid")
-        and c.endswith("kill -KILL $pid")
-        for c in host.commands
-    )
-    assert not device.running
+def test_a_daemon_survives_sigpipe_and_starts_again_until_it_is_stopped(tmp_path, monkeypatch):
+    monkeypatch.setattr(fence_daemon, "FOLDER", str(tmp_path))
+    host = ThisMachine()
+    host.settings = SimpleNamespace(paths=SimpleNamespace(logs=tmp_path))
+    device = FenceDaemon(host)
+    crashes_once = "kill -PIPE $$; mkdir once 2> /dev/null && exit 7; touch again; exec sleep 60"
+    device._spawn("fence_virtd", "sh", "-c", crashes_once)
+    try:
+        eventually((tmp_path / "again").exists, within="daemon")
+        assert device.running
+    finally:
+        device.stop()
+    assert not device.running and not device._alive("fence_virtd.loop")
+    (line,) = (tmp_path / "fence_virtd.log").read_text().splitlines()
+    assert "fence_virtd ended with status 7" in line
 
 
 @pytest.mark.parametrize(
