@@ -16,6 +16,11 @@ import click
 from halab.cli import _incident, class_commands, course_commands, lab_commands, machine_commands
 from halab.cli.lab_host_entry import INTERRUPTED, end_at_once, handle_signals, screen
 from halab.core.errors import HalabError, LabError, UsageError, unknown
+from halab.core.settings import CONFIG
+from halab.host.lab_host import INSIDE
+
+#: A JupyterHub always names this file of settings, but need not have it.
+_OF_A_HUB = "/etc/halab.toml"
 
 
 class Commands(click.Group):
@@ -60,7 +65,17 @@ class Commands(click.Group):
             )
         if name not in known and not name.startswith("-"):
             raise unknown("command", name, known, see="halab --help")
+        if not {"-h", "--help"} & set(args):
+            _require_settings_file()
         return super().resolve_command(ctx, args)
+
+
+def _require_settings_file() -> None:
+    """Raise UsageError if HALAB_CONFIG names no file. A lab host may hide it, and needs none."""
+    named = os.environ.get(CONFIG)
+    if named and named != _OF_A_HUB and INSIDE not in os.environ and not os.path.isfile(named):
+        message = f"{CONFIG} names {named}, which is not a file"
+        raise UsageError(message, fix=f"correct the path, or unset {CONFIG}")
 
 
 def _use_utf8() -> None:

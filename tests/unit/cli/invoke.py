@@ -15,11 +15,17 @@ from halab.cli import main
 from halab.core.paths import LabPaths
 
 
+def settings_file() -> dict[str, str]:
+    """A command refuses the name of a missing file, and most tests write no halab.toml."""
+    missing = os.environ.get("HALAB_CONFIG") == "halab.toml" and not Path("halab.toml").exists()
+    return {"HALAB_CONFIG": ""} if missing else {}
+
+
 def halab(*argv: str, input: str | None = None) -> Result:
     """Run a command in this process, which keeps its own signal handlers."""
     before = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
     try:
-        return CliRunner().invoke(main.main, argv, input=input)
+        return CliRunner().invoke(main.main, argv, input=input, env=settings_file())
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
@@ -30,7 +36,7 @@ def started(*argv: str) -> subprocess.CompletedProcess[str]:
     env = {**os.environ, "PYTHONPATH": str(Path(main.__file__).parent.parent.parent)}
     return subprocess.run(
         [sys.executable, "-m", "halab", *argv],
-        env=env,
+        env=env | settings_file(),
         capture_output=True,
         text=True,
         timeout=60,

@@ -161,6 +161,7 @@ def interrupted():
 main()
 """
     )
+    (tmp_path / "halab.toml").touch()
     command = [sys.executable, "-m", "interrupted", "interrupted"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 130
@@ -277,3 +278,10 @@ def test_a_bug_is_the_labs_failure_and_shows_a_traceback(monkeypatch: pytest.Mon
     result = halab("doctor")
     assert result.exit_code == 3
     assert "ZeroDivisionError" in result.output
+
+
+@pytest.mark.parametrize("path", ["hallab.toml", "."])
+def test_a_mistyped_settings_file_is_refused(monkeypatch, path):
+    monkeypatch.setenv("HALAB_CONFIG", path)
+    done = halab("doctor", "--settings")
+    assert done.exit_code == 2 and f"HALAB_CONFIG names {path}," in done.output
