@@ -38,6 +38,8 @@ PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG} -l /tmp/postgresql.lo
 #: The agent reports a crashed server as failed. A start recovers its data, and a stop is clean.
 RECOVER = f"""cd /; systemctl -q is-active pacemaker ||
 {{ {PG_CTL} status || {PG_CTL} start && {PG_CTL} stop; }}"""
+#: Stops a server that has started at boot, or is about to.
+_STOP = f"cd /; systemctl stop 'postgresql*'; ! {PG_CTL} status || {PG_CTL} stop"
 #: Takes a connection string, and whether the node keeps what `alter system` has set there.
 #: The old data goes only when the copy is whole. The copy of an interrupted cell may still run.
 COPY = f"""set -e; cd /; exec 9> /run/halab-copy.lock; flock 9
@@ -191,6 +193,7 @@ def booted(lab: Lab) -> None:
     if len(others) == 1 and not _eager(lab.nodes):
         (server,) = others
         _steps.say(f"giving the standbys the data of {server.name}")
+        lab.each(lambda node: node.check_output(_STOP, timeout=SLOW))
         server.check_output(RECOVER, timeout=SLOW)
         lab.each(lambda node: node.run(COPY_STOPPED, server.name, timeout=SLOW), standbys)
     cold_start(lab)

@@ -9,10 +9,12 @@ from types import SimpleNamespace
 import pytest
 
 from halab.core import _course
+from halab.core.command import Result
 from halab.core.errors import StudentError
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 chapter = _course.code(CHECKS / "ch12_database/chapter_12.py")
 
@@ -139,3 +141,23 @@ def test_a_blackout_is_ended_once(steps, monkeypatch):
     chapter.end_blackout(lab)
     chapter.end_blackout(lab)
     assert steps == ["power", "wait", "power", "start"]
+
+
+def test_a_standby_keeps_its_data_until_its_server_has_stopped(settings, monkeypatch):
+    steps = []
+
+    def run(node, command, *_, **__):
+        steps.append((node.name, command))
+        is_standby = command.endswith("standby.signal") and node.number > 1
+        stops = "stop" in command and node.name not in stuck
+        return Result(node.name, command, 0 if is_standby or stops else 1, "", "")
+
+    monkeypatch.setattr(Node, "run", run)
+    monkeypatch.setattr(chapter, "cold_start", lambda lab: None)
+    copy, stuck = ("pacemaker03", chapter.COPY_STOPPED), ["pacemaker03"]
+    with pytest.raises(StudentError):
+        chapter.booted(Lab(settings))
+    assert copy not in steps
+    stuck.clear()
+    chapter.booted(Lab(settings))
+    assert copy in steps
