@@ -336,9 +336,17 @@ def test_a_hanging_sshd_is_an_error_and_fails_no_check(live: Live, tmp_path: Pat
 def test_checks_wait_for_the_end_of_an_election(live: Live, tmp_path: Path) -> None:
     # `systemctl restart` would not do: a DC that is still stopping sends probes to nodes that are
     # back already, and may wait 300 s for an answer (pacemaker 3.0.0).
-    live.within(lambda: stop_in_turn(live.lab))
-    live.within(lambda: everywhere(live.lab, "systemctl start pacemaker"))
+    def restart_without_a_dc() -> None:
+        first = live.lab.nodes[0]
+        first.check_output("crm_attribute --name dc-deadtime --update 10s")  # or it ends at once
+        stop_in_turn(live.lab)
+        everywhere(live.lab, "systemctl start pacemaker")
+        answers = eventually(lambda: [pacemaker.status(first)], within="daemon", retry=until.RETRY)
+        assert not answers[0].dc
+
+    live.within(restart_without_a_dc)
     code, found = verdicts(live, tmp_path, "03", "05")
+    live.within(lambda: live.lab.nodes[0].check_output("crm_attribute -n dc-deadtime -v 1s"))
     assert code == 0, {name: verdict for name, verdict in found.items() if verdict != "passed"}
 
 

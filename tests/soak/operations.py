@@ -20,7 +20,7 @@ import httpx
 import psutil
 
 from halab.core.command import Result
-from halab.core.errors import HalabError
+from halab.core.errors import LabError
 from halab.drills.faults.catalogue import FAULTS
 from tests.live.hand_ins import write_all
 from tests.live.livelab import Live, finish
@@ -314,10 +314,14 @@ def a_node_lost(world: World) -> str:
     """Its power fails, or it hangs."""
     lab = world.live.lab
     number, how = world.random.randint(1, 3), world.random.choice(["power_off", "suspend"])
+    node = lab.node(number)
     try:
-        world.live.within(lambda: getattr(lab.node(number), how)())
-    except (HalabError, AssertionError, OSError) as error:  # there may be no lab host to enter
+        state = world.live.within(lambda: node.state)
+    except (LabError, AssertionError, OSError) as error:  # there may be no lab host to enter
         return f"no node to lose: {type(error).__name__}"
+    if state != "running":
+        return f"no node to lose: it is {state}"
+    world.live.within(getattr(node, how))
     return f"{how} of node {number}"
 
 
