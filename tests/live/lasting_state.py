@@ -18,8 +18,9 @@ OF_CRMSH = re.compile(r"file /root/\.config(/crm)? d")
 #: What a drill leaves in the CIB when it is undone: a default value, or the time of a clean-up.
 NO_EFFECT = """.//nvpair[@name='standby' and @value='off' or @name='last-lrm-refresh'
     or @name='maintenance-mode' and @value='false']"""
-#: corosync's settings. It notes `totem.interface` at a start, and drops that note at a reload.
-SETTING = re.compile(r"(runtime\.config|quorum|nodelist|logging|totem(?!\.interface))\.")
+#: corosync's settings. It derives those of `totem.interface` only at a start, so they tell
+#: whether a drill has restarted it since the last reload.
+SETTING = re.compile(r"(quorum|nodelist|logging|(runtime\.config\.)?totem(?!\.interface))\.")
 #: Large folders that only packages fill. The list of packages stands for them.
 PACKAGED = ("/usr/share", "/usr/lib/*-linux-gnu", "/usr/lib/python3*", "/var/lib/dpkg/info")
 #: Each cluster draws its own keys and ids, so only their sizes are compared.
