@@ -22,7 +22,6 @@ from halab.grading.report import Report
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
-    from halab.lab.node import Node
 
 #: The errors of a wait in vain. A run interrupts a cell that takes too long.
 WAITS = ("DeadlinePassed", "KeyboardInterrupt")
@@ -30,9 +29,6 @@ WAITS = ("DeadlinePassed", "KeyboardInterrupt")
 DOUBTFUL = ("Unreachable", "HostKeyRefused", "LabError")
 #: From this load average for each processor on, a healthy cluster may miss a deadline.
 OVERLOAD = 3
-#: Succeeds if the cluster's daemons have run on a node, and have logged nothing for 20 seconds.
-IDLE = """log='journalctl --quiet --boot --unit corosync --unit pacemaker --lines 1'
-[ -n "$($log)" ] && [ -z "$($log --since -20s)" ]"""
 SLOW = "the machine is too slow for this wait; try again, or raise HALAB_TIMEOUT_SCALE"
 
 
@@ -96,12 +92,8 @@ class EarlyEnd:
             return True
         if slow:
             self.finding = SLOW
-            was_idle = self.kind in WAITS and _long_idle(self.lab)  # before our own questions
             if not _at_rest(self.lab):
                 return False
-            if was_idle:
-                self.finding = ""
-                return True
         return bool(self._answered) and self._name_failing(self._grade(*self._answered))
 
     @property
@@ -139,13 +131,3 @@ def _at_rest(lab: Lab) -> bool:
         return False
     Event().wait(settled.QUIET)
     return settled.views(lab) == before and settled.nothing_follows(lab, before)
-
-
-def _long_idle(lab: Lab) -> bool:
-    """True if the cluster was idle well before the deadline, so more time would not have helped."""
-
-    def idle(node: Node) -> bool:
-        return node.answers and node.run(IDLE).ok
-
-    running = tuple(node for node in lab if node.state == "running")
-    return bool(running) and all(lab.each(idle, running).values())

@@ -22,7 +22,7 @@ def world(about, settings, monkeypatch, tmp_path):
     """A run whose last cell was the move of chapter 05, on a healthy lab."""
     run = chain.Run(Lab(settings), [NAME], folder=tmp_path)
     world = SimpleNamespace(run=run, slow=False, at_rest=True, state="running", asked=[])
-    world.verdicts, world.idle = {ANSWERED: "passed", LATER: "failed"}, False
+    world.verdicts = {ANSWERED: "passed", LATER: "failed"}
     notebook = nbformat.read(chapters.path(NAME), as_version=4)
     last = [cell.id for cell in notebook.cells].index("05-28a")
     for number, cell in enumerate(notebook.cells):
@@ -43,7 +43,6 @@ def world(about, settings, monkeypatch, tmp_path):
 
     monkeypatch.setattr(_early_end.client, "grade", grade)
     monkeypatch.setattr(_early_end, "_at_rest", lambda lab: world.at_rest)
-    monkeypatch.setattr(_early_end, "_long_idle", lambda lab: world.idle)
     monkeypatch.setattr(_early_end.os, "getloadavg", lambda: [10_000 * world.slow])
     monkeypatch.setattr(Node, "state", property(lambda node: world.state))
     return world
@@ -66,7 +65,6 @@ WRONG = {ANSWERED: "failed", LATER: "failed"}
         ("KeyError", {}, 1),
         ("Unreachable", {"verdicts": WRONG}, 1),
         ("DeadlinePassed", {"slow": True, "verdicts": WRONG}, 1),
-        ("DeadlinePassed", {"slow": True, "idle": True}, 1),
         ("DeadlinePassed", {"slow": True}, 3),
         ("DeadlinePassed", {"slow": True, "verdicts": WRONG, "at_rest": False}, 3),
         ("DeadlinePassed", {"verdicts": {ANSWERED: "error", LATER: "failed"}}, 3),
