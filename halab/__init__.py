@@ -84,7 +84,6 @@ _IMPORTED_ON_USE = {
 }
 
 _moved.install()
-import_module("halab._checks")  # for a program that imports from checks/ by a bare name
 
 
 def __getattr__(name: str) -> Any:

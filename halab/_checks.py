@@ -72,6 +72,11 @@ def is_ours(file: Path) -> bool:
     return file.parent.parent == CHECKS and FOLDER.fullmatch(file.parent.name) is not None
 
 
+def is_top(folder: str) -> bool:
+    """Whether a folder on sys.path is `checks/`, under any spelling."""
+    return Path(folder).resolve() == CHECKS.resolve()
+
+
 def top_of(file: Path) -> Path:
     """`checks/` for a file in one of our folders; for any other file, its own folder."""
     return CHECKS if is_ours(file) else file.parent
@@ -172,19 +177,7 @@ def _file_in(folder: Path, name: str) -> ModuleSpec | None:
     return spec_from_file_location(name, file) if file.is_file() else None
 
 
-def _is_checks(entry: str) -> bool:
-    return Path(entry).name == CHECKS.name and Path(entry).resolve() == CHECKS.resolve()
-
-
-def _on_path(entry: str) -> ReleasedNames:
-    """A program that puts `checks/` on sys.path finds the released names there (sys.path_hooks)."""
-    if not _is_checks(entry):
-        raise ImportError(entry)
-    return ReleasedNames()
-
-
 _bare_names = BareNames([])
 sys.meta_path += [Package(), _bare_names]
-sys.path_hooks.insert(0, _on_path)  # type: ignore[arg-type]
-for searched in list(filter(_is_checks, sys.path_importer_cache)):
-    del sys.path_importer_cache[searched]
+# A program that puts `checks/` on sys.path finds the released names there, as it always has.
+sys.path_importer_cache[str(CHECKS)] = ReleasedNames()

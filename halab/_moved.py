@@ -360,6 +360,11 @@ class Finder:
 
             file = f"{name.rpartition('.')[2]}.py"
             return spec_from_file_location(name, CHECKS.parent / LEFT[name] / file)
+        if path is None and (folders := [one for one in sys.path if str(one).endswith("checks")]):
+            from halab import _checks  # only now, because every program of a lab imports halab
+
+            if any(map(_checks.is_top, folders)):
+                return _checks.ReleasedNames().find_spec(name)
         if package != "halab" or module not in MODULES:
             return None
         return ModuleSpec(name, self)  # type: ignore[arg-type]

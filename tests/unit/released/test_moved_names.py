@@ -123,7 +123,6 @@ assert dir(halab) == sorted(halab.__all__)
 def test_the_old_names_load_nothing_until_a_program_uses_them():
     code = "import sys, halab; from halab import wait; print(*sys.modules)"
     loaded = {name for name in in_a_new_process(code).split() if name.startswith("halab.")}
-    loaded -= {"halab._checks", "halab.core", "halab.core.paths"}  # the finder of the checks' names
     assert loaded == {"halab._moved", "halab.lab", "halab.predict", "halab.wait"}
 
 
