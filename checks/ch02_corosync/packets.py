@@ -7,6 +7,8 @@ from halab.core.command import quote
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common import diagnosis
+
 #: How many packets a node sends to another node's port. Corosync drops them: they are not its own.
 COUNT = 200
 SEND = f"for n in $(seq {COUNT}); do echo test > /dev/udp/%s/%s; done 2> /dev/null"
@@ -20,6 +22,15 @@ WAITING = "ss -Hunap | awk '/\"corosync\"/ { sum += $2 } END { print int(sum / 5
 RULES = "{ nft list ruleset; iptables-save; iptables-legacy-save; } 2> /dev/null"
 #: What a rule counted says nothing here.
 COUNTER = re.compile(r" counter packets \d+ bytes \d+|\[\d+:\d+\] ")
+
+
+def complaint(node: Node) -> str:
+    """What corosync complains about, unless it is only that it cannot decrypt our test packets."""
+    line = diagnosis.corosync_error(node)
+    if "(size 5)" not in line:
+        return line
+    rejected = f"{diagnosis.JOURNAL} --since=-15s --grep=rejected"
+    return min(node.run(rejected, "corosync", "corosync").stdout.splitlines(), default="").strip()
 
 
 def lost(lab: Lab) -> dict[str, list[str]]:

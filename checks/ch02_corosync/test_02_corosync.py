@@ -23,7 +23,7 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.diagnosis import corosync_error, invisible_character, quoting
+from ..common.diagnosis import invisible_character, quoting
 from ..common.facts import boot_problem, only_root_reads, service_state
 from . import packets
 
@@ -139,7 +139,7 @@ def test_members(lab: Lab) -> None:
 
     def refused() -> str:
         """A hint for packets that arrive, and that corosync refuses."""
-        errors = " ".join(lab.each(corosync_error).values())
+        errors = " ".join(lab.each(packets.complaint).values())
         if re.search("decrypt|Digest does not match", errors):
             return (
                 "corosync cannot decrypt another node's packets: the nodes run with different keys "
@@ -162,7 +162,7 @@ def test_members(lab: Lab) -> None:
             )
         return ""
 
-    with hinted(refused), quoting(lab, corosync_error):
+    with hinted(refused), quoting(lab, packets.complaint):
         require_on_every_node(
             lab,
             corosync.joined,
