@@ -363,7 +363,8 @@ class Finder:
         if path is None and (folders := [one for one in sys.path if str(one).endswith("checks")]):
             from halab import _checks  # only now, because every program of a lab imports halab
 
-            if any(map(_checks.is_top, folders)):
+            # Its own imports may come here, too, before it is complete.
+            if hasattr(_checks, "ReleasedNames") and any(map(_checks.is_top, folders)):
                 return _checks.ReleasedNames().find_spec(name)
         if package != "halab" or module not in MODULES:
             return None
