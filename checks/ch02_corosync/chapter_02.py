@@ -15,8 +15,11 @@ from halab.lab.node import Node
 from ..common.second_run import END_PACEMAKER, ask_first
 from ..common.trouble import Trouble
 
-#: Succeeds if there is a corosync.conf, and it is not Debian's example.
-_OWN_FILE = "grep -sL 'cluster_name: debian$' /etc/corosync/corosync.conf | grep -q ."
+#: Succeeds if there is a key, or a corosync.conf that is not Debian's example.
+_OWN_FILE = (
+    "test -e /etc/corosync/authkey || "
+    "grep -sL 'cluster_name: debian$' /etc/corosync/corosync.conf | grep -q ."
+)
 
 
 def missing(lab: Lab) -> dict[str, object]:

@@ -31,7 +31,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def start_over(lab: Lab) -> None:
     """Stop pacemaker, and give it an empty configuration with a short first election."""
-    ask_first(lab, IN_CIB + "dc-deadtime")
+    ask_first(lab, IN_CIB + "-e dc-deadtime -e stonith-enabled -e '<primitive'")
     if missing(lab):
         lab.each(lambda node: node.check_output(END_PACEMAKER))
     else:  # it may run resources, and has to stop them

@@ -1,5 +1,6 @@
 """A chapter that starts over asks a person first, and stops its nodes in turn."""
 
+import subprocess
 from threading import current_thread, main_thread
 
 import pytest
@@ -44,6 +45,30 @@ def test_a_yes_and_a_batch_run_start_over(settings, commands, monkeypatch, perso
         answer(monkeypatch, "Yes")
     halab.tools("02").start_over(Lab(settings))
     assert "rm -f /etc/corosync/corosync.conf" in commands[-1][0]
+
+
+@pytest.mark.parametrize(
+    ("chapter", "files", "asks"),
+    [
+        ("02", {"corosync.conf": "cluster_name: debian"}, False),
+        ("02", {"corosync.conf": "cluster_name: debian", "authkey": "key"}, True),
+        ("03", {"cib.xml": '<nvpair name="dc-version"/>'}, False),
+        ("03", {"cib.xml": '<nvpair name="stonith-enabled"/>'}, True),
+        ("03", {"cib.xml": '<primitive id="ClusterIP"/>'}, True),
+    ],
+)
+def test_any_sign_of_work_brings_the_question(monkeypatch, tmp_path, chapter, files, asks):
+    def ask_first(lab, has_work):
+        for folder in ("/etc/corosync", "/var/lib/pacemaker/cib"):
+            has_work = has_work.replace(folder, str(tmp_path))
+        assert (subprocess.run(has_work, shell=True).returncode == 0) == asks
+        raise UsageError("your work is kept")
+
+    for name, text in files.items():
+        (tmp_path / name).write_text(f"{text}\n")
+    monkeypatch.setattr(halab.tools(chapter), "ask_first", ask_first)
+    with pytest.raises(UsageError):
+        halab.tools(chapter).start_over(None)
 
 
 def test_pacemaker_stops_on_one_node_after_the_other(settings, commands, monkeypatch):
