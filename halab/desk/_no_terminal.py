@@ -69,6 +69,7 @@ def warn_if_endless(cell: str) -> None:
 
 def advice(result: Result, cell: str) -> str:
     """What to do if a program of this cell wanted a terminal or an answer; else empty."""
+    cell = re.sub(r"([\\|]) *\n", r"\1 ", cell)  # such a line goes on in the next one
     silent, elsewhere = SILENT.search(cell), _elsewhere(result.where)
     if silent and silent["shell"]:
         return NO_SHELL.format(silent["shell"], elsewhere)

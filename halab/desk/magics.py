@@ -57,7 +57,8 @@ TYPOGRAPHIC = re.compile("[\u2018\u2019\u201c\u201d]")
 #: Runs a command in the console's own shell, which keeps its folder and its variables. With files
 #: for input and output, a pager only prints, and vi gives up.
 _TYPED = """{start}; halab_out=$(mktemp); {{ {command}
-}} < /dev/null &>> $halab_out; halab_code=$?; cat $halab_out; rm $halab_out; (exit $halab_code)"""
+}} < /dev/null &>> "$halab_out"; halab_code=$?; cat "$halab_out"; rm "$halab_out"; \
+(exit "$halab_code")"""
 #: The file for the last output that was too long for the notebook.
 WHOLE = "long-output.txt"
 #: What bash says about a command whose end is missing: a quote, `done`, the end of a here-document.

@@ -34,6 +34,8 @@ NANO = (
         ("crm configure edit", 1, "INFO: edit not allowed in batch mode", "no terminal"),
         ("sudo top -d 1", 1, "", "no terminal"),
         ("echo secret | pcs host auth a -u hacluster", 0, "Password: a: Authorized", ""),
+        ("apt-get install -y \\\n  vim", 0, "", ""),
+        ("echo show |\n  crm configure", 0, "", ""),
         ("read -r first < /etc/hosts", 0, "", ""),
         ("top -b -n 1; crm configure show", 1, "", ""),
     ],
