@@ -30,6 +30,10 @@ from . import packets
 FILE = "/etc/corosync/corosync.conf"
 #: A link must count as connected after so many milliseconds.
 SLOWEST_LINK = 30_000
+FIXED_CONSENSUS = (
+    "the token grows with each new node, but a fixed consensus does not follow it\n"
+    "delete the line `consensus` on every node, then `corosync-cfgtool -R`"
+)
 #: These checks change nothing, so they share their facts (`halab.grading.plugin`).
 READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
@@ -401,6 +405,20 @@ def test_consensus(lab: Lab) -> None:
         ),
         command="corosync-cmapctl totem.token; corosync-cmapctl runtime.config.totem.",
     )
+
+    def fixed(node: Node) -> str:
+        cmap = corosync.cmap(node)
+        grows = cmap.get("totem.token_coefficient") != "0"
+        return "consensus is a fixed number" if grows and "totem.consensus" in cmap else ""
+
+    with hinted(lambda: FIXED_CONSENSUS):
+        require_on_every_node(
+            lab,
+            fixed,
+            "",
+            expected="a consensus that stays right when the cluster grows",
+            command="corosync-cmapctl totem.consensus",
+        )
 
 
 @pytest.mark.check(

@@ -228,6 +228,13 @@ def a_consensus_of_ten_minutes(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("02/consensus")
+def a_fixed_consensus(lab: Lab) -> Iterator[None]:
+    """`consensus` is long enough today, but does not follow the token when the cluster grows."""
+    with reloaded(lab, f"s/^totem {{/&\\n  consensus: {6 * lab.settings.token}/"):
+        yield
+
+
 @mutant("02/links")
 def a_link_that_connects_late(lab: Lab) -> Iterator[None]:
     """A link counts as connected after 200 pings, which are sent twice a second."""
