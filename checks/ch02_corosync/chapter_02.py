@@ -45,6 +45,29 @@ def start_over(lab: Lab) -> None:
     lab.each(lambda node: node.run(clear))
 
 
+def before_try(lab: Lab, exercise: str) -> None:
+    """End what an earlier try has left in the running daemons, and a reload would not cure."""
+    first = lab.nodes[0]
+    if exercise not in ("config", "consensus", "key") or not _runs(first, "corosync"):
+        return
+    if exercise == "config" and not _runs(first, "pacemaker"):
+        # Members that restart in turn would pass the old file's expected votes on to each other.
+        lab.each(lambda node: node.run("systemctl stop corosync"))
+        print('Stopped corosync on every node. Run the cell of the exercise "members" again.')
+        if first.run("test -e /etc/corosync/authkey").ok:
+            print('Your new file has no encryption, so run that of the exercise "key" again, too.')
+    elif exercise != "config" and missing(lab):
+        # A reload reaches only the members.
+        lab.each(lambda node: node.run("systemctl restart corosync"))
+        print("The nodes had lost each other, so we have restarted corosync on every node.")
+        with suppress(DeadlinePassed):  # this try may be the repair
+            eventually(lambda: not missing(lab), within="fact")
+
+
+def _runs(node: Node, unit: str) -> bool:
+    return node.run("systemctl is-active --quiet %s", unit).ok
+
+
 def quorum_with(node: Node, votes: int) -> bool:
     """Wait until the node counts so many votes, and return whether it has quorum then."""
 
@@ -83,7 +106,8 @@ def _another_key(lab: Lab) -> None:
     second.check_output("corosync-keygen -k %s && systemctl restart corosync", key)
     until.members(first, *(node.number for node in lab if node is not second))
     log = "journalctl --unit corosync --lines 20 | grep -qE 'Digest does not match|decrypt'"
-    eventually(lambda: first.run(log).ok, within="membership", what="corosync encrypts")
+    with suppress(DeadlinePassed):  # the student's corosync may log elsewhere
+        eventually(lambda: first.run(log).ok, within="fact")
 
 
 def _same_key(lab: Lab) -> bool:

@@ -5,6 +5,7 @@ from halab.cluster import pacemaker
 from halab.core.timeouts import eventually
 from halab.drills import until
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 from ..common.second_run import IN_CIB, ask_first
 from ..common.trouble import Trouble
@@ -23,8 +24,28 @@ def missing(lab: Lab) -> dict[str, Sight]:
 def start_over(lab: Lab) -> None:
     """Remove the address, its constraints, and the defaults of resources."""
     ask_first(lab, IN_CIB + "ClusterIP")
-    pacemaker.forget(lab.nodes[0], "ClusterIP", "rsc-options")
-    until.gone(lab.nodes[0], "ClusterIP")
+    first = lab.nodes[0]
+    # Each tool has its own name for a set of defaults.
+    defaults = pacemaker.cib(first).iterfind("configuration/rsc_defaults/*")
+    pacemaker.forget(first, "ClusterIP", *(one.get("id", "") for one in defaults))
+    until.gone(first, "ClusterIP")
+
+
+def bring_address_to(home: Node) -> None:
+    """Wait until this node holds the address, also if a stickiness outweighs the favourite."""
+    lab = home.lab
+    until.all_ready(lab)
+    until.idle(home)
+    if until.held(lab) == home.name:
+        return
+    print(f"Your stickiness keeps the address away from {home.name}, so we move it there.")
+    try:
+        for node in lab:
+            if node is not home:
+                home.check_output(f"{RESOURCE} --ban --node %s", node.name)
+        until.held(lab, by=home)
+    finally:
+        home.run(f"{RESOURCE} --clear")
 
 
 def _wrong_interface(lab: Lab) -> None:

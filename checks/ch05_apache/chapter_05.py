@@ -13,6 +13,8 @@ __all__ = ["has_page", "missing", "serving", "spare", "start_over", "trouble"]
 
 PORTS = "/etc/apache2/ports.conf"
 PUBLIC, LOCAL = "Listen 80", "Listen 127.0.0.1:80"
+LISTENS = r"^\s*Listen\s+(\S+:)?80\s*$"
+STATUS = "http://127.0.0.1/server-status"
 RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
 
 
@@ -21,7 +23,7 @@ def start_over(lab: Lab) -> None:
     ask_first(lab, IN_CIB + "WebSite")
     pacemaker.forget(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")
-    _replace(lab, LOCAL, PUBLIC)
+    _open_port(lab)
 
 
 def has_page(lab: Lab) -> bool:
@@ -29,15 +31,27 @@ def has_page(lab: Lab) -> bool:
     return ask(f"http://{lab.virtual_ip}/", 5) is not None
 
 
-def _replace(lab: Lab, old: str, new: str) -> bool:
-    """Replace a line of Apache's ports on every node. Returns whether any node had it."""
-    command = f"grep -qx '{old}' {PORTS} && sed -i 's/^{old}$/{new}/' {PORTS}"
+def _open_port(lab: Lab) -> bool:
+    """Let Apache listen on every address where only our line is left. Returns whether it was.
+
+    A student may have added a line for the virtual IP, and Apache refuses lines that overlap.
+    """
+    only_ours = f"test \"$(grep -RhE '{LISTENS}' {PORTS} /etc/apache2/*-enabled)\" = '{LOCAL}'"
+    command = f"{only_ours} && sed -i 's/^{LOCAL}$/{PUBLIC}/' {PORTS}"
     return any(lab.each(lambda node: node.run(command).ok).values())
 
 
 def _listen_locally(lab: Lab) -> None:
-    _replace(lab, PUBLIC, LOCAL)
-    lab.nodes[0].check_output(RESTART)
+    first, parameter = lab.nodes[0], "crm_resource --resource WebSite --%s-parameter statusurl"
+    url = first.run(parameter, "get").stdout.strip()
+    if str(lab.virtual_ip) in url:  # such a monitor would notice our fault, and stop Apache
+        first.check_output(f"{parameter} --parameter-value %s", "set", STATUS)
+        print(f"Your monitor asked {url}. The task asks for {STATUS}, so we have set that first.")
+        until.idle(first)
+    # One line in place of all, also of those from an earlier repair.
+    edit = f"sed -i -E '0,/{LISTENS}/s//{LOCAL}#/; /{LISTENS}/d; s/^({LOCAL})#/\\1/' {PORTS}"
+    lab.each(lambda node: node.check_output(edit))
+    first.check_output(RESTART)
 
 
 def _listen_everywhere(lab: Lab) -> bool:
@@ -45,7 +59,7 @@ def _listen_everywhere(lab: Lab) -> bool:
     lab.nodes[0].run("crm_resource --resource WebSite --meta --delete-parameter target-role")
     until.runs(lab, "WebSite")
     until.idle(lab.nodes[0])
-    edited = _replace(lab, LOCAL, PUBLIC)
+    edited = _open_port(lab)
     unreachable = not has_page(lab)
     if unreachable:
         lab.nodes[0].check_output(RESTART)

@@ -144,6 +144,8 @@ def trade(lab: Lab, token: int) -> Trade:
 
     Pauses corosync for half of token + consensus on a node that serves nothing, then cuts the power
     of the node that serves. Afterwards the cluster is complete again; the token stays."""
+    # With `token_coefficient: 0`, chapter 02 accepts a fixed consensus. It would not follow.
+    lab.each(lambda node: node.check_output(r"sed -i '/^\s*consensus:/d' %s", CONF))
     detection = sum(set_token(lab, token)) / 1000
     holder = lab.node(until.held(lab))
     spare = next(node for node in reversed(lab.nodes) if node is not holder)

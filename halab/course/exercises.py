@@ -41,6 +41,8 @@ class Exercise:
     kind: str = ""
     undo: str = ""
     optional: bool = False
+    changes: tuple[str, ...] = ()
+    creates: tuple[str, ...] = ()
 
     @property
     def solution(self) -> str:
@@ -58,6 +60,8 @@ class Marker(BaseModel):
     kind: Literal["", "copy", "adapt", "outcome", "diagnose", "incident", "exam"] = ""
     undo: str = ""
     optional: bool = False
+    changes: tuple[str, ...] = ()
+    creates: tuple[str, ...] = ()
 
 
 def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]:
@@ -77,6 +81,8 @@ def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]
                 kind=marker.kind,
                 undo=marker.undo,
                 optional=marker.optional,
+                changes=marker.changes,
+                creates=marker.creates,
             )
             found.append(exercise)
     return found

@@ -38,7 +38,7 @@ from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
-from halab.desk import _no_terminal, _node_cells
+from halab.desk import _no_terminal, _node_cells, _second_try
 from halab.desk._node_cells import TIMED_OUT
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
@@ -109,7 +109,8 @@ class LabMagics(Magics):
         node = lab.node(args.node)
         if undo := self._undo(args.exercise):
             node.run(undo)
-        with self._watched(lab, args.watch) if args.watch else nullcontext():
+        watched = self._watched(lab, args.watch) if args.watch else nullcontext()
+        with _second_try.fresh(lab, args.exercise), watched:
             _show(_run_on(lab, (node,), cell)[node.name], args.fails, cell)
 
     @magic_arguments()

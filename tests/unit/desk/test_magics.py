@@ -1,6 +1,7 @@
 import subprocess
 import time
 from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -316,8 +317,10 @@ def test_an_exercise_first_removes_its_earlier_try(shell, lab, monkeypatch):
     monkeypatch.setattr(Node, "run", lambda node, command, **_: ran.append(command) or done)
     monkeypatch.setattr(magics._node_cells, "_run", lambda node, text, *_: node.run(text))
     shell.user_ns["lab"] = lab
+    marked = replace(exercises.find("order"), undo="remove it", changes=())
+    monkeypatch.setattr(exercises, "find", lambda name: marked)
     assert shell.run_cell("%%node pacemaker01 --exercise order\nmine").success
-    assert "apache-after-ip" in ran[0] and "mine" in ran[1] and len(ran) == 2
+    assert ran[0] == "remove it" and "mine" in ran[1] and len(ran) == 2
 
 
 def test_a_node_from_a_variable_that_is_missing_is_named(shell, lab):
