@@ -25,7 +25,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises twice incidents exam further real-servers upstream pcs clean proof drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises journeys twice incidents exam further real-servers upstream pcs clean proof drills soak pictures
 
 ##@ Take the course
 
@@ -144,6 +144,10 @@ nbval: setup ## run chapters 01 to 14 on a new lab, and compare its outputs with
 exercises: setup ## leave every exercise blank, one at a time, and verify that its checks notice
 	HALAB_NAME=exercises $(HALAB) up --empty && HALAB_NAME=exercises $(HALAB) exec --root -- \
 		$(PY) -m tests.exercises; code=$$?; HALAB_NAME=exercises $(HALAB) down; exit $$code
+
+journeys: setup ## take the course with slips and with other answers than ours, and demand full points (JOURNEYS="plan-1 7": this planned one, and one with seed 7; TO=03: up to chapter 03; UNTRIED=1: with the answers that have not run yet)
+	export HALAB_NAME=journeys; $(HALAB) up --empty && $(HALAB) exec -- \
+		$(PY) -m tests.journeys $(JOURNEYS) $(if $(UNTRIED),--untried) $(if $(TO),--to $(TO)); code=$$?; $(HALAB) down; exit $$code
 
 twice: setup ## interrupt every cell of the chapters, run it again and a second time, and demand full points (CHAPTER=12: only this one)
 	$(PY) -m pytest $(SLOWEST) tests/live/test_twice.py -m slow $(if $(CHAPTER),-k $(CHAPTER)-)

@@ -1,0 +1,90 @@
+"""The answers in `answers/`, and which of them a journey gives. Needs no lab.
+
+A file has the name of its chapter, and a table for each exercise:
+
+    [website]
+    again = true                  # a journey may rerun it after the last graded exercise
+    valid.NAME = "…"              # the text that stands in place of our solution
+    wrong.NAME.text = "…"
+    wrong.NAME.fails = "tidy"     # a check of the chapter that must fail with it
+"""
+
+import random
+import tomllib
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+
+from pydantic import BaseModel
+
+from halab.course import exercises
+
+FOLDER = Path(__file__).with_name("answers")
+UNTRIED = FOLDER.with_name("untried")
+
+
+class Wrong(BaseModel, extra="forbid"):
+    text: str
+    fails: str
+
+
+class Answers(BaseModel, extra="forbid"):
+    valid: dict[str, str] = {}
+    wrong: dict[str, Wrong] = {}
+    again: bool = False
+
+
+@dataclass(frozen=True)
+class Choice:
+    """What a journey does in one exercise, by the names of the answers. No `valid` means ours."""
+
+    valid: str = ""
+    wrong: list[str] = field(default_factory=list)
+    again: bool = False
+
+
+Route = dict[str, Choice]
+
+
+def chapters() -> list[str]:
+    """The chapters that have answers."""
+    return sorted(path.stem for path in FOLDER.glob("*.toml"))
+
+
+@cache
+def answers(untried: bool = False) -> dict[str, Answers]:
+    """Exercise -> its answers; with `untried`, also those that have not run on a lab yet."""
+    found: dict[str, Answers] = {}
+    for folder in (FOLDER, UNTRIED) if untried else (FOLDER,):
+        for path in sorted(folder.glob("*.toml")):
+            for name, table in tomllib.loads(path.read_text()).items():
+                more = Answers.model_validate(table)
+                known = found.setdefault(exercises.find(name).name, more)
+                known.valid |= more.valid
+                known.wrong |= more.wrong
+    return found
+
+
+def planned(untried: bool = False) -> dict[str, Route]:
+    """The fewest journeys that give every answer. Each has one valid answer for each exercise."""
+    count = max(len(one.valid) for one in answers(untried).values())
+    routes: dict[str, Route] = {}
+    for number in range(count):
+        route = {}
+        for name, one in answers(untried).items():
+            valid = list(one.valid)[number % len(one.valid)]
+            route[name] = Choice(valid, list(one.wrong)[number::count], one.again)
+        routes[f"plan-{number + 1}"] = route
+    return routes
+
+
+def drawn(seed: int, untried: bool = False) -> Route:
+    """A journey by chance. A new answer changes the draw of its own exercise only."""
+    route = {}
+    for name, one in answers(untried).items():
+        chance = random.Random(f"{seed} {name}")
+        valid = chance.choice(list(one.valid))
+        slips = bool(one.wrong) and chance.random() < 0.5
+        wrong = [chance.choice(list(one.wrong))] if slips else []
+        route[name] = Choice(valid, wrong, one.again and chance.random() < 0.5)
+    return route

@@ -1,0 +1,39 @@
+"""The answers of `make journeys`, without a lab."""
+
+import subprocess
+
+import pytest
+
+from halab.course import exercises
+from tests import listing
+from tests.journeys import routes
+
+EXERCISES = [one for one in exercises.known().values() if one.chapter in routes.chapters()]
+#: All right answers to these leave the same cluster.
+ONE_STATE = {"rejoin", "favourite", "clear"}
+
+
+@pytest.mark.parametrize("one", EXERCISES, ids=lambda one: one.name)
+def test_an_exercise_has_valid_and_wrong_answers(one):
+    answers = routes.answers(True)[one.name]
+    assert len(answers.valid) >= (1 if one.name in ONE_STATE else 2)
+    assert len(answers.wrong) >= (1 if one.name == "rejoin" else 2)
+    for wrong in answers.wrong.values():
+        assert f"{one.chapter}/{wrong.fails}" in listing.ids()
+    # A slip in our data would also turn a check red, and prove nothing.
+    for text in [*answers.valid.values(), *(wrong.text for wrong in answers.wrong.values())]:
+        if one.text.startswith("%%"):
+            subprocess.run(["bash", "-n"], input=text, text=True, check=True)
+        else:
+            compile(text, one.name, "exec")
+
+
+def test_the_planned_journeys_give_every_answer():
+    for name, answers in routes.answers(True).items():
+        choices = [route[name] for route in routes.planned(True).values()]
+        assert {choice.valid for choice in choices} == set(answers.valid)
+        assert sorted(slip for choice in choices for slip in choice.wrong) == sorted(answers.wrong)
+
+
+def test_a_seed_decides_its_journey():
+    assert routes.drawn(7) == routes.drawn(7) != routes.drawn(8)
