@@ -25,6 +25,7 @@ class Attempt(BaseModel):
         aside: it does not count, because `--only` or an earlier halab left it out.
         old_files: the places and times of the files in which halab 0.4 or earlier saw it.
         place, changed: where the file was, and its own time.
+        places: where this content was, if halab has seen it more than once; the first comes first.
         submitted, late, unanswered, problems, notes: see `halab.classes._entries.Entry`.
     """
 
@@ -40,6 +41,7 @@ class Attempt(BaseModel):
     aside: bool = False
     old_files: list[tuple[str, float]] = []
     place: str = ""
+    places: list[str] = []
     changed: float = 0
     variant: Variant = Variant()
     submitted: str = ""
@@ -108,6 +110,7 @@ def _merged(old: Attempt, new: Attempt) -> Attempt:
         "when": max(old.when, new.when),
         "packed": max(old.packed, new.packed),
         "old_files": old.old_files,
+        "places": list(dict.fromkeys([*old.places, old.place, new.place])),
     }
     if old.submitted and not (old.notebook and _has_newer_time(new, old)):
         update |= {

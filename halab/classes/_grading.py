@@ -11,6 +11,7 @@ from halab.classes import (
     _gradebooks,
     _jobs,
     _term,
+    _worksheets,
     hand_ins,
     job,
     leftovers,
@@ -37,6 +38,8 @@ def grade(request: Request, terminal: Terminal) -> int:
     request.refuse_wrong_use()
     book = _gradebook(request, terminal)
     grading = Grading(request, terminal)
+    grading.check_chapters()
+    book = book and grading.checked(book)
     if request.dry_run:
         terminal.preview(grading.preview())
         return 0
@@ -92,6 +95,43 @@ class Grading:
         sources = {entry.student: entry.sources for entry in self.record.entries}
         return _entries.plan(found, students or None, self.due, sources)
 
+    def check_chapters(self) -> None:
+        """Refuse a week that nobody has handed in, and name the chapters that are left out."""
+        request, week = self.request, self.request.week
+        found = [found for one in self.planned for found in one.found]
+        known = set(self.record.assigned).union(*(one.parts for one in self.known.values()))
+        known |= {seen.chapter for seen, _ in found}
+        missing = [name[:2] for name in week if name not in known]
+        if missing and (len(missing) == len(week) or not request.hand_ins):
+            where = "the download has no" if request.hand_ins else "the results have no"
+            fix = "correct --only, or name the download of that week"
+            raise UsageError(f"{where} chapter {', '.join(missing)}", fix=fix)
+        left = {seen.chapter for seen, new in found if new.answered} - set(self.assigned)
+        if left and not (week or request.first or request.last or request.listed):
+            numbers = ",".join(sorted(name[:2] for name in left))
+            self.terminal.warn(
+                f"note: handed in, but not assigned: {numbers}; add --only {numbers} for a week's "
+                f"own grade, or --chapters {numbers} to count earlier chapters' corrections, too"
+            )
+
+    def checked(self, book: _gradebooks.Gradebook) -> _gradebooks.Gradebook | None:
+        """The export, if it may get the grades. Raises UsageError for another assignment's."""
+        request, path, week = self.request, book.table.path, self.request.week
+        if path == request.roster and not _worksheets.fits_the_download(book, self.planned):
+            message = f"{path} has other participant numbers than the download"
+            if week:
+                raise UsageError(message, fix="name the download's own worksheet as --roster")
+            self.terminal.warn(f"warning: {message}, so it belongs to another assignment")
+        if not week or _worksheets.fits_the_week(book, self.record, self.planned, week):
+            return book
+        numbers = ",".join(name[:2] for name in week)
+        message = f"{path} belongs to another assignment than the uploads of {numbers}"
+        fix = f"name the worksheet of {numbers} with --fill"
+        if request.fill or not request.hand_ins:
+            raise UsageError(message, fix=fix)
+        self.terminal.warn(f"warning: {message}, so halab does not fill it in; {fix}")
+        return None
+
     def _record_downloads(self) -> list[tuple[str, str]]:
         """Add the downloads to the record in memory. Returns each corrected id, and the new one."""
         record, request = self.record, self.request
@@ -99,10 +139,12 @@ class Grading:
         old = {*self.known, *(n for one in record.entries for n in (one.student, *one.sources))}
         new = {name for one in entries for name in (one.student, *one.sources)}
         if self.known and new and old.isdisjoint(new):
+            fix = "add --roster with the class's list or Moodle's worksheet"
+            if request.roster:
+                fix = "name the earlier downloads, too"
             raise UsageError(
-                "--out has results of other students",
-                fix="name another folder; for the same class, name the earlier downloads, too, "
-                "with a roster or Moodle's worksheet",
+                "none of these students has results in --out",
+                fix=f"for the same class, {fix}; for other students, name another folder",
             )
         renamed = record.add(entries, self.known, roster=bool(entries and request.roster))
         _downloads.add(record, self.planned, self.kept, request.week, preview=request.dry_run)
@@ -291,7 +333,10 @@ class Grading:
             with self.terminal.as_owner():
                 said += _gradebooks.enter_into_nbgrader(grades, request.gradebook)
         said.append(f"the points are in {kept.folder / 'class.html'} and class.csv")
-        for line in [*said, *what_is_outdated(kept), *what_counts(grades), *filled]:
+        counts = what_counts(grades)
+        if request.week:
+            counts[0] += " in the whole term"
+        for line in [*said, *what_is_outdated(kept), *counts, *filled]:
             self.terminal.say(line)
         if wrong := kept._sorted_out(after)[1]:
             fix = f"correct {kept.folder / 'overrides.csv'}, and run this again"

@@ -55,7 +55,13 @@ class Request:
 
     def refuse_wrong_use(self) -> None:
         """Raise UsageError for options that contradict each other, or that cannot work."""
-        if not (self.hand_ins or ((self.regrade or self.has_results) and not self.dry_run)):
+        if self.dry_run and not self.hand_ins:
+            fix = "name the download, or leave out --dry-run to work on the results in --out"
+            raise UsageError("--dry-run previews only a download, and you named none", fix=fix)
+        if not (self.hand_ins or self.regrade or self.has_results):
+            if self.fill:
+                fix = "name the folder of the results with --out, or a download to grade"
+                raise UsageError(f"there are no results to fill into {self.fill}", fix=fix)
             raise UsageError("there is nothing to grade", fix="name the folder of the hand-ins")
         if self.regrade and self.again:
             fix = "use --again, which repeats everything"

@@ -3,6 +3,7 @@
 import csv
 import io
 import re
+import zipfile
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from itertools import islice
@@ -58,6 +59,9 @@ def read(
         message = f"cannot read {what} {path}: {error.strerror}"
         raise UsageError(message, fix="check the name of the file") from None
     except (ValueError, csv.Error) as error:
+        if _is_download(path):
+            fix = "name the download without an option, and a list or a worksheet as the roster"
+            raise UsageError(f"{path} looks like a download of hand-ins", fix=fix) from None
         fix = SHORTEN if isinstance(error, TooLarge) else SAVE
         raise UsageError(f"cannot read {what} {path}: {error}", fix=fix) from None
     best: tuple[int, int, str, Rows] = (-1, 0, ",", [[]])
@@ -84,6 +88,15 @@ def read(
             body[number] = (row + [""] * len(header))[: len(header)]
             raw[number] = (written + [""] * len(header))[: len(header)]
     return Sheet(path, header, body, separator, raw, rows[top][: len(header)], long)
+
+
+def _is_download(path: Path) -> bool:
+    """True for a zip file with notebooks or archives in it. A workbook is a zip file, too."""
+    try:
+        with zipfile.ZipFile(path) as archive:
+            return any(name.lower().endswith((".ipynb", ".zip")) for name in archive.namelist())
+    except (OSError, ValueError, NotImplementedError, zipfile.BadZipFile):
+        return False
 
 
 def _is_shifted(cells: list[str], column: int) -> bool:

@@ -186,7 +186,10 @@ class Results:
             write_text(written["grades"], text)
             graded = sum(one.total is not None for one in grades)
             numbers = ",".join(name[:2] for name in worth)
-            said = [f"{count} of {graded} grades written, each the total of chapters {numbers}"]
+            said = [
+                f"{count} of {graded} grades written: the points of chapter{'s' * (len(worth) > 1)}"
+                f" {numbers}, out of {sum(worth.values()):g}, on the assignment's scale"
+            ]
             notes += [f"the total that you set for {id} is no part of one week" for id in totals]
             said += [f"note: {note}" for note in notes]
             said += [f"upload {written['grades']} to {book.platform}"] if count else []

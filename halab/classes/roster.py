@@ -173,8 +173,15 @@ class _Index:
         for sender in filter(None, senders):
             if student := self.numbers.get((sender.platform, sender.number)):
                 votes[sender.above] += 1 if self._fits(sender, student) else -1
+        same: dict[tuple, dict[str, bool]] = defaultdict(dict)
+        for sender in filter(None, senders):
+            if sender.platform == "Moodle" and len(ids := self._named(sender.name)) == 1:
+                id, own = min(ids), same[sender.above]
+                own[id] = own.get(id) or self.numbers.get(("Moodle", sender.number)) == id
+        #: The downloads of another assignment. There a number that fits a namesake fits by chance.
+        self.renumbered = {above for above, own in same.items() if 2 * sum(own.values()) < len(own)}
         #: The downloads whose numbers are those of the roster.
-        self.numbered = set(+votes)
+        self.numbered = set(+votes) - self.renumbered
 
     def matches(
         self, label: str, file: Notebook, claimed: str
@@ -247,7 +254,8 @@ class _Index:
     def _sent_by(self, sender: Sender, label: str) -> set[str]:
         student = self.numbers.get((sender.platform, sender.number))
         if student and self._fits(sender, student):
-            return {student}
+            by_chance = sender.above in self.renumbered and self._named(sender.name)
+            return by_chance or {student}
         if sender.above in self.numbered and not student:
             return set()
         logins = [login for login in sender.logins if not self._contradicted(sender, login)]

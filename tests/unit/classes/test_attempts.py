@@ -367,6 +367,80 @@ def test_only_excludes_another_choice(term, other):
     assert "--only excludes" in term.run("x", "--only", "01", *other, status=2)
 
 
+@pytest.fixture
+def weeks(term):
+    """Two downloads with their worksheets. The first is graded."""
+    first = moodle(term, 1, {"ada": {ONE: 16, TWO: 3}, "ben": {ONE: 8}})
+    grade(term, *first, "--only", "01")
+    return first, moodle(term, 2, {"ada": {ONE: 16, TWO: 24}, "ben": {ONE: 12, TWO: 12}})
+
+
+def test_a_slip_is_refused_with_its_cause_and_changes_nothing(term, weeks):
+    def files():
+        return {path: path.read_bytes() for path in term.out.rglob("*") if path.is_file()}
+
+    (_, _, w1), (second, _, w2) = weeks
+    grade(term, *weeks[1], "--only", "02")
+    before = files()
+    for argv, why in [
+        (("--only", "02", "--fill", w1), "belongs to another assignment"),
+        (("--only", "02", "--roster", w1), "belongs to another assignment"),
+        (("--only", "01", "--fill", w2), "belongs to another assignment"),
+        ((*weeks[1], "--only", "02", "--fill", w1, "--dry-run"), "belongs to another assignment"),
+        ((second, "--roster", w1, "--only", "02"), "other participant numbers"),
+        ((second, "--roster", w1, "--only", "02", "--dry-run"), "other participant numbers"),
+        (("--only", "03", "--fill", w2), "the results have no chapter 03"),
+        (("--only", "02-03", "--fill", w2), "the results have no chapter 03"),
+        ((*weeks[1], "--only", "03"), "the download has no chapter 03"),
+        (("--only", "01", "--fill", w1, "--dry-run"), "previews only a download"),
+        ((w2, "--roster", second, "--only", "02"), "looks like a download"),
+    ]:
+        assert why in grade(term, *argv, status=2), argv
+        assert not term.labs and files() == before
+
+
+def test_the_second_week_says_what_is_missing_and_what_its_worksheet_holds(term, weeks):
+    (_, _, w1), second = weeks
+    assert "not assigned: 02; add --only 02" in grade(term, *second, "--dry-run")
+    assert "same class, add --roster" in grade(term, second[0], "--only", "02", status=2)
+    said = grade(term, second[0], "--roster", w1, "--chapters", "02", "--dry-run")
+    assert "warning: " in said and "other participant numbers" in said
+    said = grade(term, *second, "--only", "02")
+    assert "40 points in the whole term" in said and "points of chapter 02, out of 24" in said
+
+
+def test_a_correction_goes_only_into_the_worksheet_of_its_own_week(term, weeks):
+    (_, _, w1), second = weeks
+    grade(term, *second, "--only", "02")
+    said = grade(term, *second, "--only", "01")
+    assert "does not fill it in" in said and not (term.out / "moodle-worksheet-01.csv").exists()
+    grade(term, "--only", "01", "--fill", second[2], status=2)
+    grade(term, *second, "--only", "01", "--fill", w1)
+    grade(term, "--only", "02", "--fill", second[2])
+    assert filled(term, "-01") == ["100.00", "75.00", ""]
+    assert filled(term, "-02") == ["100.00", "50.00", ""]
+
+
+def test_namesakes_whose_numbers_change_keep_their_own_points(term):
+    def week(chapter, numbers, marks):
+        people = [("Al Lee", "al1"), ("Al Lee", "al2"), ("Cy East", "cy")]
+        files, sheet = {}, TITLES
+        for (name, login), number, mark in zip(people, numbers, marks, strict=True):
+            files[f"{name}_{number}_assignsubmission_file/x.ipynb"] = answered(mark, chapter)
+            sheet += f"Participant {number},{name},{login},,,100.00,-\n"
+        sheet = term.write(f"{chapter}.csv", sheet)
+        return term.write(f"{chapter}.zip", zipped(files)), "--roster", sheet
+
+    first, second = week(ONE, "123", (16, 8, 4)), week(TWO, "214", (6, 24, 12))
+    grade(term, *first, "--only", "01")
+    grade(term, second[0], *first[1:], "--only", "02", status=2)
+    said = grade(term, second[0], *first[1:], "--chapters", "02", "--dry-run")
+    assert "Al Lee_1 matches 2 students" in said
+    grade(term, *second, "--only", "02")
+    grade(term, "--only", "01", "--fill", first[2])
+    assert filled(term, "-01") == ["100.00", "50.00", "25.00"]
+
+
 # -- results that halab 0.4 wrote ------------------------------------------------------------------
 
 
