@@ -127,7 +127,7 @@ def test_any_exception_of_an_operation_is_a_violation(
 
 def test_a_power_switch_that_hangs_is_a_violation(monkeypatch) -> None:
     monkeypatch.setattr(livelab, "_enter", lambda lab: None)
-    node = SimpleNamespace(power_off=signal.pause, suspend=signal.pause)
+    node = SimpleNamespace(state="running", power_off=signal.pause, suspend=signal.pause)
     lab = SimpleNamespace(node=lambda number: node)
     live = SimpleNamespace(lab=lab, within=lambda work: livelab._within(lab, work, timeout=0.3))
     with pytest.raises(subprocess.TimeoutExpired):
