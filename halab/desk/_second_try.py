@@ -42,10 +42,17 @@ done"""
 
 
 @contextmanager
-def fresh(lab: Lab, name: str | None) -> Iterator[None]:
-    """Take back the last try of this exercise, and note what the block changes, for the next."""
+def fresh(lab: Lab, name: str | None, keep: bool = False) -> Iterator[None]:
+    """Take back the last try of this exercise, and note what the block changes, for the next.
+
+    With `keep`, the block continues that try, and only what the task names is removed.
+    """
     with ExitStack() as notes:
-        if name:
+        if name and keep:
+            exercise = exercises.find(name)
+            if exercise.creates:
+                notes.enter_context(_fresh_cib(lab, exercise, keep))
+        elif name:
             exercise = exercises.find(name)
             if files := [path for path in exercise.changes if path != CIB]:
                 notes.enter_context(_fresh_files(lab, exercise.name, files))
@@ -90,7 +97,7 @@ def _fresh_files(lab: Lab, name: str, files: list[str]) -> Iterator[None]:
 
 
 @contextmanager
-def _fresh_cib(lab: Lab, exercise: Exercise) -> Iterator[None]:
+def _fresh_cib(lab: Lab, exercise: Exercise, keep: bool = False) -> Iterator[None]:
     """Remove what the last try has added, and what the task names."""
     first, note = lab.nodes[0], f"{NOTES}/{exercise.name}.added"
     try:
@@ -98,7 +105,7 @@ def _fresh_cib(lab: Lab, exercise: Exercise) -> Iterator[None]:
     except StudentError:  # pacemaker does not answer, and the student's own command will say so
         yield
         return
-    added = first.run("cat %s", note).stdout.splitlines()
+    added = [] if keep else first.run("cat %s", note).stdout.splitlines()
     own = [one for one in objects(configuration) if _mark(one) in added]
     own += [one for one in objects(configuration) if one.get("id") in exercise.creates]
     if removed := remove(configuration, own):

@@ -99,6 +99,7 @@ class LabMagics(Magics):
     @fails
     @exercise
     @argument("--watch", metavar="LABEL", help="record the outage that follows, as `probe`")
+    @argument("--keep", action="store_true", help="continue the exercise's last try")
     @cell_magic
     def node(self, line: str, cell: str) -> None:
         """Run the cell as root on a node, over SSH."""
@@ -110,7 +111,7 @@ class LabMagics(Magics):
         if undo := self._undo(args.exercise):
             node.run(undo)
         watched = self._watched(lab, args.watch) if args.watch else nullcontext()
-        with _second_try.fresh(lab, args.exercise), watched:
+        with _second_try.fresh(lab, args.exercise, args.keep), watched:
             _show(_run_on(lab, (node,), cell)[node.name], args.fails, cell)
 
     @magic_arguments()

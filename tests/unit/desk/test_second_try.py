@@ -1,11 +1,14 @@
 """What a second try takes back, on a captured CIB and on real files."""
 
+from copy import deepcopy
 from pathlib import Path
 from types import SimpleNamespace
 
+import nbformat
 import pytest
 from lxml import etree
 
+from halab.classes import copies
 from halab.cluster import pacemaker
 from halab.core.shell import ThisMachine
 from halab.course import exercises
@@ -90,3 +93,35 @@ def test_the_fail_counts_of_one_resource_are_found():
         f'<cib><status><node_state uname="a">{state}</node_state></status></cib>'
     )
     assert _second_try.fail_counts(cib, ["WebSite"]) == [("a", name) for name in names[:2]]
+
+
+@pytest.mark.parametrize(
+    ("old", "output", "flag"),
+    [(True, "", " --keep"), (False, "", ""), (True, "Removed from your last try: timeout.", "")],
+)
+def test_a_split_answer_is_graded_as_it_ran_for_the_student(old, output, flag):
+    notebook, line = deepcopy(copies._release("05-apache", "pacemaker")), "--exercise website"
+    for cell in notebook.cells if old else ():
+        cell.metadata.get("halab", {}).pop("changes", None)
+    place = next(n for n, cell in enumerate(notebook.cells) if line in cell.source)
+    notebook.cells[place].source = f"%%node pacemaker01 {line}\ndefaults"
+    second = nbformat.v4.new_code_cell(f"%%node pacemaker01 {line}\nprimitive")
+    second.outputs = [nbformat.v4.new_output("stream", text=output)]
+    notebook.cells.insert(place + 1, second)
+    code = copies.copy_of(nbformat.writes(notebook).encode())._code
+    assert [text for text in code if line in text] == [
+        f"%%node pacemaker01 {line}\ndefaults",
+        f"%%node pacemaker01 {line}{flag}\nprimitive",
+    ]
+
+
+@pytest.mark.parametrize("keep", [True, False])
+def test_a_cell_that_continues_a_try_keeps_its_settings(configuration, monkeypatch, keep):
+    pair = configuration.find("op_defaults/*/nvpair")
+    note = SimpleNamespace(stdout=_second_try._mark(pair))
+    node = SimpleNamespace(run=lambda *_, **__: note, check_output=lambda *_, **__: "")
+    monkeypatch.setattr(_second_try, "_configuration", lambda node: configuration)
+    monkeypatch.setattr(_second_try, "_await_end", lambda lab, resources: None)
+    with _second_try.fresh(SimpleNamespace(nodes=[node]), "website", keep):
+        assert configuration.xpath("resources/*/@id") == ["ClusterIP"]
+        assert (pair.getparent() is not None) == keep
