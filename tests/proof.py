@@ -21,6 +21,9 @@ from tools import inputs
 
 #: With fewer rounds, a spread says nothing. A slow machine ends `make bench` early.
 ROUNDS = 3
+CLAIM = """\
+"ok" means that a result was good on the commit that it names, and that no later change asks for a
+rerun. It does not mean that it ran on today's code. docs/testing.md has the rules."""
 
 
 @dataclass(frozen=True)
@@ -125,6 +128,7 @@ def report(rows: list[Row]) -> str:
         lines.append(f"{'RUN' if row.why else 'ok':4}{row.name:31}{row.about}".rstrip())
         if row.why:
             lines.append(f"{'':35}{row.why}")
+    lines += ["", CLAIM]
     if commands := dict.fromkeys(row.renew for row in rows if row.why):
         lines += ["", "These commands renew what is marked RUN:", *(f"    {c}" for c in commands)]
     return "\n".join(lines)
