@@ -18,6 +18,7 @@ chapters that its alternatives are about, with `CHAPTERS = ("04", "05")`.
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cache
 
 from halab.access.addresses import Sight
 from halab.core.paths import CHECKS
@@ -116,6 +117,7 @@ def stages() -> list[str]:
     return sorted({one.stage for one in MUTANTS.values()})
 
 
+@cache
 def graded_at(stage: str) -> list[str]:
     """Return the names of the chapters whose checks are graded at a stage."""
     return [name for name in runner.chapters() if name[:2] in GRADED[stage]]

@@ -32,6 +32,7 @@ def _check(name: str) -> tuple[ModuleType, FunctionType, dict]:
     return module, vars(module)[f"test_{word}"], listing.checks(module)[word][1]
 
 
+@cache
 def at_stage(stage: str) -> list[str]:
     """Return the ids of the checks that are graded at a stage."""
     chapters = graded_at(stage)

@@ -17,6 +17,8 @@ from halab.course._incident_files import find
 from tests.chromium import chromium, violations
 from tools import book, solutions
 
+pytestmark = pytest.mark.lengthy  # each worker would build the whole book
+
 # The theme's and the parser's own use of Sphinx, which pyproject.toml keeps below the version that
 # ends it.
 pytestmark = pytest.mark.filterwarnings("ignore:.*Check CHANGES for Sphinx API modifications")
@@ -154,7 +156,6 @@ def test_no_chapter_shows_the_markers_of_a_solution(pages: dict[str, Page]) -> N
     assert shown == ["docs/chapters.html"]  # it tells teachers how to write an exercise
 
 
-@pytest.mark.lengthy
 def test_each_answer_is_folded_with_its_output_and_its_tabs(site):
     with chromium() as browser:
         page = browser.new_page()
@@ -187,7 +188,6 @@ def test_each_answer_is_folded_with_its_output_and_its_tabs(site):
         ("10-operations", "not_defined pingd or pingd lt 1"),
     ],
 )
-@pytest.mark.lengthy
 def test_a_later_listing_does_not_show_an_answer(site, name, answer):
     with chromium() as browser:
         page = browser.new_page()
@@ -223,7 +223,6 @@ def test_the_solutions_of_the_exam_and_of_the_drawn_incidents_are_left_out(site,
     assert [name for name in drawn + causes if is_explained(name)] == []
 
 
-@pytest.mark.lengthy
 def test_the_sheet_fills_both_sides_of_one_sheet_of_paper(site):
     with chromium() as browser:
         page = browser.new_page()
@@ -287,7 +286,6 @@ def test_a_run_that_is_not_there_is_refused(tmp_path: Path) -> None:
         book.build(tmp_path / "book", tmp_path)
 
 
-@pytest.mark.lengthy
 def test_a_warning_is_an_error(tmp_path: Path) -> None:
     root = tmp_path / "repository"
     for folder in ("docs", "notebooks", "tests/mutants", "tests/vm"):
@@ -325,7 +323,6 @@ def test_the_lexer_keeps_all_text() -> None:
         )
 
 
-@pytest.mark.lengthy
 def test_axe_finds_nothing_wrong_in_a_chapter(site: Path) -> None:
     with chromium() as browser:
         for scheme in ("light", "dark"):

@@ -226,6 +226,7 @@ def course(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
+@pytest.mark.lengthy
 def test_nbgrader_releases_what_we_give_to_students(
     path: Path, course: Path, edition: Path
 ) -> None:

@@ -182,6 +182,7 @@ def compared(folder: Path, *cells: tuple[str, str]) -> subprocess.CompletedProce
     )
 
 
+@pytest.mark.lengthy
 def test_the_kernel_listens_on_no_port(tmp_path: Path) -> None:
     transport = (
         "from ipykernel.connect import get_connection_info\n"
@@ -192,6 +193,7 @@ def test_the_kernel_listens_on_no_port(tmp_path: Path) -> None:
     assert "1 passed" in done.stdout
 
 
+@pytest.mark.lengthy
 def test_a_wrong_output_fails_and_its_cell_is_named(tmp_path: Path) -> None:
     done = compared(
         tmp_path,
@@ -203,6 +205,7 @@ def test_a_wrong_output_fails_and_its_cell_is_named(tmp_path: Path) -> None:
     assert "hello 203.0.113.2" in done.stdout
 
 
+@pytest.mark.lengthy
 def test_a_cell_that_prints_where_nothing_was_printed_fails(tmp_path: Path) -> None:
     done = compared(tmp_path, ("print('surprise')", ""))
     assert done.returncode == 1

@@ -72,6 +72,7 @@ def turning_red(*checks):
     return {name for name, one in MUTANTS.items() if one.fails & set(checks)}
 
 
+@pytest.mark.lengthy
 def test_wording_and_other_parts_of_halab_outdate_nothing(copy):
     copy.replace("checks/**/test_01_environment.py", "forwarding is off", "nothing is passed on")
     copy.replace("checks/**/test_01_environment.py", "Every node runs", "All nodes run")
@@ -83,6 +84,7 @@ def test_wording_and_other_parts_of_halab_outdate_nothing(copy):
     assert copy.outdated() == set()
 
 
+@pytest.mark.lengthy
 def test_a_check_or_its_helper_outdates_its_mutants_and_its_chapters_alternatives(copy):
     copy.switch_off("checks/**/test_01_environment.py", "test_forwarding")
     copy.switch_off("checks/**/packets.py", "dropping_rule")
@@ -92,17 +94,20 @@ def test_a_check_or_its_helper_outdates_its_mutants_and_its_chapters_alternative
     assert copy.outdated() == mutants | others | {"healthy-05"}
 
 
+@pytest.mark.lengthy
 def test_a_mutant_or_an_incident_outdates_itself_and_what_contains_it(copy):
     copy.replace("notebooks/incidents/bergen.toml", "resource clear", "resource unban")
     copy.replace("tests/mutants/environment.py", "ip route del default", "ip route del 'default'")
     assert copy.outdated() == {"no-gateway", "incident bergen", "incident bristol"}
 
 
+@pytest.mark.lengthy
 def test_the_comparison_outdates_every_mutant(copy):
     copy.switch_off("tests/mutants/__main__.py", "differences")
     assert copy.outdated() == {name for name in copy.before if not name.startswith("incident ")}
 
 
+@pytest.mark.lengthy
 def test_the_judge_outdates_every_incident(copy):
     copy.switch_off("checks/**/outcome.py", "_remains")
     assert copy.outdated() == {name for name in copy.before if name.startswith("incident ")}
