@@ -17,11 +17,12 @@ from halab.course._incident_files import find
 from tests.chromium import chromium, violations
 from tools import book, solutions
 
-pytestmark = pytest.mark.lengthy  # each worker would build the whole book
-
 # The theme's and the parser's own use of Sphinx, which pyproject.toml keeps below the version that
 # ends it.
-pytestmark = pytest.mark.filterwarnings("ignore:.*Check CHANGES for Sphinx API modifications")
+pytestmark = [
+    pytest.mark.filterwarnings("ignore:.*Check CHANGES for Sphinx API modifications"),
+    pytest.mark.lengthy,  # each worker of `make test` would build the whole book
+]
 
 
 class Page(HTMLParser):
