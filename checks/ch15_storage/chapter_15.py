@@ -17,7 +17,7 @@ from ..common import lanes, pair, story
 from ..common.crash_test import happens
 from ..common.pair import members
 from ..common.trouble import Trouble
-from . import drbd, shop
+from . import drbd, shop, timing
 from .shop import FAST, SAFE, Orders, could_take_over, missing, serving
 
 __all__ = ["missing", "trouble"]
@@ -58,6 +58,8 @@ OPERATION = 20
 DURATION = 40
 #: By so many ms the trials hold replication back.
 DELAY = 1000
+#: The constraints of the fence handler (crm-fence-peer.sh, --id-prefix).
+FENCED = "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]"
 
 
 def begun(lab: Lab) -> bool:
@@ -93,6 +95,16 @@ def ready_pair(lab: Lab) -> None:
     timeout = f"{OPERATION * max(lab.settings.timeout_scale, 1):.0f}s"
     lab[1].check_output("crm_attribute --type op_defaults --name timeout --update %s", timeout)
     lab.each(lambda node: node.check_output("touch %s; sync", MARK))
+
+
+def before_try(lab: Lab, exercise: str) -> None:
+    """Remove a constraint that the handlers of the last try have left, if the copies are equal."""
+    first = lab[1]
+    if exercise != "handlers" or drbd.state(first).problem:
+        return
+    if first.run("cibadmin --query --xpath %s", FENCED).ok:
+        first.check_output("cibadmin --delete-all --force --xpath %s", FENCED)
+        print("Removed from your last try: the fence handler's constraint.")
 
 
 def until_ready(lab: Lab) -> None:
@@ -141,7 +153,7 @@ def hang(lab: Lab) -> Hang:
         return victim.name not in (*status.online, *status.unclean)
 
     if happens(lambda: victim.name in pacemaker.status(witness).unclean, "membership") and happens(
-        counts_as_off, "fencing"
+        counts_as_off, shop.STEP
     ):
         took = time.monotonic() - crashed
         story.after(crashed, f"{witness.name} counts it as off")
@@ -196,6 +208,59 @@ def stale_copy_could_win(lab: Lab) -> bool:
         could = could_take_over(spare)
     serving(lab)
     return could
+
+
+@dataclass(frozen=True)
+class _Cut:
+    """After a cut link: the node that had served, those that were reset, and a client's orders."""
+
+    server: str
+    reset: list[str]
+    orders: Orders
+
+    def __repr__(self) -> str:
+        return f"primary: {self.server}; reset: {', '.join(self.reset) or 'no node'}; {self.orders}"
+
+
+def _require_handlers(server: Node) -> None:
+    """Without them, the drill could leave a split brain that no exercise repairs."""
+    problem = timing.handler_problem(server)
+    if drbd.options(server).get("fencing") != "resource-and-stonith":
+        problem = "its fencing policy lets writes go on"
+    elif "fence-peer" not in server.run("drbdadm dump all").stdout:
+        problem = "it has no fence handler"
+    elif not could_take_over(pair.other(server)):
+        problem = "the other node could not take over"
+    if problem:
+        expected = f"{server.name} holds its writes back until the race is decided"
+        raise StudentError(expected, problem, 'solve the exercise "handlers" first')
+
+
+def cut_link(lab: Lab) -> _Cut:
+    """Cut corosync and replication while orders come in. Both nodes still reach the shared disk."""
+    server = serving(lab)
+    _require_handlers(server)
+    spare, client = pair.other(server), Orders(SAFE, drbd.options(server).get("protocol", "?"))
+    boots = {node: node.check_output(f"sync; {BOOT}") for node in members(lab)}
+
+    def reset() -> list[str]:
+        lab.close()  # a connection from before a reset would hang
+        up = [node for node in boots if node.answers]
+        return [node.name for node in up if node.check_output(BOOT, timeout=5) != boots[node]]
+
+    def decided() -> bool:
+        count = len(reset())
+        return count == 2 or (count == 1 and shop.order(lab, SAFE, "after the race", 5))
+
+    with client.placed(lab):
+        if not happens(lambda: client.sent, "http"):
+            raise StudentError("the service acknowledges orders", "it does not", "pcs status")
+        _steps.say(f"cutting the link while {server.name} serves")
+        with lab.network.dropping(([server.name], [spare.name]), ([spare.name], [server.name])):
+            happens(decided, shop.STEP, patience=shop.STEP, every=10 * shop.EVERY)
+    _steps.say("the link is back; waiting for both nodes")
+    client.compare_with(serving(lab))
+    return _Cut(server.name, reset(), client)
 
 
 # -- the diagnosis ---------------------------------------------------------------------------------

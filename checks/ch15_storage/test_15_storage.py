@@ -4,7 +4,7 @@ import pytest
 
 from halab.cluster import effective, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element
-from halab.grading.expect import require, require_soon
+from halab.grading.expect import hinted, require, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -16,7 +16,7 @@ from ..common.health import require_healthy, require_invariants, require_no_prob
 from ..common.lab_views import only
 from ..common.marker import check
 from ..common.pair import members
-from . import drbd, sbd, shop
+from . import drbd, sbd, shop, timing
 from .sbd import SHARED
 from .shop import ADDRESS, DISK, FILES, SERVICE
 
@@ -56,7 +56,7 @@ def test_sbd(lab: Lab) -> None:
     "sbd",
 )
 def test_fencing(lab: Lab) -> None:
-    """Each node could fence the other one through the disk"""
+    """Each node could fence the other one through the disk, and only one would win"""
 
     def problem(node: Node) -> str:
         peer, devices = pair.other(node).name, stonith.devices(node)
@@ -69,6 +69,20 @@ def test_fencing(lab: Lab) -> None:
 
     expected = "a device that can fence the other node through the disk"
     require_no_problem(members(lab), problem, expected, "pcs stonith config", "membership")
+    race = timing.race_problem(lab[1])
+    hint = (
+        "one node must wait before it fences, as in chapter 14\n"
+        "`pcmk_delay_base=NODE:TIME` protects one node; a priority delay also needs a priority"
+    )
+    with hinted(lambda: hint):
+        require(
+            not race,
+            expected=f"on a cut link, one node has a head start of more than {timing.LEAD} s",
+            observed=race,
+            command="pcs stonith config; pcs property config",
+        )
+    for node in members(lab):
+        pair.require_wait(node)
 
 
 @check(
@@ -189,6 +203,7 @@ def test_managed(lab: Lab, cib: Element) -> None:
     expected = f"the promotable clone {DISK}, and {FILES}, {ADDRESS} and {SERVICE}, all monitored"
     command = "pcs resource config"
     require_no_problem(members(lab), lambda node: _clone_problem(node, cib), expected, command)
+    pair.require_recovery(timing.first_start(lab[1], cib), DISK, FILES, ADDRESS, SERVICE)
 
     def view() -> dict[str, list[str]]:
         status, server = pacemaker.status(lab[1]), pair.page(lab)
@@ -280,6 +295,9 @@ def partition(lab: Lab) -> Verdicts:
         expected="the same fencing policy and handlers on both nodes",
         command=f"drbdadm dump {drbd.NAME}",
     )
+    expected = "the handler's timeout outlasts a fencing, and is 10 s or more below that of promote"
+    with hinted(lambda: "a fencing takes token and consensus, your delay, and msgwait"):
+        require_no_problem(members(lab), timing.handler_problem, expected, "drbdadm dump", "now")
     # An old constraint would pass for the handler's, and the drill would then remove it.
     spare = pair.other(shop.serving(lab))
     require(
@@ -334,7 +352,7 @@ def power_cut(lab: Lab) -> Verdicts:
 @check(
     3,
     "the journal of the other node shows each step: the fencing, the promotion, the mount",
-    "`stonith-timeout` must exceed sbd's msgwait, and the timeout of promote that of the handler",
+    "`stonith-timeout` must be twice sbd's msgwait, and promote needs more time than the handler",
     f"{SBD}; {GUIDE}, Replication modes",
     "forgiven",
 )

@@ -6,7 +6,7 @@ from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from tests.mutants import alternative, edited, mutant
-from tests.mutants.two_nodes import configured
+from tests.mutants.two_nodes import NO_WAIT, configured
 
 STAGE = "15"
 AFTER_LINK = "15/no_loss 15/returns"
@@ -21,6 +21,7 @@ COLOCATION = "colocation-Shop-Disk-clone-INFINITY"
 ORDER = "order-Disk-clone-Shop-mandatory"
 LEFTOVER = "drbd-fence-by-handler-data-Disk-clone"
 MONITOR = "Disk-monitor-interval-29s"
+NO_HEAD_START = "crm_resource --resource Pill --delete-parameter pcmk_delay_base"
 
 
 def serving(lab):
@@ -234,4 +235,75 @@ def no_group_and_the_newer_handler(lab):
     ]
     handler = edited(lab.nodes, FILE, "s/after-resync-target/unfence-peer/", "sync")
     with configured(lab, *steps), handler:
+        yield
+
+
+@mutant("15/fencing", f"15/healthy {DRILLS}")
+def two_pills_at_once(lab):
+    """The device has no delay."""
+    with configured(lab, NO_HEAD_START):
+        yield
+
+
+@mutant("15/fencing", f"15/healthy {DRILLS}")
+def a_shop_that_does_not_wait(lab):
+    """The second node has wait_for_all: 0 in its file."""
+    with edited([lab[2]], "/etc/corosync/corosync.conf", NO_WAIT):
+        yield
+
+
+@mutant("15/fencing", f"15/healthy {DRILLS}")
+def a_shop_that_ignores_quorum(lab):
+    """Somebody followed an old guide for DRBD, and set no-quorum-policy=ignore."""
+    with configured(lab, "crm_attribute --name no-quorum-policy --update ignore"):
+        yield
+
+
+@mutant("15/managed", AFTER_MANAGED)
+def a_primary_whose_failures_are_ignored(lab):
+    """The monitor of the promoted role has on-fail=ignore."""
+    monitor = f'<op id="{MONITOR}" on-fail="ignore"/>'
+    with configured(lab, f"cibadmin --modify --xml-text '{monitor}'"):
+        yield
+
+
+@mutant("15/stale_copy", f"15/forgiven {AFTER_LINK}")
+def a_handler_that_gives_up_at_once(lab):
+    """The fence handler has --timeout 1, so the loser of a race would acknowledge orders."""
+    with edited(lab.nodes, FILE, "s/--timeout 65/--timeout 1/"):
+        yield
+
+
+@mutant("15/stale_copy", f"15/forgiven {AFTER_LINK}")
+def a_handler_that_outlasts_the_promotion(lab):
+    """The fence handler has its default timeout."""
+    with edited(lab.nodes, FILE, "s/ --timeout 65//"):
+        yield
+
+
+@mutant("15/sbd", AFTER_SBD)
+def a_fenced_node_that_stays_out(lab):
+    """The second node has SBD_STARTMODE=clean."""
+    with edited([lab[2]], SBD, "$a SBD_STARTMODE=clean"):
+        yield
+
+
+@mutant("15/sbd", AFTER_SBD)
+def softdog_beside_the_real_watchdog(lab):
+    """The secondary loads the hardware's driver, but its sbd holds softdog."""
+    spare = next(node for node in lab if node is not serving(lab))
+    spare.check_output("modprobe softdog")
+    path = spare.check_output("grep -l Software /sys/class/watchdog/*/identity")
+    restart = "systemctl stop corosync && systemctl start --no-block pacemaker"
+    with edited([spare], SBD, f"$a SBD_WATCHDOG_DEV=/dev/{path.split('/')[-2]}", restart):
+        serving(lab)
+        yield
+    serving(lab)
+
+
+@alternative
+def a_head_start_for_the_primary(lab):
+    """A priority delay stands for the fixed one."""
+    delay = "pcs property set priority-fencing-delay=30s"
+    with configured(lab, NO_HEAD_START, delay, "pcs resource meta Orders priority=10"):
         yield

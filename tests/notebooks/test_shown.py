@@ -24,6 +24,7 @@ ONLY_IN_THE_LAB = """
     tools.death tools.power_back tools.power_failure tools.race tools.require_empty_nodes
     tools.start_fence_device
     tools.connected tools.hang tools.ready_pair tools.stale_copy_could_win tools.trial
+    tools.cut_link
 """.split()
 ON_PCS = ("14-two-nodes", "15-storage")
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 
 from halab._checks.ch15_storage import chapter_15 as tools
-from halab._checks.ch15_storage import drbd, sbd, shop
+from halab._checks.ch15_storage import drbd, sbd, shop, timing
 from halab.core import _course
 from halab.core.errors import UsageError
 from halab.core.paths import NOTEBOOKS
@@ -120,3 +120,32 @@ def test_the_picture_counts_the_lost_orders_of_each_client():
 def test_the_watchdog_that_sbd_holds_decides(identity, early, said):
     problem = sbd.watchdog_problem(identity, early)
     assert said in problem and bool(problem) == bool(said)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "priority", "said"),
+    [
+        ((0, 0), (30, 30), 0, ""),
+        ((26, 26), (0, 0), 0, ""),
+        ((0, 4), (0, 4), 30, ""),
+        ((0, 0), (0, 0), 0, "at the same time"),
+        ((15, 15), (15, 15), 0, "at the same time"),
+        ((0, 0), (15, 15), 15, "cancel"),
+        ((15, 15), (0, 0), 15, "cancel"),
+        ((0, 0), (15, 15), 0, "only 15 s"),
+        ((0, 29), (0, 29), 0, "random"),
+    ],
+)
+def test_one_node_needs_a_head_start_in_the_worst_case(first, second, priority, said):
+    problem = timing.lead_problem(first, second, priority)
+    assert said in problem and bool(problem) == bool(said)
+
+
+@pytest.mark.parametrize(
+    ("options", "timeout"),
+    [("", 90), ("--dc-timeout 5", 90), ("--timeout=1", 1), ("--timeout 9 -t 60", 60), ("-t x", 0)],
+)
+def test_the_timeout_of_the_handler_is_read_as_the_script_reads_it(options, timeout):
+    line = f'    fence-peer       "/usr/lib/drbd/crm-fence-peer.sh {options}";\n'
+    assert timing.parse_handler_timeout(line) == timeout
+    assert timing.parse_handler_timeout(f"{line}    fence-peer /bin/true;\n") is None

@@ -1,0 +1,106 @@
+"""Whether the delays and timeouts of chapter 15 fit together when the link is cut.
+
+A drill sees only one outcome of a race, so these functions compute the worst case.
+"""
+
+import re
+
+from halab.cluster import corosync, pacemaker, scheduler, stonith
+from halab.cluster.pacemaker import Element
+from halab.lab.node import Node
+
+from ..common import pair, promotions
+from . import sbd
+from .shop import DISK
+
+#: The seconds of `--timeout` that crm-fence-peer.sh takes by default.
+HANDLER_DEFAULT = 90
+#: A head start must exceed these seconds. A node that does not run the fence device first starts
+#: and monitors it, which takes up to 20 s on emulated machines.
+LEAD = 25
+#: The seconds that a promotion needs at least, besides the handler's wait.
+MARGIN = 10
+#: The seconds that a node waits at least and at most before it fences.
+Wait = tuple[int, int]
+
+
+def lead_problem(first: Wait, second: Wait, priority: int) -> str:
+    """Why two nodes that wait so long could both write their pills; empty if they could not.
+
+    `priority` is a delay that one of them adds. It moves with the resources, so we try both.
+    """
+    for shift in (priority, -priority):
+        lead = max(first[0] + shift - second[1], second[0] - shift - first[1])
+        if lead > LEAD:
+            continue
+        if first[0] < first[1] or second[0] < second[1]:
+            return "the delay is random, so both nodes may write their pills at the same time"
+        if priority and first != second:
+            return "the fixed delay and the priority delay can cancel each other, so keep only one"
+        if lead:
+            return f"the head start is only {lead} s"
+        return "both nodes could write their pills at the same time"
+    return ""
+
+
+def race_problem(node: Node) -> str:
+    """Why a cut link could reset both nodes; empty if it could not."""
+    cib, members = pacemaker.cib(node), pair.members(node.lab)
+    first, second = (pair.device_delays(one, cib) for one in members)
+    for place in members:  # a fence device counts for the priority of the node that runs it
+        moved = cib
+        for device in stonith.devices(node):
+            moved = scheduler.only_on(moved, device, place.name)
+        state = scheduler.carried_out(node, moved)
+        priority = max(_priority_delay_for(one, state) for one in members)
+        if problem := lead_problem(first, second, priority):
+            return problem
+    return ""
+
+
+def _priority_delay_for(target: Node, cib: Element) -> int:
+    graph = scheduler.graph(target, cib, "--quorum", "true", "--node-fail", target.name)
+    fences = graph.iterfind(".//crm_event[@operation='stonith']/attributes")
+    return max((int(one.get("CRM_meta_priority_fencing_delay", "0")) for one in fences), default=0)
+
+
+def parse_handler_timeout(dump: str) -> int | None:
+    """The timeout of crm-fence-peer.sh in the output of `drbdadm dump`; None without that script.
+
+    The last line and the last option count. A value that is no number counts as 0.
+    """
+    handlers = re.findall(r"(?m)^\s*fence-peer\s+(.*);", dump)
+    if not handlers or "crm-fence-peer.sh" not in handlers[-1]:
+        return None
+    values = re.findall(r'\s(?:--timeout=|--timeout\s+|-t\s+)([^\s"]+)', handlers[-1])
+    if not values:
+        return HANDLER_DEFAULT
+    return int(values[-1]) if re.fullmatch("[0-9]{1,9}", values[-1]) else 0
+
+
+def first_start(node: Node, cib: Element) -> Element:
+    """The transition graph that would start everything, with this node as the primary."""
+    empty = scheduler.all_restarted(scheduler.unplaced(promotions.managed(cib)))
+    return scheduler.graph(node, promotions.with_another_primary(empty, node.name, DISK))
+
+
+def handler_problem(node: Node) -> str:
+    """Why the timeout of this node's fence handler is too short or too long; empty if it fits."""
+    # Only the dump of all resources has the section `common`, which comes first.
+    timeout = parse_handler_timeout(node.run("drbdadm dump all").stdout)
+    if timeout is None:  # the drill shows what happens then
+        return ""
+    cib, values = pacemaker.cib(node), corosync.cmap(node)
+    needed = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
+    needed += pair.priority_delay(node, cib) + pair.device_delays(pair.other(node), cib)[1]
+    needed += sbd.parse_timeouts(node.run("sbd -d %s dump", sbd.SHARED).stdout).get("msgwait", 0)
+    if timeout <= needed:
+        return f"its handler gives up after {timeout} s, but fencing this node takes {needed:g} s"
+    promote = promotions.steps_of(first_start(node, cib)).get((DISK, "promote"))
+    for attributes in () if promote is None else promote.iterfind("attributes"):
+        limit = int(attributes.get("CRM_meta_timeout", "0")) // 1000
+        if needed + MARGIN >= limit:
+            return f"a fencing takes {needed:g} s; shorten your delay, or give promote more time"
+        if timeout + MARGIN > limit:
+            return f"its handler waits for {timeout} s, but a promotion may take only {limit} s"
+    return ""
