@@ -137,7 +137,7 @@ soak: setup ## test a lab with random commands, crashes and damaged files for an
 
 ##@ Test the chapters and their checks
 
-nbval: setup ## run chapters 01 to 14 on a new lab, and compare its outputs with the committed ones
+nbval: setup ## run the tour and chapters 01 to 14 on a new lab, and compare its outputs with the committed ones
 	export HALAB_NAME=nbval; $(HALAB) down && $(HALAB) up --empty && \
 		$(HALAB) exec -- $(PY) -m tests.nbval; code=$$?; $(HALAB) down; exit $$code
 
@@ -208,8 +208,9 @@ bench-profile: ## show which programs use the processors while halab works (take
 lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
 	$(PY) .ci/lock.py $(OPTIONS)
 
-record: setup ## run chapters 01 to 07 in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
+record: setup ## run chapters 01 to 07 and the tour in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
 	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
+	$(PY) -m papermill notebooks/tour.ipynb runs/tour.ipynb
 	$(PY) -m tools.record_outputs
 
 diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands and the reference pages

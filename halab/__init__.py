@@ -16,7 +16,7 @@ from halab import _moved
 if TYPE_CHECKING:
     from halab.access.addresses import Sight
     from halab.core.errors import StudentError
-    from halab.course import incident
+    from halab.course import incident, tour
     from halab.course.begin import begin, remove_nodes, reset, tools
     from halab.course.checking import check, points, solution
     from halab.course.questions import predict
@@ -53,6 +53,7 @@ __all__ = [
     "run_drill",
     "solution",
     "tools",
+    "tour",
     "until",
 ]
 
@@ -80,6 +81,7 @@ _IMPORTED_ON_USE = {
     "run_drill": "drills.drill:run",
     "solution": "course.checking:solution",
     "tools": "course.begin:tools",
+    "tour": "course.tour",
     "until": "drills.until",
 }
 

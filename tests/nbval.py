@@ -111,9 +111,9 @@ def compare(notebooks: Sequence[str]) -> int:
 
 
 def main(*notebooks: str) -> int:
-    """Compare these notebooks, or all chapters for containers. Raises HostDown, UsageError."""
+    """Compare these notebooks, or all that run on containers. Raises HostDown, UsageError."""
     require_recorded_settings(notebooks)
-    return compare(notebooks or [str(chapters.path(name)) for name in ON_CONTAINERS])
+    return compare(notebooks or [str(chapters.path(name)) for name in ("tour", *ON_CONTAINERS)])
 
 
 if __name__ == "__main__":

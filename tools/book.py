@@ -137,7 +137,7 @@ def _read(
 ) -> None:
     """Replace a chapter or a generated part in what Sphinx has read (its event `source-read`)."""
     name = docname.removeprefix("notebooks/")
-    if name in chapters.names():
+    if name in (*chapters.names(), "tour"):
         source[0] = nbformat.writes(_chapter(app, name))
     else:
         source[0] = GENERATED.sub(lambda found: parts[found[1]](), source[0])

@@ -87,5 +87,13 @@ def record(run: Path) -> list[str]:
     return names
 
 
+def _record_tour() -> None:
+    """The tour is no part of a run, so `make record` gives it to papermill."""
+    executed = nbformat.read(RUNS / "tour.ipynb", as_version=4)
+    nbformat.write(clean(executed), chapters.path("tour"))
+
+
 if __name__ == "__main__":
+    if (RUNS / "tour.ipynb").exists():
+        _record_tour()
     print("recorded", ", ".join(record(RUNS / "latest")))

@@ -1,6 +1,7 @@
 """What chapter 01 does behind its cells."""
 
 from halab.core.errors import StudentError
+from halab.course.begin import remove_nodes
 from halab.grading.expect import attempt
 from halab.lab import _mutual_ssh
 from halab.lab.lab import Lab
@@ -15,6 +16,14 @@ def missing(lab: Lab) -> dict[str, object]:
         if seen is not True:
             found[name] = seen if isinstance(seen, StudentError) else "does not answer SSH"
     return found
+
+
+def start_over(lab: Lab) -> None:
+    """Remove the nodes and their network. The chapter's own command makes only a Linux bridge."""
+    remove_nodes(lab)
+    if lab.settings.bridge_type == "openvswitch":
+        lab.network.create_bridge()
+        print(f"This lab uses Open vSwitch, so we ran `ovs-vsctl add-br {lab.settings.bridge}`.")
 
 
 def allow_ssh(lab: Lab) -> None:

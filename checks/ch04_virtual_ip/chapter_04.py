@@ -34,12 +34,21 @@ def start_over(lab: Lab) -> None:
 def bring_address_to(home: Node) -> None:
     """Wait until this node holds the address, also if a stickiness outweighs the favourite."""
     lab = home.lab
+    home.start()  # it is off if the drill has run before
+    home.wait_for_ssh()
     until.all_ready(lab)
     until.idle(home)
     if until.held(lab) == home.name:
         return
     print(f"Your stickiness keeps the address away from {home.name}, so we move it there.")
     move_address(home)
+    until.idle(home)
+
+
+def has_quorum(node: Node) -> bool:
+    """Whether this node has quorum, once the cluster has nothing left to do."""
+    until.idle(node)
+    return node.run("corosync-quorumtool -s").ok
 
 
 def _wrong_interface(lab: Lab) -> None:

@@ -27,6 +27,7 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
+from ..common.pair import require_recovery
 from . import injected, ledger, token_timeout
 from .injected import Cut, Injected, Move
 
@@ -160,6 +161,10 @@ def test_watched(lab: Lab) -> None:
         ),
         command="crm configure show WebSite ClusterIP",
     )
+    # A drill tries Apache's monitor, but none tries that of the address.
+    first = lab.nodes[0]
+    fresh = scheduler.all_restarted(scheduler.unplaced(pacemaker.cib(first)))
+    require_recovery(scheduler.graph(first, fresh), "ClusterIP")
 
 
 @pytest.mark.check(

@@ -217,10 +217,22 @@ def blackout(lab: Lab) -> None:
     if any(map(_in_cluster, running)) and (lacks := missing(lab)):
         fix = "`tools.end_blackout(lab)` after a power failure; else let the old primary rejoin"
         raise StudentError("a primary with all its standbys", describe(lacks), fix)
+    if running:
+        _shorten_election(running[0])
     for node in running:
         node.check_output("touch %s && sync %s", BLACKOUT, BLACKOUT)
     _power_cycle(lab)
     print("All nodes have lost their power, and have booted again.")
+
+
+def _shorten_election(node: Node) -> None:
+    """Chapter 07 accepts any long dc-deadtime, but a cold start waits for all of it."""
+    option = "crm_attribute --type crm_config --name dc-deadtime"
+    value = node.run(f"{option} --query --quiet").stdout.strip()
+    if value and pacemaker.milliseconds(value) > 30_000:
+        node.check_output(f"{option} --update 20s")
+        until.idle(node)
+        print(f"Your dc-deadtime of {value} would delay the cold start, so we have set 20s.")
 
 
 def _in_blackout(lab: Lab) -> bool:

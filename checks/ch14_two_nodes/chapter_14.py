@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 from halab.cluster import corosync, pacemaker, stonith
+from halab.core import _steps
 from halab.core.errors import StudentError
 from halab.drills import until
 from halab.lab.fence_device import FenceDevice
@@ -69,11 +70,14 @@ def power_failure(lab: Lab) -> bool:
 
 def _cold_start(lab: Lab) -> bool:
     first, _ = members(lab)
+    _steps.say("cutting the power of both nodes")
     lab.each(lambda node: node.power_off(), members(lab))
     lab.close()
+    _steps.say(f"booting only {first.name}")
     first.start()
     first.wait_for_ssh()
     first.put("", ALONE)
+    _steps.say(f"waiting until {first.name} has elected itself")
     if not happens(lambda: pacemaker.status(first).dc, "election", patience=90):
         raise StudentError(
             f"{first.name} starts the cluster at boot",

@@ -79,7 +79,7 @@ class Console:
             pty, self._open = self._open, None
             if pty and self._own_shell:  # a person needs echo, and a terminal that editors know
                 self._own_shell = False
-                pty.sendline("stty echo cols 80; echo le''ft; TERM=vt220 exec bash")
+                pty.sendline("stty echo cols 80; echo le''ft; TERM=vt220 exec bash --login")
                 pty.expect("left\r?\n", timeout=seconds(1))
 
     @property

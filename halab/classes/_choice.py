@@ -21,7 +21,7 @@ from halab.classes._attempts import Attempt, counting, is_earlier
 from halab.classes.hand_ins import HandIn, Notebook
 from halab.core.errors import StudentError
 from halab.course import chapters, exercises
-from halab.course._submission import HELPER, MANIFEST
+from halab.course._submission import HELPER, MANIFEST, TOUR
 from halab.course.variant import Variant, _unnamed
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
@@ -188,7 +188,7 @@ def _students_own(hand_in: HandIn) -> list[Notebook]:
     code = [file.place for file in hand_in.others if file.place.match("halab/__init__.py")]
     foreign = {place.parent.parent / name for place in code for name in ("tests", "build")}
     notebooks = [one for one in hand_in.notebooks if foreign.isdisjoint(one.place.parents)]
-    return [one for one in notebooks if one.place.name != HELPER]
+    return [one for one in notebooks if one.place.name not in (HELPER, TOUR)]
 
 
 def _packed(hand_in: HandIn) -> dict[PurePosixPath, str]:

@@ -89,7 +89,7 @@ def _show(text: _texts.Text) -> None:
 @incident.command(name="list")
 @click.option("--json", "as_json", is_flag=True, help="print JSON")
 def list_(as_json: bool) -> int:
-    """List the incidents, with their levels and your results in this lab."""
+    """List the incidents, with their levels, their symptoms and your results in this lab."""
     from halab.course._incident_files import catalogue
 
     states = {one.name: one.state for one in record.attempts(current().settings.paths)}
@@ -97,10 +97,13 @@ def list_(as_json: bool) -> int:
     for one in sorted(catalogue().values(), key=lambda one: (one.after, one.level)):
         state = states.get(one.name, "")
         rows.append({"name": one.name, "level": one.level, "after": one.after, "state": state})
+        rows[-1]["summary"] = one.summary
     lines = []
     for after, some in groupby(rows, key=lambda row: row["after"]):
         lines.append(f"on the cluster of {after}:")
-        lines += ["  {name:14}level {level}  {state}".format(**row).rstrip() for row in some]
+        for row in some:
+            state = f" ({row['state']})" if row["state"] else ""
+            lines.append("  {name:9} level {level}  {summary}".format(**row).rstrip() + state)
     click.echo(json.dumps(rows, indent=1) if as_json else "\n".join(lines))
     return 0
 
@@ -198,8 +201,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
             click.echo(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")
         else:
             click.echo(_ask(lab, "explain" if explain else "check"))
-        if not stay:
-            _clusters.end_practice(lab, printer())
+        _leave_unless(lab, stay)
 
 
 @incident.command(name="give-up")
@@ -209,8 +211,14 @@ def give_up(lab: Lab, stay: bool) -> None:
     """End the incident, and show its debriefing."""
     with _alone(lab):
         _show(_texts.debriefing(_ask(lab, "give-up")))
-        if not stay:
-            _clusters.end_practice(lab, printer())
+        _leave_unless(lab, stay)
+
+
+def _leave_unless(lab: Lab, stay: bool) -> None:
+    if stay:
+        click.echo("`halab incident leave` brings your own cluster back.")
+    else:
+        _clusters.end_practice(lab, printer())
 
 
 @incident.command()

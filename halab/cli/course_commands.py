@@ -83,9 +83,11 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
         )
     folder = full_path(folder)
     up = python("halab", "up", "--empty", "--work", str(folder))
+    screen.print("starting the lab …")
     started = subprocess.run(up, check=False)
     if started.returncode:
         return started.returncode
+    screen.print("starting JupyterLab …")
     return open_jupyterlab(
         folder,
         "solved" if solved else "student",
@@ -223,6 +225,7 @@ def check(
     lab = current()
     if not lab.host.inside:
         return rerun_inside(machine=lab.settings.capabilities.private_host)
+    _clusters.refuse_tour(lab)
     names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
     with narrated("checking"), runner.temporary_folder() as folder:
         path, kept = folder / "report.json", folder / "answers"

@@ -141,11 +141,14 @@ def _print_status(lab: Lab, seen: dict) -> None:
     for node in seen["nodes"]:
         answers = ", answers" if node["ssh"] else ""
         screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
-    if seen["incident"]:
+    if _clusters.on_tour(lab):
+        screen.print("  the cluster is the tour's; `halab tour --end` brings your own back")
+    elif seen["incident"]:
         screen.print("  the cluster is an incident's; `halab incident leave` brings your own back")
     for one in seen["replaced"]:
         whose = "halab's" if one["maker"] else "your"
-        what = f"{whose} cluster that {one['by']} replaced on {one['time']}"
+        by = "an incident or the tour" if one["by"] == _saved.INCIDENT else one["by"]
+        what = f"{whose} cluster that {by} replaced on {one['time']}"
         if one["incident"]:
             what += ", made for an incident"
         elif one["chapters"]:

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from importlib import metadata
 from pathlib import Path
 from typing import IO, NoReturn
@@ -20,6 +20,7 @@ from rich.console import Console as Screen
 
 from halab.access import terminal
 from halab.cli import doctor
+from halab.core._busy import at_work
 from halab.core.command import python
 from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
 from halab.core.files import caller
@@ -403,10 +404,12 @@ def jupyterlab_open(lab: Lab) -> bool:
     return any(map(proxy.answers, lab.settings.paths.desk.glob(f"*/{proxy.SOCKET}")))
 
 
-def only_run(lab: Lab) -> AbstractContextManager[IO]:
+@contextmanager
+def only_run(lab: Lab) -> Iterator[IO]:
     """Hold the lab for one run. Raises UsageError if another one is in progress."""
     _refuse_run(lab.settings.paths)
-    return only_one(lab.settings.paths.run_lock, "a run")
+    with only_one(lab.settings.paths.run_lock, "a run") as held, at_work(lab.settings.paths):
+        yield held
 
 
 def _refuse_run(paths: LabPaths) -> None:

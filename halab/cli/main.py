@@ -13,7 +13,14 @@ from typing import Any, NoReturn
 
 import click
 
-from halab.cli import _incident, class_commands, course_commands, lab_commands, machine_commands
+from halab.cli import (
+    _incident,
+    _tour,
+    class_commands,
+    course_commands,
+    lab_commands,
+    machine_commands,
+)
 from halab.cli.lab_host_entry import INTERRUPTED, end_at_once, handle_signals, screen
 from halab.core.errors import HalabError, LabError, UsageError, unknown
 from halab.core.settings import CONFIG
@@ -128,3 +135,4 @@ for module in (machine_commands, lab_commands, course_commands, class_commands):
     for command in module.COMMANDS:
         main.add_command(command)
 main.add_command(_incident.incident)
+main.add_command(_tour.tour)

@@ -16,7 +16,7 @@ from halab.core import _course, _imports
 from halab.core.paths import CHECKS, NOTEBOOKS, PACKAGE
 
 #: At the top of a folder: prose, what runs and students write, and where a wheel differs.
-LEFT_OUT = re.compile(r".*\.md|runs|work|_data|ruff\.toml")
+LEFT_OUT = re.compile(r".*\.md|runs|work|_data|ruff\.toml|tour\.ipynb")
 TESTS = "test_*.py"
 #: The parts of halab that only judge or show a cluster, by their names from `_named`. For kept
 #: disks they count only if a chapter's code imports them.

@@ -5,6 +5,7 @@ import re
 #: Pattern -> replacement, in this order: the commands that have a function.
 FUNCTIONS = {
     r"halab incident check --explain": "halab.incident.check(explain=True)",
+    r"halab tour --end": "halab.tour.end()",
     r"halab incident give-up": "halab.incident.give_up()",
     r"\bhalab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
     r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',

@@ -2,7 +2,8 @@
 
 A cluster in which a person may have worked is never removed without a copy. So halab removes only
 a cluster that the running command has made, and that nobody has entered. A command therefore sets
-only the cluster aside that it found, unless somebody enters another one meanwhile.
+only the cluster aside that it found, unless somebody enters another one meanwhile. The one
+exception is the tour's cluster, on which no cell of a chapter runs.
 
 A cluster that a command has made is halab's until a person takes it over. Copies of halab's
 clusters have a limit of their own, so they never push out a student's (`halab.lab._keeper`).
@@ -14,6 +15,7 @@ import os
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.core.capabilities import NodeState
@@ -74,8 +76,26 @@ def enter(lab: Lab) -> None:
 
 
 def in_practice(lab: Lab) -> bool:
-    """True if the cluster in the lab was made for an incident."""
+    """True if the cluster in the lab was made for an incident, or for the tour."""
     return _saved.practice(lab.settings.paths).exists()
+
+
+def on_tour(lab: Lab) -> bool:
+    """True if the lab has the tour's cluster, except for the command that is still building it."""
+    with suppress(OSError, ValueError):
+        return in_practice(lab) and _tour_mark(lab).read_text() != os.environ.get(COMMAND)
+    return False
+
+
+def refuse_tour(lab: Lab) -> None:
+    """Raise UsageError on the tour's cluster, where a chapter's work would be lost."""
+    if on_tour(lab):
+        fix = "run `halab tour --end`, which brings your own nodes back"
+        raise UsageError("the lab has the tour's cluster, not yours", fix=fix)
+
+
+def _tour_mark(lab: Lab) -> Path:
+    return lab.settings.paths.progress / "tour"
 
 
 def is_empty(lab: Lab) -> bool:
@@ -88,7 +108,10 @@ def is_empty(lab: Lab) -> bool:
 
 def make_room(lab: Lab, by: str, line: Line) -> None:
     """Leave the lab without nodes; `by` names what replaces them. Raises LabError."""
-    if _made_by_this_command(lab):
+    own = _saved.before_practice(lab.settings.paths)
+    if on_tour(lab) and own and by != _saved.INCIDENT:
+        line(f"this ends the tour; `halab restore {own}` brings your own cluster back")
+    if _made_by_this_command(lab) or on_tour(lab):
         lab.down()
     set_aside(lab, by, line)
 
@@ -119,8 +142,25 @@ def begin_practice(lab: Lab, line: Line) -> None:
     """Make room for an incident's cluster. The cluster before the first one waits for its end."""
     if in_practice(lab):
         make_room(lab, _saved.INCIDENT, line)
+        _tour_mark(lab).unlink(missing_ok=True)
     else:
+        _tour_mark(lab).unlink(missing_ok=True)
         set_aside(lab, _saved.INCIDENT, line)
+
+
+def begin_tour(lab: Lab, line: Line) -> None:
+    """The same for the tour's cluster, which the running command is about to build."""
+    if in_practice(lab):
+        make_room(lab, _saved.INCIDENT, line)
+    # The mark counts only in practice. It comes first, so an interrupted tour can still be ended.
+    _tour_mark(lab).write_text(os.environ[COMMAND])
+    if not in_practice(lab):
+        set_aside(lab, _saved.INCIDENT, line)
+
+
+def open_tour(lab: Lab) -> None:
+    """Note that the tour's cluster is built."""
+    _tour_mark(lab).write_text("")
 
 
 def end_practice(lab: Lab, line: Line) -> None:
@@ -135,7 +175,7 @@ def end_practice(lab: Lab, line: Line) -> None:
     else:
         make_room(lab, by, line)
         _broker(lab).ask("mark_cluster", maker="")
-        line("the lab has no nodes, as before the incident")
+        line("the lab has no nodes, as before")
 
 
 def choose(lab: Lab, number: int | None) -> int:
@@ -166,7 +206,7 @@ def _made_by_this_command(lab: Lab) -> bool:
 
 
 def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
-    if _made_by_this_command(lab):
+    if _made_by_this_command(lab) or on_tour(lab):
         lab.down()
     about = {"number": number, "chapters": _close(lab), "by": by}
     for text in _present_broker(lab).ask("bring_cluster_back", list[str], **about):

@@ -30,6 +30,7 @@ class Incident(BaseModel):
     level: int = Field(ge=1, le=3)
     area: str
     after: str = "07-fencing"
+    summary: str = ""
     ticket: str
     hints: tuple[str, str, str]
     values: dict[Variable, Annotated[list[str | int], Field(min_length=1)]] = {}

@@ -16,6 +16,8 @@ from halab.course.variant import Variant
 MANIFEST = "halab-submission.json"
 #: A notebook in the student's folder that only runs `halab submit`.
 HELPER = "hand-in.ipynb"
+#: Another notebook there that is no chapter.
+TOUR = "tour.ipynb"
 HOW = """# Hand in
 
 1. Save all your chapters (File, Save All).

@@ -15,6 +15,7 @@ from halab.core.timeouts import eventually, seconds
 from halab.course import _batch, _clusters, _packages, _texts, chapters, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
+from halab.host import _saved
 from halab.lab import _mutual_ssh
 from halab.lab.lab import Lab, current
 
@@ -57,6 +58,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     if own.optional:
         chapters.possible([own.name], lab.settings)
     _batch.admit(lab)
+    _end_tour(lab)
     if own.optional and _batch.on_own_cluster(lab):
         raise _batch.WOULD_UNDO
     _clusters.take_over(lab)
@@ -85,6 +87,18 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
                 f'Run the chapter again as it is, or run halab.reset("{chapter}") first.'
             )
     return lab
+
+
+def _end_tour(lab: Lab) -> bool:
+    """Bring the student's own cluster back, if the lab has the tour's. Returns whether it had."""
+    if not _clusters.on_tour(lab):
+        return False
+    if not _clusters.in_command() and _saved.in_a_run(lab.settings.paths):
+        raise UsageError("a cell of the tour is still running", fix="wait for it, or interrupt it")
+    lab.close()
+    if _halab("tour", "--end"):
+        raise LabError("the tour has not ended; the lines above say why", fix="halab status")
+    return True
 
 
 def tools(chapter: str) -> ModuleType:
@@ -134,6 +148,7 @@ def remove_nodes(lab: Lab) -> None:
 
     _guard.require_lab_host(lab.settings)
     _batch.admit(lab)
+    _end_tour(lab)
     nodes = [node.name for node in lab if node.state is not NodeState.ABSENT]
     if nodes:
         loss = f"{', '.join(nodes)} and your work from all chapters"

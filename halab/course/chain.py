@@ -29,6 +29,7 @@ from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.course import (
+    _batch,
     _clusters,
     _health,
     _lessons,
@@ -318,6 +319,7 @@ def start_kernel(
     folder = NOTEBOOKS if IN_CHECKOUT else Path.cwd()
     options = [f"--IPKernelApp.exec_lines=import {imports}"]
     env = dict(os.environ)
+    env.pop(_batch.RELAYED, None)  # a cell of such a kernel may have started this run
     if safe_path:  # Python and IPython each add the working directory
         env["PYTHONSAFEPATH"] = "1"
         options.append("--IPKernelApp.ignore_cwd=True")

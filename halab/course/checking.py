@@ -8,7 +8,7 @@ from IPython.display import display
 from halab.core import _steps
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
-from halab.course import exercises, questions
+from halab.course import _clusters, exercises, questions
 from halab.course.exercises import Exercise
 from halab.course.variant import renamed
 from halab.grading import client, runner
@@ -138,6 +138,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     known = runner.chapters()
     if chapter not in known:
         raise unknown("chapter", chapter, known)
+    _clusters.refuse_tour(current())
     _steps.tell(_steps.Step("now", "starting the checks"))  # slow on a busy machine
     if exercise:
         path = _own_report(f"{chapter}-{exercise.name}")

@@ -25,7 +25,10 @@ def predict(*unnamed: object, **said: object) -> Prediction:
     no answer, and whenever `halab.drills.prediction.predict` does.
     """
     asked = _asked().get(running_cell(), ())
-    if asked and said:
+    if asked and (unnamed or not said):
+        example = ", ".join(f"{name}=…" for name in asked)
+        raise UsageError("each answer needs its question's name", fix=f"halab.predict({example})")
+    if asked:
         for name in said:
             if name not in asked:
                 raise unknown("question", name, asked)

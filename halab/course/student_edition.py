@@ -158,6 +158,8 @@ def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbforma
         if cell.cell_type == "code":
             cell.outputs = []
             cell.execution_count = None
+        if "parameters" in cell.metadata.get("tags", ()):
+            cell.metadata["jupyter"] = {"source_hidden": True}
     return made
 
 

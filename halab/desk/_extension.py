@@ -12,6 +12,8 @@ def load(shell: Any) -> None:
     from halab.desk import _narration, cell_errors, cell_timer, magics, reset_notice
 
     magics.register(shell)
+    for name in ("lab_name", "engine", "nodes"):  # their cell is folded, and easy to overlook
+        shell.user_ns.setdefault(name, None)
     _narration.watch(shell)
     cell_timer.watch(shell)
     cell_errors.explain(shell)

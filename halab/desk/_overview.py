@@ -16,7 +16,7 @@ from halab.core.files import write_text
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.template import render
-from halab.course import chapters, student_edition
+from halab.course import chapters, exercises, student_edition
 from halab.grading.report import Chapter, Report
 from halab.lab import _incident_record
 from halab.lab.lab import current
@@ -34,6 +34,8 @@ class Row:
     part: str
     worth: float
     grade: Chapter | None = None
+    #: For each required exercise, whether its last check has passed.
+    passed: tuple[bool, ...] = ()
 
 
 class Overview:
@@ -64,12 +66,23 @@ class Overview:
             with suppress(LabError):  # there is none, or an older halab wrote it
                 row.grade = Report.load(self.grades / f"{name}.json").chapter(name)
                 row.worth = row.grade.max_points or row.worth
+            row.passed = () if row.grade else self._passed(name)
         attempts = []
         with suppress(LabError):
             attempts = _incident_record.attempts(self.paths)
         rows = list(self.rows.values())
         values = {"rows": rows, "attempts": attempts, "elsewhere": self.elsewhere}
         return render("overview.md.j2", next=self._next(), **values)
+
+    def _passed(self, chapter: str) -> tuple[bool, ...]:
+        found = []
+        for one in exercises.known().values():
+            if one.chapter == chapter and not one.optional:
+                found.append(False)
+                with suppress(LabError):
+                    report = Report.load(self.grades / f"{chapter}-{one.name}.json")
+                    found[-1] = not report.exit_code
+        return tuple(found)
 
     def _next(self) -> Row | None:
         """The first unfinished chapter from the last check on, or that of a later reset."""

@@ -36,6 +36,7 @@ from halab.desk import _copies
 from halab.desk._overview import WELCOME, Overview
 from halab.desk.cell_timer import DESK
 from halab.desk.proxy import LOG, OWN, PAGE, SOCKET
+from halab.lab import _profile
 from halab.lab.lab import current
 
 #: Where JupyterLab keeps which tabs are open (jupyterlab_server chooses the name of the file).
@@ -127,7 +128,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
     `base` is the address of the server in the browser, `edition` one of EDITIONS.
     """
     overview, notes = Overview(settings, folder), []
-    for name in [*overview.rows, *overview.elsewhere]:
+    for name in [Path(_submission.TOUR).stem, *overview.rows, *overview.elsewhere]:
         if note := _copies.provide(folder, name, settings.node_name, edition):
             notes.append(note)
             print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names
@@ -173,6 +174,7 @@ def configure(settings: Settings, own: Path, prefix: str = "") -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1))
     shutil.copy(TEMPLATES / "cells.js", own / EXTENSION)
+    (own / "bashrc").write_text(render("bashrc.j2", variables=_profile.text(settings)))
 
 
 LAB_SETTINGS = {
@@ -208,6 +210,7 @@ KERNEL_CONFIG = {
 
 def _server_config(settings: Settings, folder: Path) -> dict:
     """The configuration of Jupyter's server for the student's folder."""
+    bashrc = str(folder / OWN / "bashrc")
     return {
         "IdentityProvider": {"cookie_name": f"halab-{settings.name}"},
         "ServerApp": {
@@ -218,7 +221,7 @@ def _server_config(settings: Settings, folder: Path) -> dict:
             "root_dir": str(folder),
             "sock_mode": "0600",
             # Not a login shell, which would replace the PATH to the command halab.
-            "terminado_settings": {"shell_command": ["/bin/bash", "-i"]},
+            "terminado_settings": {"shell_command": ["/bin/bash", "--rcfile", bashrc, "-i"]},
         },
         "LabApp": {"extension_manager": "readonly", "default_url": "/lab"},
         # Kernels listen on no port: anyone who reached one could do what the student may do.

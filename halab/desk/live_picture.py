@@ -2,9 +2,9 @@
 
     python -m halab.desk.live_picture SOCKET
 
-This web server runs as a process of its own, with connections of its own. It only reads, and polls
-the nodes only while somebody has the page open (`halab.desk.live_state`). It also passes on what
-the virtual IP serves.
+This web server runs as a process of its own, with connections of its own. It polls the nodes only
+while somebody has the page open (`halab.desk.live_state`). It also passes on what the virtual IP
+serves, and switches a node's power.
 """
 
 import http.client
@@ -14,14 +14,18 @@ import secrets
 import socket
 import socketserver
 import sys
+import threading
 import time
+from functools import cached_property
 from http.server import BaseHTTPRequestHandler
 from io import BytesIO
 
+from halab.core._busy import is_busy
 from halab.core.errors import HalabError
 from halab.core.template import render
 from halab.core.timeouts import seconds
 from halab.desk import _live_incident, colours
+from halab.desk._visitor import Visitor
 from halab.desk.live_state import Poller
 from halab.lab.lab import current
 
@@ -43,6 +47,9 @@ HTML = "text/html; charset=utf-8"
 LARGEST = 1 << 20
 #: Seconds that a node's whole answer may take.
 LONGEST = 3.0
+#: A button sends this back. Jupyter checks only the login, which a browser may add to the request
+#: of any page. But only a script from our own origin can read `/now`, and so learn the key.
+_KEY = secrets.token_urlsafe()
 
 
 class PictureServer(socketserver.ThreadingUnixStreamServer):
@@ -50,6 +57,10 @@ class PictureServer(socketserver.ThreadingUnixStreamServer):
 
     daemon_threads = True
     poller: Poller
+
+    @cached_property
+    def _visitor(self) -> Visitor:
+        return Visitor(self.poller.lab)
 
 
 class PictureHandler(BaseHTTPRequestHandler):
@@ -65,6 +76,7 @@ class PictureHandler(BaseHTTPRequestHandler):
             self._page(below[1] or "/")
         elif self.path == "/now":
             now = self.server.poller.now() | {"incident": _live_incident.clock(paths)}
+            now |= {"pages": self.server._visitor.strip(now), "busy": is_busy(paths), "key": _KEY}
             self._send("application/json", json.dumps(now).encode(), OWN)
         elif self.path == "/ticket":
             try:
@@ -75,6 +87,26 @@ class PictureHandler(BaseHTTPRequestHandler):
             self._live()
         else:
             self._send(PLAIN, b"There is no such page.\n", OWN, status=404)
+
+    def do_POST(self) -> None:
+        """Switch a node's power, at `/power/NODE/on` or `/power/NODE/off`."""
+        status, text = self._power()
+        self._send(PLAIN, text.encode(), OWN, status)
+
+    def _power(self) -> tuple[int, str]:
+        lab, asked = self.server.poller.lab, re.fullmatch(r"/power/([\w-]+)/(on|off)", self.path)
+        if not secrets.compare_digest(self.headers.get("X-Halab-Key", "").encode(), _KEY.encode()):
+            return 403, "Only the live picture's own buttons can do this."
+        if not asked:
+            return 404, "There is no such button."
+        if is_busy(lab.settings.paths):
+            return 409, "A check or a reset is running. Try again when it has ended."
+        try:
+            node = lab.node(asked[1])
+            node.start() if asked[2] == "on" else node.power_off()
+        except HalabError as error:
+            return 409, error.one_line
+        return 200, ""
 
     def _live(self) -> None:
         """Send the page that draws. Only its own script knows the nonce, so no other one runs."""
@@ -151,6 +183,7 @@ def main() -> None:
     """Serve the picture of the current lab on the unix socket that is named on the command line."""
     with PictureServer(sys.argv[1], PictureHandler) as server:
         server.poller = Poller(current())
+        threading.Thread(target=server._visitor.run, daemon=True).start()
         server.serve_forever()
 
 

@@ -7,7 +7,8 @@
 
 With `--fails` the command must fail: the cell prints its exit status, and success is an error.
 `--exercise NAME` removes what an earlier try of that exercise has left. `%%node --watch LABEL`
-records the outage that the cell causes, as `probe`. `%%node?` shows the help of a magic.
+records the outage that the cell causes, as `probe`. With `--file PATH`, the cell is the text of
+that file. `%%node?` shows the help of a magic.
 
 The shell has these variables from the lab's settings: $BRIDGE, $GATEWAY (the lab host's address on
 the bridge), $SUBNET and $PREFIX (the part that all addresses of the subnet begin with), $OUTSIDE,
@@ -19,12 +20,13 @@ import re
 import shlex
 from argparse import Namespace
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from IPython.core.magic import Magics, cell_magic, magics_class
 from IPython.core.magic_arguments import argument, magic_arguments, parse_argstring
 
+from halab.cluster import pacemaker
 from halab.core.command import Result, run_here
 from halab.core.errors import (
     CommandFailed,
@@ -35,11 +37,12 @@ from halab.core.errors import (
     UsageError,
 )
 from halab.core.long_texts import LONGEST, shortened
+from halab.core.shell import Shell
 from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
-from halab.desk import _no_terminal, _node_cells, _second_try
+from halab.desk import _file_cells, _no_terminal, _node_cells, _second_try
 from halab.desk._node_cells import TIMED_OUT
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
@@ -72,6 +75,7 @@ exercise = argument(
     "--exercise", metavar="NAME", help="first remove an earlier try of this exercise"
 )
 _keep = argument("--keep", action="store_true", help="continue the exercise's last try")
+_file = argument("--file", metavar="PATH", help="write the cell's text into this file")
 
 
 @magics_class
@@ -101,6 +105,9 @@ class LabMagics(Magics):
     @fails
     @exercise
     @_keep
+    @_file
+    @argument("--creates", metavar="ID", help="skip the cell if the CIB has this object already")
+    @argument("--removes", metavar="ID", help="skip the cell if the CIB lacks this object")
     @argument("--watch", metavar="LABEL", help="record the outage that follows, as `probe`")
     @cell_magic
     def node(self, line: str, cell: str) -> None:
@@ -110,6 +117,11 @@ class LabMagics(Magics):
         if args.node.startswith("{"):  # IPython leaves an expression that fails as it is
             raise UsageError(f"{args.node} has no value yet", fix="run the cell that sets it")
         node = lab.node(args.node)
+        if args.file:
+            self._write(lab, args, (node,), cell)
+            return
+        if _is_done(node, args):
+            return
         watched = self._watched(lab, args.watch) if args.watch else nullcontext()
         with self._try(lab, args, node.run), watched:
             _show(_run_on(lab, (node,), cell)[node.name], args.fails, cell)
@@ -119,12 +131,16 @@ class LabMagics(Magics):
     @fails
     @exercise
     @_keep
+    @_file
     @cell_magic
     def nodes(self, line: str, cell: str) -> None:
         """Run the cell as root on several nodes at once. Equal answers are shown once."""
         args = parse_argstring(self.nodes, line)
         lab = self._lab()
         chosen = tuple(lab.node(name) for name in args.node) or lab.nodes
+        if args.file:
+            self._write(lab, args, chosen, cell)
+            return
         with self._try(lab, args, lambda undo: lab.each(lambda node: node.run(undo), chosen)):
             results = _run_on(lab, chosen, cell)
         answers = {(result.status, result.stdout) for result in results.values()}
@@ -141,11 +157,15 @@ class LabMagics(Magics):
     @fails
     @exercise
     @_keep
+    @_file
     @cell_magic
     def console(self, line: str, cell: str) -> None:
         """Type the cell on a node's console, one command at a time. This needs no network."""
         args = parse_argstring(self.console, line)
         lab = self._lab()
+        if args.file:
+            self._write(lab, args, (lab.node(args.node),), cell, console=True)
+            return
         commands = console_commands(cell.translate(PASTED))
         missing = _missing_end(commands[-1]) if commands else ""
         if missing:  # the console would wait for the rest
@@ -158,12 +178,27 @@ class LabMagics(Magics):
                 typed = _TYPED.format(start=_start(lab), command=command)
                 _show(_run(f"{args.node} console", console.run, typed), args.fails, command)
 
+    def _write(
+        self, lab: Lab, args: Namespace, nodes: tuple[Node, ...], cell: str, console: bool = False
+    ) -> None:
+        """Write the cell into a file. A node without its address gets it through its console."""
+        text = _file_cells.filled(cell.translate(PASTED), lab.settings.names)
+        with ExitStack() as stack:
+            shells: list[Shell] = []
+            for node in nodes:
+                by_ssh = node.placed and not console
+                shells.append(node if by_ssh else stack.enter_context(node.console()))
+            with self._try(lab, args, lambda undo: [shell.run(undo) for shell in shells]):
+                for shell in shells:
+                    print(_file_cells.write(shell, args.file, text))
+
     def _try(
         self, lab: Lab, args: Namespace, run: Callable[[str], object]
     ) -> AbstractContextManager[None]:
         """Note which exercise runs, if any, and take its earlier try back."""
         if not args.exercise:
             return nullcontext()
+        _clusters.refuse_tour(lab)
         self.last_exercise = exercises.find(args.exercise)
         return _second_try.fresh(lab, self.last_exercise, run, args.keep)
 
@@ -189,9 +224,24 @@ class LabMagics(Magics):
     def _lab(self) -> Lab:
         """The notebook's own `lab`, so that its connections are shared; else the current lab."""
         lab = self.shell.user_ns.get("lab") if self.shell else None
+        is_chapter = isinstance(lab, Lab) or re.match(r"\d\d-", questions.running_cell())
         lab = lab if isinstance(lab, Lab) else current()
+        if is_chapter:
+            _clusters.refuse_tour(lab)
         _clusters.enter(lab)  # this kernel may be older than the cluster
         return lab
+
+
+def _is_done(node: Node, args: Namespace) -> bool:
+    """True if an earlier run has created or removed the cell's object: crm would refuse again."""
+    name = args.creates or args.removes
+    if not name:
+        return False
+    exists = any(one.get("id") == name for one in pacemaker.cib(node).iterfind("configuration//*"))
+    done = exists if args.creates else not exists
+    if done:
+        print(f"{name} {'exists' if exists else 'is gone'} already")
+    return done
 
 
 def register(shell) -> None:

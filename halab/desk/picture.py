@@ -35,10 +35,10 @@ from matplotlib.textpath import text_to_path
 from halab.desk.colours import DARK, INK, SHEET
 
 #: The widths of the two drawings, in CSS pixels (1/96 inch).
-WIDE, NARROW = 700, 340
+WIDE, NARROW = 600, 340
 #: A column of fewer pixels gets the narrow drawing. In a column of this width the wide one has
 #: labels of 11 pixels.
-LEAST = 642
+LEAST = 550
 #: The size of all text, in pixels, and in points.
 PIXELS = 12
 POINTS = PIXELS * 0.75
@@ -79,9 +79,9 @@ FONTS = "DejaVu Sans, Verdana, sans-serif"
 #: Concerns only the element that contains the style: `@scope` (CSS Cascading and Inheritance 6).
 CSS = (
     "@scope{:scope{container-type:inline-size}"
-    f'@container (max-width:{LEAST - 1}px){{img{{content:url("%s")}}}}}}'
+    f'@container (max-width:{LEAST - 1}px){{img{{max-width:460px!important;content:url("%s")}}}}}}'
 )
-IMAGE = "display:block;max-width:100%;height:auto;padding:0;background:none"
+IMAGE = "display:block;width:100%;max-width:760px;height:auto;padding:0;background:none"
 
 
 class Picture:

@@ -18,6 +18,7 @@ from halab.host.broker import Client
 from halab.lab.lab import current
 
 EXAMPLE = "halab.predict(seconds=10)"
+_NAMED = "write each answer as NAME=VALUE, with the names that the question gives"
 #: A bound that exceeds the measured time by more than this factor is wrong: "an hour" is always
 #: kept, and predicts nothing.
 GENEROUS = 20
@@ -51,9 +52,9 @@ class Prediction:
     def __init__(self, *unnamed: object, **said: object) -> None:
         if unnamed:
             values = ", ".join(map(repr, unnamed))
-            raise UsageError(f"{values} lacks the name of its question", fix=EXAMPLE)
+            raise UsageError(f"{values} lacks the name of its question", fix=_NAMED)
         if not said:
-            raise UsageError("a prediction without answers predicts nothing", fix=EXAMPLE)
+            raise UsageError("a prediction without answers predicts nothing", fix=_NAMED)
         self.said = {name: _meant(value) for name, value in said.items()}
         for name, value in self.said.items():
             if _is_time(name) and not (isinstance(value, (int, float)) and value > 0):
@@ -110,6 +111,8 @@ def _compared(name: str, said: object, seen: object) -> tuple[bool, str]:
         return False, f"it took {seen:.1f} s, longer than your {said:g} s"
     if max(seen, SHORT) * GENEROUS < said:
         return False, f"your {said:g} s are more than {GENEROUS} times too long"
+    if said > 3 * seen + 20:  # the 20 s are for short times, which vary the most
+        return False, f"it took only {seen:.1f} s, so your {said:g} s are far too long"
     return True, f"it took {seen:.1f} s, within your {said:g} s"
 
 

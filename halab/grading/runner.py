@@ -30,6 +30,7 @@ from typing import IO
 
 from halab import _checks
 from halab.core import _course, _steps, _toml
+from halab.core._busy import at_work
 from halab.core.command import PATH
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.locks import only_one
@@ -116,8 +117,9 @@ def run(
     argv += ["--halab-separately"] if keep or separately else []
     argv += ["--halab-first-failure"] if _first_failure else []
     breaking = any(_breaks(name) for name in names)
-    lock = load().paths.drill_lock
-    with only_one(lock, "a drill") if breaking else nullcontext() as held, _undisturbed():
+    paths = load().paths
+    alone = only_one(paths.drill_lock, "a drill") if breaking else nullcontext()
+    with alone as held, at_work(paths), _undisturbed():
         limit = seconds(DEADLINE * len(names))
         status, output = _pytest(argv, limit, verbose=verbose, held=held)
     fix = "halab check --verbose"

@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterator
 from ipaddress import IPv4Address
 from typing import Protocol, TypeVar
 
+from halab.core.settings import Settings
 from halab.core.shell import Shell
+from halab.lab import _profile
 
 T = TypeVar("T")
 KEY = "/etc/ssh/ssh_host_ed25519_key"
@@ -32,6 +34,8 @@ class Peer(Shell, Protocol):
 class Peers(Protocol):
     """What `allow` needs of a lab."""
 
+    settings: Settings
+
     def __iter__(self) -> Iterator[Peer]:
         """The nodes."""
 
@@ -49,6 +53,9 @@ def allow(lab: Peers) -> None:
             known += f"{node.address} {key}\n"
             hosts += HOST.format(name=node.name, address=node.address)
     lab.each(lambda node: node.run(WRITE, authorized, known, hosts))
+    if lab.settings.capabilities.makes_nodes:  # a login finds no variables on an older lab's disks
+        path, text = _profile.PATH, _profile.text(lab.settings)
+        lab.each(lambda node: node.run("test -e %s || printf %%s %s > %s", path, text, path))
 
 
 def _public_key(node: Shell) -> str:

@@ -1,5 +1,5 @@
 /* A JupyterLab extension: it highlights shell syntax in shell cells, scrolls to a failed cell, reloads the first page
-   when it changes, and says how to go on when the server does not answer.
+   when it changes, opens a terminal for the live picture, and says how to go on when the server does not answer.
 
    It has the form that webpack's module federation would give it (https://webpack.js.org/concepts/module-federation/),
    so nobody has to build it. `halab.desk.jupyterlab` installs it. */
@@ -20,8 +20,8 @@ async function jupyterlab(name) {
 /* The notebook sets the kernel's language on all its cells, and may do so again later. So watch each cell. */
 function colour(notebook, cell) {
   const choose = () => {
-    const isShell = SHELL.test(cell.sharedModel.getSource());
-    cell.mimeType = isShell ? "text/x-sh" : notebook.codeMimetype;
+    const [first] = cell.sharedModel.getSource().split("\n", 1);
+    cell.mimeType = !SHELL.test(first) ? notebook.codeMimetype : first.includes(" --file") ? "text/plain" : "text/x-sh";
   };
   cell.mimeTypeChanged.connect(choose);
   cell.contentChanged.connect(choose);
@@ -60,6 +60,15 @@ async function followOverview(app) {
   setTimeout(followOverview, 2000, app);
 }
 
+/* The terminal opens beside the notebooks, where it does not cover the live picture. */
+async function openTerminal(app, command) {
+  const beside = [...app.shell.widgets("main")].find(one => one.isVisible && !one.id.includes("server-proxy"));
+  const made = await app.commands.execute("terminal:create-new");
+  if (beside) app.shell.add(made, "main", { ref: beside.id, mode: "tab-after" });
+  app.shell.activateById(made.id);
+  made.content.session.send({ type: "stdin", content: [command + "\r"] });
+}
+
 const NO_ANSWER = "JupyterLab was closed, or the machine has restarted. Your saved notebooks are safe. "
   + 'To go on, run the command that opened JupyterLab again, for example "make lab", and open the address that it prints.';
 
@@ -89,6 +98,7 @@ window._JUPYTERLAB.halab = {
     const plugins = [
       { id: "halab:cells", autoStart: true, requires: [INotebookTracker], activate },
       { id: "halab:overview", autoStart: true, activate: app => { followOverview(app); } },
+      { id: "halab:terminal", autoStart: true, activate: app => { window.halabTerminal = command => openTerminal(app, command); } },
       { id: "halab:connection-lost", provides: IConnectionLost, activate: () => explainOnce(apputils) },
     ];
     return () => ({ __esModule: true, default: plugins });

@@ -66,6 +66,8 @@ def test_an_incident_has_its_ticket_as_text_and_a_clock_that_runs(show, scheme):
     expect(page.locator("#clock")).to_contain_text("1:1")
     expect(page.locator("#facts")).to_contain_text("192.168.100.100 on no node")
     expect(page.locator("#facts")).to_contain_text("WebSite stopped")
+    seen["pages"] = [None] * 10 + ["pacemaker01"] * 40 + [""] * 10
+    expect(page.locator("#strip span")).to_have_text(["", "pacemaker01", "10 s"])
     assert violations(page) == []
     seen["incident"] = INCIDENT
     expect(page.locator("#clock")).to_contain_text("59:5")

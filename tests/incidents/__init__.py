@@ -13,7 +13,7 @@ from tests import results
 HERE = Path(__file__).parent
 RESULTS = results.Results(HERE / "RESULT.json")
 #: The fields of an incident that are only text.
-PROSE = {"level", "area", "ticket", "hints", "debriefing"}
+PROSE = {"level", "area", "summary", "ticket", "hints", "debriefing"}
 
 
 def digest(incident):

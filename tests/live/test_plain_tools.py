@@ -180,3 +180,11 @@ def test_the_readmes_commands_work_one_after_the_other_without_a_running_lab(liv
     assert "16 of 16" in str(nbformat.read(output, as_version=4).cells)
     typed(live, nbval.replace("0[1-5]", "01"))  # test_nbval.py compares the other chapters
     typed(live, f"halab exec --up -- {papermill}")
+
+
+def test_papermill_and_nbval_take_the_tour_and_leave_the_students_nodes(new_lab, tmp_path):
+    live = new_lab().up()
+    assert live.halab("ssh", "pacemaker01", "touch mine").ok
+    typed(live, f"papermill notebooks/tour.ipynb {tmp_path}/tour.ipynb")
+    assert "4 passed" in typed(live, "pytest --nbval notebooks/tour.ipynb")
+    assert live.halab("ssh", "pacemaker01", "test -e mine").ok

@@ -104,7 +104,9 @@ def test_an_installed_halab_grades_chapter_01(
     assert "every Debian package that a lab needs is installed" in halab("setup")
     assert "✔ the golden image" in halab("doctor")
     halab("student", tmp_path / "student")
-    assert len(list((tmp_path / "student").glob("*.ipynb"))) == len(list(NOTEBOOKS.glob("*.ipynb")))
+    assert len(list((tmp_path / "student").glob("*.ipynb"))) == len(
+        list(NOTEBOOKS.glob("[0-9]*.ipynb"))
+    )
 
     report = json.loads(halab("run", "--to", "01", "--json"))
     assert [chapter["name"] for chapter in report["chapters"]] == ["01-environment"]

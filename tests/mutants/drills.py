@@ -90,6 +90,13 @@ def a_token_without_patience(lab: Lab) -> Iterator[None]:
 
 
 @mutant("06/watched", AFTER_WATCHED)
+def a_lost_address_ignored(lab):
+    """The new monitor of the address has `on-fail=ignore`."""
+    with configured(lab, "crm configure set ClusterIP.monitor.on-fail ignore"):
+        yield
+
+
+@mutant("06/watched", AFTER_WATCHED)
 def apache_watched_every_minute(lab: Lab) -> Iterator[None]:
     """The handbook's monitor interval is back: a dead Apache may go unnoticed for a minute."""
     every_minute = '/WebSite-monitor/s/interval="5s"/interval="1min"/'

@@ -17,7 +17,7 @@ from halab.course import exercises, student_edition
 from halab.grading import runner
 from tests import listing
 
-CHAPTERS = sorted(NOTEBOOKS.glob("*.ipynb"))
+CHAPTERS = sorted(NOTEBOOKS.glob("[0-9]*.ipynb"))
 EXERCISES = [
     e
     for path in CHAPTERS

@@ -37,7 +37,7 @@ def committed() -> list[str]:
     """Every text that is compared."""
     cells = [
         c
-        for path in sorted((ROOT / "notebooks").glob("[0-9]*.ipynb"))
+        for path in sorted((ROOT / "notebooks").glob("*.ipynb"))
         for c in nbformat.read(path, as_version=4).cells
     ]
     outputs = [o for c in cells for o in c.get("outputs", [])]

@@ -11,7 +11,7 @@ import pytest
 
 import halab
 
-NOTEBOOKS = sorted((Path(__file__).parents[2] / "notebooks").glob("*.ipynb"))
+NOTEBOOKS = sorted((Path(__file__).parents[2] / "notebooks").glob("[0-9]*.ipynb"))
 CHECKS = Path(__file__).parents[2] / "checks"
 WORDS, LINES = 90, 13
 #: Folds, which a reader opens one by one, and blocks of commands.

@@ -131,7 +131,7 @@ def test_run_passes_the_number_of_labs_on(system: str) -> None:
 def test_record_runs_all_chapters_in_one_lab() -> None:
     make("ID=debian", "record", "TO=13", "LABS=3")
     calls = Path("calls").read_text().splitlines()
-    assert calls[-2:] == ["halab|run|--to|13|--labs|1", "python|-m|tools.record_outputs"]
+    assert "halab|run|--to|13|--labs|1" in calls and calls[-1] == "python|-m|tools.record_outputs"
 
 
 def test_podman_gets_the_proxy_through_sudo() -> None:

@@ -6,11 +6,13 @@ Nodes have letters, because each edition of the course has other names and addre
 
 from collections.abc import Callable
 
-from . import database, membership, pacemaker, storage, web
+from . import database, membership, network, pacemaker, storage, web
 from .canvas import Canvas
 
 #: Name -> the function that draws the diagram.
 DIAGRAMS: dict[str, Callable[[], Canvas]] = {
+    "lab": network.lab,
+    "address": network.address,
     "token": membership.token,
     "quorum": membership.quorum,
     "stack": pacemaker.stack,

@@ -31,7 +31,7 @@ from halab.lab.images.builder import build_once, run_mmdebstrap, unpack, write_p
 BASE = (
     "systemd-sysv dbus openssh-server ifupdown iproute2 iputils-ping iputils-arping "
     "procps psmisc less vim-tiny nano python3 python3-lxml apt-utils debconf curl tree "
-    "ca-certificates sudo man-db manpages pcs"
+    "ca-certificates sudo man-db manpages pcs bash-completion tcpdump"
 ).split()
 #: What the chapters install on the nodes. Optional chapters have repositories of their own.
 HEADS = [

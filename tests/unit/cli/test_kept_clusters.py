@@ -10,7 +10,7 @@ import pytest
 from halab.cli import _incident, course_commands
 from halab.core import _course, _steps
 from halab.core.command import Result
-from halab.core.errors import LabError
+from halab.core.errors import LabError, UsageError
 from halab.core.locks import only_one
 from halab.core.paths import CHECKS
 from halab.course import (
@@ -362,3 +362,30 @@ def test_kept_disks_boot_a_second_time_before_the_chapters_run(monkeypatch, fail
         assert reset._restore(lab, "07-fencing", lambda text: None) == restored
     assert boots == [0, 1][: failures + 1]
     assert ["a node is late" in step.text for step in heard] == [True] * failures
+
+
+def test_the_students_cluster_outlasts_any_number_of_tours(engine):
+    mine = disks(engine)
+    for _ in range(12):
+        ok("tour")
+        work(engine, "played")
+    assert kept(engine) == ["mine"]
+    for _ in range(2):
+        ok("tour", "--end")
+        assert (disks(engine), kept(engine)) == (mine, [])
+
+
+@pytest.mark.parametrize("between", [("reset", "04"), ("incident", "start", "aarhus")])
+def test_what_follows_a_tour_is_not_removed_as_the_tours(engine, between):
+    ok("tour")
+    ok(*between)
+    work(engine, "later")
+    later = disks(engine)
+    ok("tour", "--end")
+    assert (disks(engine), kept(engine)) == (later, ["mine"])
+
+
+def test_no_exercise_runs_on_the_tours_cluster(engine):
+    ok("tour")
+    with pytest.raises(UsageError, match="the tour's cluster"):
+        LabMagics().node("pacemaker01 --exercise hosts", "true")

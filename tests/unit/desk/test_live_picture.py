@@ -14,12 +14,15 @@ import httpx
 import pytest
 
 from halab.access.addresses import Sight
+from halab.core._busy import at_work
 from halab.core.records import write_record
 from halab.core.settings import Settings
 from halab.desk import live_picture, live_state
+from halab.desk._visitor import Visitor
 from halab.desk.live_state import NodeView
 from halab.lab._incident_record import Attempt, Result
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 VIRTUAL_IP = ("192.168.100.100", 80)
 
@@ -333,3 +336,27 @@ def test_a_page_explains_that_no_node_answers(
     # This page is ours and asks again by itself, which `sandbox` would not let it.
     assert "sandbox" not in directives(answer)
     assert directives(answer)["default-src"] == "'none'"
+
+
+def test_the_power_needs_the_key_and_rests_during_a_check(page, lab, monkeypatch):
+    cut, path = [], "/power/pacemaker02/off"
+    monkeypatch.setattr(Node, "power_off", lambda node: cut.append(node.name))
+    lab.settings.paths.locks.mkdir(parents=True)
+    key = {"X-Halab-Key": page.get("/now").json()["key"]}
+    assert page.get(path, headers=key).status_code == 404
+    assert page.post(path).status_code == 403
+    assert page.post(path, headers={"X-Halab-Key": "other"}).status_code == 403
+    assert "unknown node" in page.post("/power/nobody/off", headers=key).text
+    with at_work(lab.settings.paths):
+        assert page.get("/now").json()["busy"]
+        assert page.post(path, headers=key).status_code == 409
+    assert cut == []
+    assert page.post(path, headers=key).is_success and cut == ["pacemaker02"]
+
+
+def test_the_strip_tells_an_outage_from_a_time_without_requests(lab):
+    visitor, now = Visitor(lab), time.monotonic()
+    visitor.samples.extend([(now - 90, "old"), (now - 31, "a"), (now - 30, ""), (now, "b")])
+    strip = visitor.strip({"virtual_ip": "x", "addresses": {}})
+    assert [one for one in strip if one is not None] == ["a", "", "", "", "b"]
+    assert len(strip) == 60 and strip[45] is None

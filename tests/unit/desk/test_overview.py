@@ -141,3 +141,10 @@ def test_only_the_overview_is_rewritten_and_only_after_a_change(overview, settin
     page = overview.page.read_text()
     assert "✔ 16 of 16" in page and "(/user/anna/cluster/)" in page
     assert page.endswith("A note of my own.") and page.count("Part one") == 1
+
+
+def test_a_begun_chapter_counts_its_solved_exercises(overview):
+    grade(overview, "01-environment", 2, 2, exercise="-hosts")
+    grade(overview, "01-environment", 0, 2, exercise="-nat")
+    assert ": 1 of 4 exercises done |" in line(overview, "| [1. The environment]")
+    assert "**Go on with [1." in overview.text()
