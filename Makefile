@@ -1,10 +1,9 @@
 # Each target takes a few lines; the work is in Python (halab) and in .ci/setup.
 PY := .venv/bin/python
 HALAB := .venv/bin/halab
-PORT :=
 
 # Where setup refuses the system, `run` and `lab` use the container image. CONTAINER=1 asks for that.
-CONTAINER := $(shell sh halab/cli/install-packages.sh >/dev/null 2>&1 || echo 1)
+CONTAINER ?= $(shell sh halab/cli/install-packages.sh >/dev/null 2>&1 || echo 1)
 ifeq ($(CONTAINER),1)
 SETUP :=
 COURSE := sh .ci/container
@@ -53,7 +52,7 @@ setup: ## install what is missing: Debian packages, and .venv with the tools for
 setup-student: ## the same, with only the Python packages that the course needs
 	@PYTHON_GROUP=student sh .ci/setup
 
-ENGINE := docker
+ENGINE ?= docker
 image: ## build the container image ha-workbook (OPTIONS: more options of `docker build`)
 	@$(ENGINE) version >/dev/null || { echo "no container engine answers; start Docker, or set ENGINE=podman" >&2; exit 3; }
 	$(ENGINE) build --tag ha-workbook --file Containerfile \

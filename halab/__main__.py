@@ -5,6 +5,7 @@ import sys
 
 def main() -> None:
     """Prepare this process, then load and run the command."""
+    import os
     import signal
 
     from halab._program import collect_less
@@ -13,6 +14,8 @@ def main() -> None:
     # `halab.cli.lab_host_entry.handle_signals` takes over.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     collect_less()
+    if "/usr/sbin" not in os.get_exec_path():  # as after `su`
+        os.environ["PATH"] = os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])
     from halab.cli.main import main as command
 
     command()

@@ -11,7 +11,7 @@ import psutil
 from halab.core import programs
 from halab.core.errors import MachineLacks
 from halab.core.settings import Settings
-from halab.host import cgroups, permissions
+from halab.host import _inotify, cgroups, permissions
 from halab.host.lab_host import Host
 from halab.host.permissions import Permission
 from halab.lab.images import accelerator
@@ -102,7 +102,7 @@ def _privilege() -> Iterator[Finding]:
     if os.geteuid() == 0:
         how = "root"
     elif shutil.which("sudo"):
-        how = "sudo"
+        how = "sudo is installed; `sudo -v` shows whether you may use it"
     yield Finding("root or sudo", bool(how), how or "neither", "run halab as root, or install sudo")
 
 
@@ -144,6 +144,8 @@ def _kernel(settings: Settings) -> Iterator[Finding]:
     yield from map(_allowed, permissions.for_every_lab())
     if settings.capabilities.shares_kernel:
         yield from _containers()
+        fit = _inotify.labs(settings.nodes)
+        yield Finding("inotify instances", fit > 0, f"enough for {fit} labs", _inotify.RAISE)
         yield from map(_allowed, permissions.for_containers(settings.cache, settings.state))
     if settings.capabilities.boots_kernel:
         tun = Path("/dev/net/tun")

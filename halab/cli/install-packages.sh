@@ -6,6 +6,7 @@
 # It starts no service and makes no libvirt network. Debian 13 enables libvirt's daemon for the next
 # boot; the lab host runs a daemon of its own.
 set -eu
+PATH=$PATH:/usr/sbin:/sbin # dpkg needs them, and `su` does not add them
 
 say() { echo "setup: $*"; }
 fail() { say "$*" >&2; exit 3; }
@@ -37,6 +38,13 @@ done
 if [ "$(id -u)" = 0 ]; then as_root=
 elif command -v sudo >/dev/null; then as_root=sudo
 else fail "cannot install packages without root or sudo; as root, install:$missing"; fi
+$as_root true || fail "sudo does not let you become root, which both the packages and the lab need"
+
+case "$missing " in *" arping "*)
+    [ "$(dpkg-query -W -f '${db:Status-Status}' iputils-arping 2>/dev/null)" != installed ] ||
+        fail 'the lab needs the package arping, which replaces your iputils-arping;' \
+            'if you agree, run "apt-get install arping" as root, and try again' ;;
+esac
 
 say "installing Debian packages:$missing"
 # policy-rc.d keeps the new packages from starting services (invoke-rc.d(8)); an existing one stays.
@@ -58,8 +66,8 @@ apt="$as_root $keep env DEBIAN_FRONTEND=noninteractive ${APT_CONFIG:+APT_CONFIG=
 # A laptop may be installing its automatic updates; wait for them.
 apt="$apt apt-get"
 wait="-o DPkg::Lock::Timeout=300"
-$apt -qq $wait update || fail "apt-get update failed"
-install="$wait install -y --no-install-recommends $missing"
+$apt -qq $wait update || say "apt could not update all its sources; trying to install anyway" >&2
+install="$wait install -y --no-remove --no-install-recommends $missing"
 # A person sees apt's progress; a log stays short.
 # shellcheck disable=SC2086
 if [ -t 1 ]; then $apt $install; else $apt -qq $install >/dev/null; fi ||

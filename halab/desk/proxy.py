@@ -112,6 +112,8 @@ def open_jupyterlab(
     if code == 0 and not hub and host.process:
         if container.ends_with_us():
             line("JupyterLab is closed; the container ends, and its volume keeps the lab")
+        elif "microsoft" in os.uname().release:
+            line("JupyterLab is closed; WSL stops the lab when it is idle, but your nodes are kept")
         else:
             line("JupyterLab is closed; the lab keeps running")
     return code

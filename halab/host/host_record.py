@@ -24,6 +24,8 @@ class HostRecord(BaseModel):
     #: The owner's user id, and the name of the owner's group.
     uid: int
     group: str
+    #: The group's id, because a lab host cannot look up accounts that are served from /run.
+    gid: int | None = None
     #: Random, and tells two labs of the same name apart. A lab that resumes keeps it.
     instance: str
     #: When it was started, in UTC (ISO 8601).

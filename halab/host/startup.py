@@ -112,7 +112,7 @@ def _start_again(host: Host, owner: pwd.struct_passwd) -> None:
     record = host.record
     versions = record.versions | {"kernel": platform.release()}
     group = grp.getgrgid(owner.pw_gid).gr_name
-    news = {"versions": versions, "uid": owner.pw_uid, "group": group}
+    news = {"versions": versions, "uid": owner.pw_uid, "group": group, "gid": owner.pw_gid}
     _save(host, record.model_copy(update=news), owner)
     _saved.stopped(host.paths).touch()
     _launch(host)
@@ -181,6 +181,7 @@ def _new_record(
         "versions": versions,
         "uid": owner.pw_uid,
         "group": grp.getgrgid(owner.pw_gid).gr_name,
+        "gid": owner.pw_gid,
         "instance": secrets.token_hex(4),
         "start": datetime.now(UTC).isoformat(timespec="seconds"),
     }

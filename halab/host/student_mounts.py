@@ -161,12 +161,17 @@ def _identity(folder: os.stat_result) -> tuple[int, int, int]:
     return folder.st_ino, folder.st_uid, folder.st_ctime_ns
 
 
+def _gid(record: HostRecord) -> int:
+    """An older halab recorded only the group's name."""
+    return grp.getgrnam(record.group).gr_gid if record.gid is None else record.gid
+
+
 def _lend(folder: Path, record: HostRecord) -> int:
     """Clone the mount of a folder that the side may write to. Its files stay the owner's.
 
     Raises MachineLacks.
     """
-    owner = record.uid, grp.getgrnam(record.group).gr_gid
+    owner = record.uid, _gid(record)
     make_folder(folder, owner)
     _ownership.give_back(folder, *owner)
     tree = idmap.clone(folder)
@@ -195,7 +200,7 @@ def _lend_sockets(folder: Path, record: HostRecord) -> int:
 
 def _map_owner(tree: int, record: HostRecord) -> bool:
     """Show the lab owner's files as those of the side's root; False if the file system cannot."""
-    group = grp.getgrnam(record.group).gr_gid
+    group = _gid(record)
     try:
         idmap.change_owners(tree, Ids(record.uid, STUDENTS.outside, 1, group=group))
     except OSError as error:

@@ -19,6 +19,7 @@ import psutil
 from halab.core.command import python
 from halab.core.settings import Settings, load
 from halab.core.timeouts import seconds
+from halab.host import _inotify
 
 #: What one lab of three nodes needs: memory in bytes, and processor cores. Labs mostly wait.
 MEMORY, CORES = 1_500_000_000, 0.5
@@ -41,7 +42,7 @@ def labs_here(settings: Settings | None = None) -> int:
             free = min(free, int(Path(limit).read_text()))
     memory = free // each
     cores = len(os.sched_getaffinity(0)) / CORES
-    return int(max(1, min(memory, cores)))
+    return int(max(1, min(memory, cores, _inotify.labs(settings.nodes if settings else 3))))
 
 
 @contextmanager

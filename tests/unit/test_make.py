@@ -141,3 +141,10 @@ def test_podman_gets_the_proxy_through_sudo() -> None:
     make(FEDORA, "run", https_proxy="http://me:secret@127.0.0.1:1")
     assert last_call().startswith("sudo|--preserve-env=http_proxy,https_proxy,")
     assert "secret" not in Path("calls").read_text()
+
+
+def test_variables_before_make_count_like_those_after_it():
+    program("bin/docker")
+    program("bin/podman")
+    make("ID=debian", "lab", CONTAINER="1", PORT="9000", ENGINE="podman")
+    assert last_call().startswith("podman|run|") and last_call().endswith("|lab|--port|9000")

@@ -94,12 +94,18 @@ def run_mmdebstrap(
     finally:
         process.wait()
     if process.returncode:
-        wrong = [text for text in lines if text.startswith(WRONG) or "No space left" in text]
-        shown = "\n".join((wrong or lines)[-6:])
-        raise ImageError(
-            f"mmdebstrap could not build the image:\n{shown}",
-            fix="free some disk space or repair the network, then run `halab image`",
-        )
+        raise _failure(lines)
+
+
+def _failure(lines: list[str]) -> ImageError:
+    """A package's script says why it fails just before dpkg does, and long before mmdebstrap."""
+    wrong = [text for text in lines if text.startswith(WRONG) or "No space left" in text]
+    failed = next((k for k, text in enumerate(lines) if text.startswith("dpkg: error")), None)
+    shown, fix = (wrong or lines)[-6:], "free some disk space or repair the network"
+    if failed is not None:
+        shown, fix = lines[max(failed - 4, 0) : failed + 2] + wrong[-2:], "remove this cause"
+    problem = "\n".join(["mmdebstrap could not build the image:", *shown])
+    return ImageError(problem, fix=f"{fix}, then run `halab image`")
 
 
 def unpack(packed: IO[bytes], folder: Path, *parts: str) -> None:

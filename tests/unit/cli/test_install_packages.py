@@ -63,7 +63,7 @@ def test_only_missing_packages_are_installed_through_sudo(programs: Path) -> Non
     apt = [command for command in commands if "apt-get" in command]
     assert [command.split("DPkg::Lock::Timeout=300 ")[1] for command in apt] == [
         "update",
-        "install -y --no-install-recommends mmdebstrap nftables",
+        "install -y --no-remove --no-install-recommends mmdebstrap nftables",
     ]
 
 
@@ -80,7 +80,7 @@ def test_apt_gets_the_users_proxy_if_sudo_allows_that(programs: Path, allowed: b
 def test_installed_services_do_not_start(programs: Path) -> None:
     policy = programs.parent / "policy"
     _, commands = install(programs, "fence-virtd")
-    assert [commands[0], commands[-1]] == [f"tee {policy}", f"rm -f {policy}"]
+    assert [commands[1], commands[-1]] == [f"tee {policy}", f"rm -f {policy}"]
     assert "systemctl --quiet disable fence_virtd.service" in commands
 
 
@@ -134,3 +134,22 @@ def test_other_systems_are_refused_with_the_way_out(tmp_path: Path, about: str, 
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert done.returncode == 3
     assert done.stderr.startswith(f"setup: {name} is not Debian 12 or 13; use the container image")
+
+
+def test_a_dead_source_is_only_a_warning(programs):
+    add(programs, "sudo", LOG + 'case "$*" in *update) exit 100 ;; esac\n')
+    done, commands = install(programs, "nftables")
+    assert done.returncode == 0 and "could not update" in done.stderr
+    assert commands[-2].endswith(" nftables")
+
+
+def test_a_user_whom_sudo_refuses_is_asked_once(programs):
+    add(programs, "sudo", LOG + "exit 1\n")
+    done, commands = install(programs, "nftables")
+    assert (done.returncode, commands) == (3, ["true"]) and "become root" in done.stderr
+
+
+def test_the_other_arping_is_not_removed(programs):
+    add(programs, "dpkg-query", DPKG_QUERY.replace("arping", "iputils-arping"))
+    done, commands = install(programs, "arping")
+    assert (done.returncode, commands) == (3, ["true"]) and "if you agree" in done.stderr
