@@ -147,11 +147,8 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
         path = Path(os.environ.get("HALAB_REPORT") or _own_report(chapter))
         report = client.grade([chapter], path)
     graded = report.chapter(chapter)
-    if exercise:
-        own = [check.max_points for check in graded.checks if check.id in exercise.checks]
-        # An optional exercise borrows the checks of others. Only an incident has points of its own.
-        practice = exercise.optional and exercise.kind != "incident"
-        graded._scored = any(own) and not practice and exercise.kind != "diagnose"
+    if exercise:  # exercises share their checks; only these have points of their own
+        graded._scored = exercise.kind in ("incident", "exam") and graded.max_points > 0
     display(graded)
     if graded.exit_code == 3:
         raise LabError(

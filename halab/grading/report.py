@@ -6,7 +6,7 @@ report is written after each verdict, so that a crash of the checker loses none.
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from pydantic import BaseModel, Field, computed_field
@@ -15,6 +15,7 @@ from halab.core._messages import with_functions
 from halab.core.errors import LabError
 from halab.core.files import write_text
 from halab.core.template import render
+from halab.grading import _prose
 
 SCHEMA = 1
 VERDICTS = ("passed", "failed", "skipped", "error", "warning")
@@ -59,6 +60,9 @@ class Check(BaseModel):
         """The message that a table shows: that of a passed check is left out."""
         return "" if self.verdict == "passed" else self.message
 
+    def _as_html(self, reword: Callable[[str], str] = str) -> str:
+        return _prose.html(reword(self.shown_message))
+
 
 class Chapter(BaseModel):
     """A chapter's verdicts; `not_run` is the number of its held-back checks that were not run."""
@@ -66,7 +70,7 @@ class Chapter(BaseModel):
     name: str
     checks: list[Check] = []
     not_run: int = Field(0, ge=0)
-    #: False for the table of an exercise that earns no points. It is no part of a report.
+    #: False for the table of an exercise, whose sum belongs to no total. No part of a report.
     _scored: bool = True
 
     @computed_field  # type: ignore[prop-decorator]
@@ -101,6 +105,10 @@ class Chapter(BaseModel):
         if self.not_run == 1:
             return f"{score}; 1 held-back check was not run"
         return f"{score}; {self.not_run} held-back checks were not run"
+
+    @property
+    def _failures_first(self) -> list[Check]:
+        return sorted(self.checks, key=lambda check: check.verdict not in ("failed", "error"))
 
     def __str__(self) -> str:
         """The table as text, without times, so that a notebook's output stays the same."""

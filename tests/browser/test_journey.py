@@ -170,7 +170,7 @@ def test_a_mistake_gets_a_hint_and_its_correction_passes(desk):
     desk.type_and_run('first.check_output("crm configure rsc_defaults resource-stickiness=0")')
     failed = desk.type_and_run('halab.check("04-virtual-ip")')
     expect(failed.locator("td", has_text="✘ failed")).to_have_count(1)
-    expect(failed).to_contain_text("hint:")
+    expect(failed).to_contain_text("Hint:")
     expect(failed).to_contain_text("rsc_defaults")
     desk.shot("hint")
     desk.type_and_run('first.check_output("crm configure rsc_defaults resource-stickiness=100")')

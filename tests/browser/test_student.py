@@ -39,8 +39,8 @@ def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     expect(blank).to_contain_text('The exercise "address" has no answer yet')
     desk.shot("student-blank")
     check = desk.run(desk.code('only="address"'))
-    expect(check).to_contain_text("expected: agent: ocf:heartbeat:IPaddr2")
-    expect(check).to_contain_text("hint:")
+    expect(check).to_contain_text("Expected: agent: ocf:heartbeat:IPaddr2")
+    expect(check).to_contain_text("Hint:")
     expect(check).not_to_contain_text("Traceback")
     desk.shot("student-hint")
     blank.locator(".cm-content").click()
@@ -49,7 +49,7 @@ def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     desk.page.keyboard.press("Control+Enter")
     desk.ended(desk.code("params ip=$VIP"))
     passed = desk.run(desk.code('only="address"'))
-    expect(passed.locator("caption")).to_have_text(FULL)
+    expect(passed.locator("caption")).to_have_text(re.compile(r"\b(\d+) of \1 checks passed"))
     desk.shot("student-passed")
 
 
