@@ -16,11 +16,11 @@ from halab import _moved
 if TYPE_CHECKING:
     from halab.access.addresses import Sight
     from halab.core.errors import StudentError
-    from halab.course import incident, tour
+    from halab.course import incident
     from halab.course.begin import begin, remove_nodes, reset, tools
     from halab.course.checking import check, points, solution
     from halab.course.questions import predict
-    from halab.desk import figures
+    from halab.desk import figures, tour
     from halab.drills import faults, until
     from halab.drills.drill import run as run_drill
     from halab.drills.probe import Probe
@@ -81,7 +81,7 @@ _IMPORTED_ON_USE = {
     "run_drill": "drills.drill:run",
     "solution": "course.checking:solution",
     "tools": "course.begin:tools",
-    "tour": "course.tour",
+    "tour": "desk.tour",
     "until": "drills.until",
 }
 
