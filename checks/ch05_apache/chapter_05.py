@@ -7,6 +7,7 @@ from halab.access.http import ask
 from halab.cluster import _configuration
 from halab.cluster.clock import ClockStepped
 from halab.core.timeouts import eventually
+from halab.desk._second_try import END_START
 from halab.drills import until
 from halab.drills.history import History
 from halab.drills.probe import Probe
@@ -30,6 +31,7 @@ RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
 def start_over(lab: Lab) -> None:
     """Remove the resources of this chapter, with their constraints."""
     ask_first(lab, IN_CIB + "WebSite")
+    _part_overlapping(lab)
     _configuration.forget(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")
     _open_port(lab)
@@ -90,6 +92,26 @@ def _open_port(lab: Lab) -> bool:
     return any(lab.each(lambda node: node.run(command).ok).values())
 
 
+def _part_overlapping(lab: Lab) -> bool:
+    """Replace `Listen` lines with which Apache cannot start. Returns whether there were any."""
+
+    def mend(node: Node) -> bool:
+        lines = node.run("grep -E %s %s", LISTENS, PORTS).stdout.splitlines()
+        places = [line.split()[1] for line in lines]
+        everywhere = {"80", "*:80", "0.0.0.0:80"} & set(places)
+        if len(set(places)) == len(places) and not (everywhere and len(places) > 1):
+            return False
+        node.check_output(_only(PUBLIC))
+        node.run(END_START, "WebSite")  # the agent would wait until its timeout
+        return True
+
+    if not any(lab.each(mend).values()):
+        return False
+    until.idle(lab.nodes[0])
+    lab.nodes[0].run("crm_resource --cleanup --resource WebSite")
+    return True
+
+
 def _listen_locally(lab: Lab) -> None:
     first, parameter = lab.nodes[0], "crm_resource --resource WebSite --%s-parameter statusurl"
     url = first.run(parameter, "get").stdout.strip()
@@ -104,13 +126,14 @@ def _listen_locally(lab: Lab) -> None:
 def _listen_everywhere(lab: Lab) -> bool:
     # An interrupted restart leaves the resource stopped.
     lab.nodes[0].run("crm_resource --resource WebSite --meta --delete-parameter target-role")
+    overlapped = _part_overlapping(lab)
     until.runs(lab, "WebSite")
     until.idle(lab.nodes[0])
     edited = _open_port(lab)
     unreachable = not has_page(lab)
     if unreachable:
         lab.nodes[0].check_output(RESTART)
-    return edited or unreachable
+    return edited or unreachable or overlapped
 
 
 trouble = Trouble("green", missing, _listen_locally, _listen_everywhere)

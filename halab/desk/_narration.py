@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from halab.core import _steps
 from halab.core.template import render
+from halab.course._batch import RELAYED
 from halab.desk.cell_timer import _person_looks
 
 if TYPE_CHECKING:
@@ -133,8 +134,8 @@ def watch(shell: Any) -> None:
 def narrated(now: str = "working") -> Iterator[None]:
     """Show the steps of a command: in the cell that started it, or else on stderr."""
     listener = _steps.to_parent()
-    # jupyter_client sets this variable for a kernel. The outputs of a batch run have no steps.
-    if not listener and "JPY_PARENT_PID" in os.environ and not _person_looks():
+    # A kernel has one of these variables. The outputs of a batch run have no steps.
+    if not listener and {"JPY_PARENT_PID", RELAYED} & os.environ.keys() and not _person_looks():
         yield
         return
     narrator = Narrator()
