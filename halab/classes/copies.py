@@ -210,6 +210,7 @@ def _matched(
         if copied and cell.cell_type == "code" and not _checks(cell):
             places[number] = None  # a duplicate of a check, with other code in it
     in_order = _in_order(places, len(release))
+    stayed = {places[k] for k in in_order if not _is_exercise(release[places[k] or 0])}
     missing = set(range(len(release))) - set(places)
     own: dict[str, str] = {}
     added: dict[str, list[str]] = defaultdict(list)
@@ -220,7 +221,8 @@ def _matched(
         if free and (below != [release[last + 1].source] or below == [cell.source]):
             place = last = last + 1
             missing.remove(place)
-        if place is not None and release[place].id not in own:
+        is_copy = place in stayed and number not in in_order  # it runs where the student put it
+        if place is not None and release[place].id not in own and not is_copy:
             own[release[place].id] = cell.source
         elif cell.cell_type == "code" and (place is None or not _locked(release[place])):
             added[release[last].id].append(cell.source)

@@ -9,7 +9,7 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import FixedLocator, NullLocator
 
 from halab.desk.colours import INK, SERIES
-from halab.desk.picture import STYLE, WIDE, plot_area, text_width
+from halab.desk.picture import STYLE, plot_area, text_width
 from tests.bench.table import Row, number
 
 #: The height of a bar with the space below it, in pixels.
@@ -21,7 +21,7 @@ KEY = {
 TICKS = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000)
 
 
-def draw(rows: Sequence[Row], width: int = WIDE) -> Figure:
+def draw(rows: Sequence[Row], width: int = 700) -> Figure:
     """Draw the ratios, on a logarithmic scale."""
     names = [row.line.what.replace("`", "") for row in rows]
     places = range(len(rows))

@@ -84,7 +84,8 @@ class Disks(list):
             if command.startswith("rm"):
                 self.marked.discard(name)
             marked = name in self.marked
-            return SimpleNamespace(ok=marked if "test -e" in command else "is-active" in command)
+            ok = marked if "test -e" in command else "is-active" in command
+            return SimpleNamespace(ok=ok, stdout="")
 
         return SimpleNamespace(name=name, answers=True, run=run, check_output=run)
 
@@ -161,3 +162,11 @@ def test_a_standby_keeps_its_data_until_its_server_has_stopped(settings, monkeyp
     stuck.clear()
     chapter.booted(Lab(settings))
     assert copy in steps
+
+
+@pytest.mark.parametrize(("deadtime", "changes"), [("", 0), ("30s", 0), ("2min", 1)])
+def test_only_a_long_election_is_shortened_for_the_cold_start(monkeypatch, deadtime, changes):
+    monkeypatch.setattr(chapter.until, "idle", lambda node: None)
+    typed, answer = [], SimpleNamespace(stdout=deadtime)
+    chapter._shorten_election(SimpleNamespace(run=lambda _: answer, check_output=typed.append))
+    assert len(typed) == changes

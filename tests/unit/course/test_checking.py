@@ -99,8 +99,8 @@ def test_points_are_a_number_for_nbgrader_and_a_sentence_for_people(verdicts) ->
     assert "0 of 1 points" in earned._repr_html_()
 
 
-@pytest.mark.parametrize(("kind", "scored"), [("diagnose", False), ("copy", True)])
-def test_a_diagnosis_shows_no_points(kind: str, scored: bool, monkeypatch) -> None:
+@pytest.mark.parametrize(("kind", "scored"), [("diagnose", False), ("copy", False), ("exam", True)])
+def test_an_exercise_shows_no_points(kind: str, scored: bool, monkeypatch) -> None:
     passed = Check(id=f"{ONE}/names", title="names", verdict="passed", points=2, max_points=2)
     report = SimpleNamespace(chapter=lambda name: Chapter(name=name, checks=[passed]))
     monkeypatch.setattr(checking.client, "grade", lambda *words, only: report)
@@ -125,8 +125,9 @@ def test_a_check_speaks_at_once_and_asks_for_another_try_if_the_lab_fails(monkey
     assert caught.value.fix.startswith("run this cell again")
 
 
-@pytest.mark.parametrize(("points", "score"), [(0, "2 of 2 checks passed"), (1, "3 of 3 points")])
-def test_an_exercise_without_points_shows_none_of_the_checks_it_needs(monkeypatch, points, score):
+@pytest.mark.parametrize("points", [0, 1])
+def test_an_exercise_shows_no_points_of_the_checks_it_needs(monkeypatch, points):
+    score = "2 of 2 checks passed"
     checks = [
         Check(id=f"{ONE}/{name}", title=name, verdict="passed", points=worth, max_points=worth)
         for name, worth in {"addresses": 2, "names": points}.items()

@@ -110,7 +110,7 @@ def test_an_exercise_runs_only_its_checks_and_leaves_the_chapters_report_alone(
     monkeypatch.setenv("HALAB_REPORT", str(path))
     write("def test_it(): pass\ndef test_other(): assert False\n")
     halab.check("02-corosync", only="echo")
-    assert "1 of 1 points" in capsys.readouterr().out
+    assert "1 of 1 checks passed" in capsys.readouterr().out
     assert not path.exists()
 
 

@@ -11,6 +11,11 @@ from halab.drills.prediction import Prediction, predict
 from halab.host.broker import Broker
 
 
+def test_a_minute_for_seven_seconds_earns_no_tick():
+    assert Prediction(seconds=20).against(seconds=7.2).right
+    assert not Prediction(seconds=60).against(seconds=7.2).right
+
+
 def test_says_what_was_predicted() -> None:
     assert (
         repr(Prediction(seconds=10, holder="another node", quorum=True))

@@ -79,7 +79,7 @@ def test_a_disk_always_has_keys_and_package_source_and_the_identity_only_when_as
         for configured in (False, True)
     )
     keys = {"/etc/ssh/ssh_host_ed25519_key", "/root/.ssh/authorized_keys"}
-    source = {"/etc/apt/sources.list"}
+    source = {"/etc/apt/sources.list", "/etc/profile.d/halab.sh"}
     assert set(bare) == keys | source
     assert set(configured) == keys | source | set(lab[1].identity_files)
     assert all(configured[path][1] == 0o600 for path in keys)
