@@ -25,6 +25,7 @@ from nbformat.v4 import new_code_cell
 from halab.classes import _text
 from halab.core.errors import StudentError
 from halab.course import _split_answers, chapters, student_edition
+from halab.course._merge import Stamp
 from halab.course.variant import Variant
 
 #: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
@@ -72,8 +73,13 @@ def copy_of(data: bytes) -> Copy:
     own, added = _matched(handed_in.cells, release.cells)
     made = deepcopy(release)
     made.cells = []
+    stamp = Stamp.on(handed_in) if isinstance(handed_in.metadata.get("halab"), dict) else None
     for original in release.cells:
         cell = deepcopy(original)
+        # A cell that we added after the student got the chapter may need our other changes.
+        is_newer = stamp and cell.id not in stamp.cells and cell.id not in own
+        if is_newer and cell.cell_type == "code" and not _is_exercise(cell):
+            continue
         if cell.cell_type == "code":
             cell.source = own.get(cell.id, cell.source)
         if not _locked(cell):

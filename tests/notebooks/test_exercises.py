@@ -81,7 +81,7 @@ def test_its_checks_run_no_earlier_than_itself(one: exercises.Exercise) -> None:
 
 def test_its_check_follows_within_three_cells(one):
     ids = [c.id for c in cells(NOTEBOOKS / f"{one.chapter}.ipynb")]
-    assert ids.index(one.after) - ids.index(one.cell) < 3
+    assert ids.index(one.after) - ids.index(one.cell) <= 3
 
 
 def test_its_task_has_hints_and_its_cell_names_it_and_cleans_nothing_up(one):

@@ -14,6 +14,7 @@ from nbformat.v4 import new_code_cell, new_markdown_cell, new_output
 from halab.classes.copies import copy_of
 from halab.core.errors import StudentError
 from halab.course import chapters, student_edition
+from halab.course._merge import stamped
 from halab.course.exercises import in_notebook
 from tests.damage import JSON, PROPERTY
 
@@ -199,3 +200,11 @@ def test_a_chapter_with_a_malformed_cell_is_refused(handed_in: NotebookNode, odd
     handed_in.cells.append({"id": "x", "metadata": {}, "source": "x"} | odd)
     with pytest.raises(StudentError, match="Jupyter cannot open the file"):
         copy_of(json.dumps(handed_in).encode())
+
+
+def test_a_deleted_cell_runs_but_not_one_that_the_students_edition_lacked(handed_in):
+    handed_in.cells = [cell for cell in handed_in.cells if cell.id != "01-libvirt"]
+    older = stamped(handed_in)
+    older.cells = [cell for cell in older.cells if cell.id != "01-09"]
+    ids = [cell.id for cell in copy_of(data(older)).notebook.cells]
+    assert "01-09" in ids and "01-libvirt" not in ids
