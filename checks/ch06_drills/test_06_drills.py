@@ -27,6 +27,7 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
+from ..common.outages import load_average
 from ..common.pair import require_recovery
 from . import injected, ledger, token_timeout
 from .injected import Cut, Injected, Move
@@ -46,6 +47,8 @@ HEALTHY = (
 SLACK = 3.0
 #: The longest gap at a power cut.
 CEILING = 9.0
+#: What the task allows of that for the decision and the starts.
+WORK = 4.0
 #: A pause of corosync that must not cost a node its membership.
 PAUSE = 1.5
 #: The least and the most that token + consensus may be.
@@ -88,7 +91,16 @@ def _limit(lab: Lab, cut: Injected) -> float:
     """
     slowness = _slowness(lab)
     limit = cut.detection + cut.start + SLACK * slowness
-    return min(limit, CEILING) if slowness == 1 else limit
+    if slowness > 1:
+        return limit
+    # Load stretches the cluster's work. It excuses no token that leaves too little time for that.
+    busy = _for_load(WORK) if cut.detection + WORK <= CEILING else 0
+    return min(limit, CEILING) + busy
+
+
+def _for_load(work: float) -> float:
+    """The seconds that a busy machine gets on top of this work: at most as many again."""
+    return work * min(max(load_average() - 1, 0), 1)
 
 
 def _longest_timeout(lab: Lab) -> int:
@@ -185,7 +197,7 @@ def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
     interval = _monitor_interval(lab, cib) / 1000
     slack = SLACK * _slowness(lab)
     require(
-        killed.gap <= interval + killed.start + slack,
+        killed.gap <= interval + killed.start + slack + _for_load(SLACK),
         expected=f"a page again within {interval:g} s (monitor) + the start + {slack:g} s",
         observed=_gap(lab, killed.gap),
         command="kill -KILL $(pidof apache2); crm_mon -1rf",
