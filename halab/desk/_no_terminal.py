@@ -44,6 +44,7 @@ ENDLESS = re.compile(
 )
 NO_TERMINAL = """[a cell has no terminal for an editor or a full screen.
  Write a file with `cat > FILE <<EOF`, or change it with `sed -i`.
+ With `--file PATH` in its first line, a node's cell holds only the file's text.
  Let other programs print once, as `crm_mon -1` does.
  {}]"""
 NO_ANSWER = """[a cell gets no input, so it cannot answer a prompt.

@@ -50,7 +50,7 @@ from halab.lab.node import Node
 #: Seconds that the commands of a cell may take, unless an installation makes progress.
 DEADLINE = 280
 #: Escape sequences of a terminal (ECMA-48): colours and movements of the cursor.
-ANSI = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
+ANSI = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\x1b[()][0AB]")
 #: What comes along when somebody pastes from a web page or an editor on Windows.
 PASTED = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Pacemaker prints this with every command until fencing is on. Chapter 03 explains it.

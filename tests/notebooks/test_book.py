@@ -82,7 +82,8 @@ def test_every_chapter_has_its_page_with_its_verdicts_and_pictures(
     tables = "".join(o.get("data", {}).get("text/html", "") for o in outputs)
     assert page.path.read_text().count("✔ passed</td>") == tables.count("✔ passed</td>")
     diagrams = sum("<img " in cell.source for cell in cells if cell.cell_type == "markdown")
-    assert len(page.pictures) == tables.count("<img ") + diagrams
+    plots = sum(set(o.get("data", {})) == {"image/png", "text/plain"} for o in outputs)
+    assert len(page.pictures) == tables.count("<img ") + diagrams + plots
 
 
 def test_the_first_page_leads_to_every_chapter_in_order(pages: dict[str, Page]) -> None:
@@ -100,6 +101,7 @@ def test_the_first_page_and_the_menu_keep_parts_and_readers_apart(site):
     records = chapters._records().values()
     for title, optional in (("Part one", False), ("Part two", True)):
         names = [record.name for record in records if record.optional == optional]
+        names = names if optional else ["tour", *names]
         assert menu[title] == names
         section = re.search(rf"(?s)<h2>{title}.*?</section>", text)[0]
         assert re.findall(r"notebooks/([\w-]+)\.html", section) == names
