@@ -3,7 +3,7 @@ PY := .venv/bin/python
 HALAB := .venv/bin/halab
 
 # Where setup refuses the system, `run` and `lab` use the container image. CONTAINER=1 asks for that.
-CONTAINER ?= $(shell sh halab/cli/install-packages.sh >/dev/null 2>&1 || echo 1)
+CONTAINER := $(or $(filter 0 1,$(CONTAINER)),$(shell sh halab/cli/install-packages.sh >/dev/null 2>&1 || echo 1))
 ifeq ($(CONTAINER),1)
 SETUP :=
 COURSE := sh .ci/container

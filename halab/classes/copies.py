@@ -25,7 +25,7 @@ from nbformat.v4 import new_code_cell
 from halab.classes import _text
 from halab.core.errors import StudentError
 from halab.course import _split_answers, chapters, student_edition
-from halab.course._merge import Stamp
+from halab.course._merge import Stamp, _as_stamped
 from halab.course.variant import Variant
 
 #: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
@@ -70,16 +70,12 @@ def copy_of(data: bytes) -> Copy:
     release = _release(chapter, variant.node_name)
     if _is_other_version(handed_in, release):
         return Copy(chapter, variant, _own_code(handed_in, release), ())
-    own, added = _matched(handed_in.cells, release.cells)
+    cells = _of_one_edition(handed_in, release)
+    own, added = _matched(handed_in.cells, cells)
     made = deepcopy(release)
     made.cells = []
-    stamp = Stamp.on(handed_in) if isinstance(handed_in.metadata.get("halab"), dict) else None
-    for original in release.cells:
+    for original in cells:
         cell = deepcopy(original)
-        # A cell that we added after the student got the chapter may need our other changes.
-        is_newer = stamp and cell.id not in stamp.cells and cell.id not in own
-        if is_newer and cell.cell_type == "code" and not _is_exercise(cell):
-            continue
         if cell.cell_type == "code":
             cell.source = own.get(cell.id, cell.source)
         if not _locked(cell):
@@ -88,6 +84,25 @@ def copy_of(data: bytes) -> Copy:
             made.cells.append(new_code_cell(source, id=f"{cell.id}-added-{number}"))
     _split_answers.keep(handed_in, made)
     return Copy(chapter, variant, _going_on(made), tuple(_notes(release.cells, own)))
+
+
+def _of_one_edition(handed_in: NotebookNode, release: NotebookNode) -> list[NotebookNode]:
+    """The release's cells without the given ones that we added after the student got the chapter.
+
+    Given cells of two editions may not work together. So if a deleted cell comes back with a newer
+    text, all new cells stay, and the hand-in's unedited ones get their newer text, too.
+    """
+    stamp = Stamp.on(handed_in) if isinstance(handed_in.metadata.get("halab"), dict) else None
+    if not stamp:
+        return release.cells
+    given = {c.id: c for c in release.cells if c.cell_type == "code" and not _is_exercise(c)}
+    absent = given.keys() - {cell.id for cell in handed_in.cells}
+    if all(_as_stamped(given[name], stamp) for name in absent & stamp.cells.keys()):
+        return [cell for cell in release.cells if cell.id not in absent - stamp.cells.keys()]
+    for cell in handed_in.cells:
+        if cell.id in given and _as_stamped(cell, stamp):
+            cell.source = given[cell.id].source
+    return release.cells
 
 
 def _going_on(notebook: NotebookNode) -> NotebookNode:
