@@ -159,7 +159,8 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
 
 
 def _shortfall(what: str, graded: Chapter) -> str:
-    count = sum(check.verdict in ("failed", "skipped") for check in graded.checks)
+    verdicts = [check.verdict for check in graded.checks]
+    count = verdicts.count("failed") or verdicts.count("skipped")  # a failure explains the skipped
     return f"{what} is not right yet: {count} {'check' if count == 1 else 'checks'} did not pass"
 
 

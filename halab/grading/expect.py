@@ -7,22 +7,27 @@ A check asks, compares and reports with one of these:
 - `require_steady`: a condition holds each time it is asked for.
 - `require_on_every_node`: all nodes give the same wanted answer before a deadline.
 
-Each raises `Mismatch`, the student's result, when the condition does not hold. `hinted` adds the
-cause where a check can find it. A node that does not answer is the lab's failure (`LabError`); one
-is never reported as the other. Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
+Each raises `Mismatch`, the student's result, when the condition does not hold. Only then does it
+call `says`, which turns the wrong answer into the verdict's first sentence, or into a `Finding`
+with its own advice. `hinted` adds the cause where a check can find it.
+
+A node that does not answer is the lab's failure (`LabError`); one is never reported as the other.
+Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from halab.access.addresses import Sight
 from halab.cluster.errors import Unobserved
-from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, StudentError
+from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
 from halab.core.timeouts import eventually, stays
-from halab.grading import settled
+from halab.grading import _finding, settled
+from halab.grading._finding import Finding as Finding
+from halab.grading._finding import listed as listed
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
@@ -42,35 +47,65 @@ class Mismatch(StudentError):
     share = 0.0
     hint = ""
     unobserved = False
+    #: The first line of the verdict; without it, `halab.grading._prose` makes one.
+    _sentence = ""
+    #: The nodes that gave the right answer.
+    _right: tuple[str, ...] = ()
+
+    def _explain(self, says: Callable[..., Finding | str | None] | None, *seen: object) -> Mismatch:
+        """Take the sentence and the advice that `says(*seen)` has."""
+        found = _finding.safely(lambda: says(*seen)) if says else ""
+        if isinstance(found, str):
+            found = Finding(found)
+        self._sentence = _one_line(found.sentence) or self._sentence
+        self.fix = found.command or self.fix
+        if found.hint:
+            self.hint = f"{_one_line(found.hint)}\n{found.more}".strip()
+        return self
 
     def __str__(self) -> str:
-        lines = [f"expected: {self.expected}", f"observed: {self.seen}"]
+        lines = [self._sentence] if self._sentence else []
+        lines += [f"expected: {self.expected}", f"observed: {self.seen}"]
         if self.fix:
             lines.append(f"shown by: {self.fix}")
         return "\n".join(lines)
 
 
+def _one_line(text: str) -> str:
+    return " ".join(text.splitlines())
+
+
 @contextmanager
-def hinted(find: Callable[[], str]) -> Iterator[None]:
+def hinted(find: Callable[[], Finding | str | None]) -> Iterator[None]:
     """Give a finding from this block the hint that `find` returns.
 
     If the hint has a second line, it says what to do, and the student sees it from the second
-    failure on. `find` is called only after a finding. If it fails or finds nothing, the check's own
-    hint remains.
+    failure on. A `Finding` replaces the first sentence, too. `find` is called only after a finding.
+    If it fails or finds nothing, the earlier hint remains.
     """
     try:
         yield
     except Mismatch as mismatch:
         if not mismatch.unobserved:
-            with suppress(HalabError):
-                mismatch.hint = find()
+            found = _finding.safely(find)
+            if isinstance(found, Finding):
+                mismatch._explain(lambda: found)
+            else:
+                mismatch.hint = found or mismatch.hint
         raise
 
 
-def require(holds: object, *, expected: str, observed: object, command: str) -> None:
+def require(
+    holds: object,
+    *,
+    expected: str,
+    observed: object,
+    command: str,
+    says: Callable[[], Finding | str | None] | None = None,
+) -> None:
     """Raise Mismatch unless `holds` is true."""
     if not holds:
-        raise Mismatch(expected, describe(observed), command)
+        raise Mismatch(expected, describe(observed), command)._explain(says)
 
 
 def require_soon(
@@ -81,20 +116,24 @@ def require_soon(
     expected: str = "the expected state",
     command: str = "",
     retry: tuple[type[Exception], ...] = (StudentError,),
+    says: Callable[[T], Finding | str | None] | None = None,
 ) -> T:
     """Ask until `holds(answer)` is true, and return that answer.
 
     Exceptions in `retry` count as "not yet". Raises Mismatch with the last answer at the deadline,
     and in a check as soon as the cluster has settled on a wrong answer (`halab.grading.settled`).
-    Notebooks call this function `halab.eventually`.
+    `says` gets that answer, unless it was an exception. Notebooks call this `halab.eventually`.
     """
     unobserved = False
+    last: list[T] = []
 
     def poll() -> T:
         nonlocal unobserved
         unobserved = False
+        last.clear()
         try:
-            return ask()
+            last.append(ask())
+            return last[0]
         except Unobserved:
             unobserved = True
             raise
@@ -108,6 +147,8 @@ def require_soon(
         if passed.expected.startswith(expected):
             mismatch = Mismatch(expected, describe(passed.seen), command)
             mismatch.unobserved = unobserved
+            if last:
+                mismatch._explain(says, *last)
             raise mismatch from None
         raise
 
@@ -119,10 +160,12 @@ def require_steady(
     expected: str,
     command: str,
     samples: int = 3,
+    says: Callable[[T], Finding | str | None] | None = None,
 ) -> None:
     """Ask `samples` times; raise Mismatch with the first answer for which `holds` is false."""
     answer = stays(ask, holds, samples=samples)
-    require(holds(answer), expected=expected, observed=answer, command=command)
+    if not holds(answer):
+        raise Mismatch(expected, describe(answer), command)._explain(says, answer)
 
 
 def require_on_every_node(
@@ -134,6 +177,7 @@ def require_on_every_node(
     command: str,
     within: str | float = "fact",
     must_answer: bool = False,
+    says: Callable[[Node, T], Finding | str | None] | None = None,
 ) -> None:
     """Ask all nodes until each answers `want` in the same round.
 
@@ -143,6 +187,8 @@ def require_on_every_node(
 
     If these answers only say that a node or a daemon could not be asked, the check is skipped. With
     `must_answer`, that is what the check is about, and it fails.
+
+    `says` gets the first node with a wrong answer that is no exception, and that answer.
     """
     wrong: dict[str, T | StudentError] = {}
 
@@ -164,7 +210,24 @@ def require_on_every_node(
         mismatch.share = 1 - len(wrong) / len(lab.nodes)
         silent = all(isinstance(answer, Unobserved) for answer in wrong.values())
         mismatch.unobserved = silent and not must_answer
+        mismatch._right = tuple(node.name for node in lab.nodes if node.name not in wrong)
+        if not mismatch.unobserved:
+            _explain_first(mismatch, lab, wrong, says)
         raise
+
+
+def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | None) -> None:
+    """Explain one node's answer. A node without power comes first: it explains the others'."""
+    for name, answer in wrong.items():
+        if isinstance(answer, Unobserved) and answer.expected == f"{name} is powered on":
+            mismatch._sentence = f"{name} is {answer.seen}."
+            if answer.seen == "shut off":
+                mismatch.hint = f'power it on with `lab.node("{name}").start()`, and check again'
+            return
+    for node in lab.nodes:
+        if node.name in wrong and not isinstance(wrong[node.name], StudentError):
+            mismatch._explain(says, node, wrong[node.name])
+            return
 
 
 def _collapsed(answers: dict[str, T | StudentError]) -> dict[str, T | StudentError]:

@@ -37,6 +37,8 @@ def of(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
         return "skipped", 0, f"could not be checked: {describe(error)}"
     if isinstance(error, Mismatch) and error.unobserved:
         return "skipped", error.share, f"could not be checked: {error.seen}"
+    if isinstance(error, Mismatch) and error._right:
+        return "failed", error.share, f"{error}\nright on: {', '.join(error._right)}"
     if isinstance(error, (StudentError, pytest.fail.Exception)):
         return "failed", getattr(error, "share", 0), str(error)
     if isinstance(error, AssertionError) and _from_check(item, call):

@@ -1,0 +1,48 @@
+"""What a check tells a student about one mistake. `halab.grading.expect` exports `Finding`."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from halab.core import answers
+from halab.core.errors import HalabError
+
+#: Stands in for an explanation that has a defect. Mutants and journeys look for it.
+DEFECT = "The evidence below holds, but the check could not explain it"
+
+
+@dataclass(frozen=True)
+class Finding:
+    """One sentence that names the node, the thing and the difference, and the advice for it.
+
+    `hint` is the next step, and `more` shows from the second failure on. With a `hint`, both
+    replace those of the check's marker. `command` shows this fault, if the check's own does not.
+    """
+
+    sentence: str
+    hint: str = ""
+    more: str = ""
+    command: str = ""
+
+
+def safely(explain: Callable[[], Finding | str | None]) -> Finding | str:
+    """What `explain` returns, or nothing. The verdict stands already, and must not depend on it."""
+    # Evidence that an older check has kept lacks the answers to newer questions.
+    unanswered = answers.recording.unanswered
+    try:
+        return explain() or ""
+    except HalabError:
+        return ""
+    except Exception as error:
+        return f"{DEFECT} ({type(error).__name__}: {error})."
+    finally:
+        answers.recording.unanswered = unanswered
+
+
+def listed(names: Iterable[object]) -> str:
+    """Names as a sentence has them.
+
+    >>> listed(["a", "b", "c"]), listed(["a"]), listed([])
+    ('a, b and c', 'a', 'none')
+    """
+    *first, last = [str(name) for name in names] or ["none"]
+    return f"{', '.join(first)} and {last}" if first else last
