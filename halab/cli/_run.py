@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 from rich.table import Table
 
-from halab.cli import _run_progress
+from halab.cli import _run_progress, _verdicts
 from halab.cli._side_by_side import Cell, Part, SideBySide
 from halab.cli.lab_host_entry import (
     INTERRUPTED,
@@ -242,6 +242,10 @@ def _name_left_out(lab: Lab, asked: list[str], names: list[str]) -> None:
 
 
 def _print_report(report: Report, folder: Path, *, as_json: bool) -> None:
+    if screen.is_terminal and not as_json:
+        short = [chapter for chapter in report.chapters if chapter.exit_code == 1]
+        if short:
+            _verdicts.show(report.model_copy(update={"chapters": short}))
     table = Table("chapter", "points", "verdict", title=str(folder))
     for row in summary(report.chapters):
         table.add_row(*row)

@@ -203,6 +203,7 @@ def check(
 
     Example: halab check 02-corosync 03-pacemaker --json report.json
     """
+    from halab.cli import _verdicts
     from halab.course.chapters import named, pick, possible
     from halab.grading import client, export, runner
 
@@ -241,7 +242,7 @@ def check(
                 _write(path, render(report))
             if evidence:
                 _write(evidence.absolute(), answers)
-        click.echo(str(report))
+        _verdicts.show(report)
     lab.close()
     return report.exit_code
 

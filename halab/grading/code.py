@@ -105,4 +105,6 @@ def _plain(tree: ast.Module) -> ast.Module:
             node.body = node.body[1:] or [ast.Pass()]
         if isinstance(node, ast.FunctionDef):
             node.decorator_list = []
+        if isinstance(node, ast.Call):  # `says` only words a verdict that stands already
+            node.keywords = [one for one in node.keywords if one.arg != "says"]
     return tree

@@ -31,6 +31,7 @@ from halab.core.timeouts import seconds
 from halab.course import _boot, _clusters, exercises, student_edition
 from halab.course.exercises import Exercise
 from halab.grading import client
+from halab.grading._finding import DEFECT
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab, current
 from tests.journeys import routes
@@ -119,7 +120,8 @@ class Walk:
         done.seconds = time.monotonic() - begun
         what = f"{one.cell} {one.name}: {name} (wrong), {wrong.fails} {verdicts[check]}"
         # A check is skipped if one that it needs has failed, which the student sees in red, too.
-        self.tell(what, done, verdicts[check] != "passed" and "failed" in verdicts.values())
+        red = verdicts[check] != "passed" and "failed" in verdicts.values()
+        self.tell(what, done, red and DEFECT not in done.text)
         if cell := routes.answers()[one.name].retry:
             self.must_work(cell)
 

@@ -29,6 +29,7 @@ from rich.console import Console
 from halab.core.errors import HalabError
 from halab.course.prerequisites import reached
 from halab.grading import runner
+from halab.grading._finding import DEFECT
 from halab.grading.report import Check, Report
 from halab.lab.lab import Lab, current
 from tests.mutants import FIRST, MUTANTS, Mutant, affected, graded_at, stages
@@ -105,8 +106,8 @@ def wording(report: Report) -> str:
 
 
 def steady(text: str) -> str:
-    """Leave out what was observed: it may depend on the moment, while members come and go."""
-    return re.sub(r"(?m)^observed: .*\n", "", text)
+    """Keep what each check expected. The rest tells what it observed at that moment."""
+    return "\n".join(re.findall(r"(?m)^(?:\d\d-[\w-]+/\w+|expected: .*)$", text))
 
 
 def _sorted_by_node(line: re.Match[str]) -> str:
@@ -120,7 +121,7 @@ def differences(one: Mutant, report: Report, messages: str) -> list[str]:
     `messages` is one of MESSAGES. Returns one line per difference.
     """
     seen, declared = other_than_passed(report), one.expected
-    found = []
+    found = [f"{one.id}: {one.message}" for one in all_checks(report) if DEFECT in one.message]
     for name in sorted({*seen, *declared}):
         now, wanted = seen.get(name, "passed"), declared.get(name, "passed")
         if now != wanted:
@@ -196,8 +197,8 @@ def arguments() -> argparse.ArgumentParser:
         "--messages",
         choices=MESSAGES,
         default=MESSAGES[0],
-        help="compare the messages with the golden files, write these files, or compare them "
-        "without what was observed",
+        help="compare the messages with the golden files, write these files, or compare "
+        "only what was expected",
     )
     return parser
 

@@ -13,11 +13,11 @@ shown by: corosync-quorumtool -s
 """
 
 
-def test_the_sample_leaves_out_only_what_was_observed() -> None:
+def test_the_sample_compares_which_check_expected_what() -> None:
     later = GOLDEN.replace("members N N;", "members none;")
     assert steady(later) == steady(GOLDEN)
     assert steady(GOLDEN.replace("the same", "other")) != steady(GOLDEN)
-    assert steady(GOLDEN.replace("-s", "-l")) != steady(GOLDEN)
+    assert steady(GOLDEN.replace("agreement", "arp")) != steady(GOLDEN)
 
 
 def test_every_mutant_that_fails_a_check_has_its_recorded_message():

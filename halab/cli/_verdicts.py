@@ -1,0 +1,74 @@
+"""Verdicts for a person at a terminal. A pipe gets the report's own table, which never wraps."""
+
+import os
+import re
+import shutil
+import sys
+import textwrap
+
+import click
+
+from halab.grading import _prose
+from halab.grading.report import SIGNS, Chapter, Check, Report
+
+COLOURS = {"passed": "green", "failed": "red", "error": "magenta", "warning": "yellow"}
+#: A node's text must not steer the terminal.
+CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+INDENT = " " * 4
+
+
+def show(report: Report) -> None:
+    """Print a report in the form that suits stdout."""
+    if not sys.stdout.isatty():
+        click.echo(str(report))
+        return
+    width = min(max(shutil.get_terminal_size().columns, 40), 100)
+    for chapter in report.chapters:
+        click.echo(text(chapter, width), color=not os.environ.get("NO_COLOR"))
+
+
+def text(chapter: Chapter, width: int) -> str:
+    """The failures in prose, then the checks that passed, and one line for the skipped ones."""
+    lines = [click.style(f"{chapter.name}: {chapter.score}", bold=True)]
+    skipped = [check for check in chapter.checks if check.verdict == "skipped"]
+    for check in chapter._failures_first:
+        if check.verdict != "skipped":
+            lines += _check(check, width)
+    if skipped:
+        count = "1 check was" if len(skipped) == 1 else f"{len(skipped)} checks were"
+        why = "it" if len(skipped) == 1 else "the first"
+        lines.append(_wrapped(f"{count} skipped: {why} {skipped[0].message}", width, "  – "))
+    return "\n".join(lines)
+
+
+def _check(check: Check, width: int) -> list[str]:
+    sign = SIGNS[check.verdict]
+    title = _wrapped(f"{check.title} ({check.verdict}, {check.score})", width, f"  {sign} ")
+    lines = [title.replace(sign, click.style(sign, fg=COLOURS[check.verdict]), 1)]
+    if not check.shown_message:
+        return lines
+    verdict = _prose.parse(check.message)
+    lines += ["", click.style(_wrapped(verdict.sentence, width), bold=True)]
+    lines += [_wrapped(advice, width) for advice in verdict.advice]
+    if verdict.command:
+        lines.append(_wrapped(f"See for yourself: `{verdict.command}`", width))
+    if verdict.rows:
+        lines += ["", f"{INDENT}What the check saw:"]
+    for mark, row in verdict.rows:
+        lines.append(_wrapped(row, width, f"{INDENT}{mark or '·'} "))
+    for label, part in (("Expected", verdict.expected), ("Read more", verdict.read)):
+        if part:
+            lines.append(_wrapped(f"{label}: {part}", width))
+    return [*lines, ""]
+
+
+def _wrapped(prose: str, width: int, start: str = INDENT) -> str:
+    """Wrap a text, and colour its commands. Each stays on one line, ready to be copied."""
+    prose = CONTROLS.sub("\ufffd", prose)
+    prose = _prose.CODE.sub(lambda code: code[0].replace(" ", "\0"), prose)
+    wrapper = textwrap.TextWrapper(
+        width - len(start), break_long_words=False, break_on_hyphens=False
+    )
+    lines = [line for paragraph in prose.splitlines() for line in wrapper.wrap(paragraph)]
+    filled = start + f"\n{' ' * len(start)}".join(lines).replace("\0", " ")
+    return _prose.CODE.sub("\x1b[36m\\1\x1b[39m", filled)
