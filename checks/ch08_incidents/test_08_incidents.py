@@ -4,7 +4,7 @@ import pytest
 
 from halab.core import answers
 from halab.core.errors import LabError
-from halab.grading.expect import require
+from halab.grading.expect import Finding, require
 from halab.lab import _incident_record as record
 from halab.lab.lab import Lab
 
@@ -14,6 +14,20 @@ HINT = "run the cell that starts this incident, then your repair, then `halab.in
 MORE = "`halab.incident.hint()` gives three hints; a start with another seed does not count"
 READ = "the chapter, The method"
 UNJUDGED = "the last check of this incident could not judge the repair: "
+
+
+def _unsolved(exercise: str, state: str) -> Finding | str:
+    if state == "open":
+        return Finding(
+            f"The {exercise} incident is still open: no repair has passed its check yet.",
+            "repair the cluster, then run `halab.incident.check()`",
+            "`halab.incident.hint()` gives three hints",
+        )
+    if state == "given up":
+        return f"You gave up your last attempt at the {exercise} incident, so it does not count."
+    if state == "abandoned":
+        return f"Your last attempt at the {exercise} incident was abandoned before it was solved."
+    return f"You have not started the {exercise} incident with the seed that its cell uses."
 
 
 def _require_solved(lab: Lab, exercise: str) -> None:
@@ -34,6 +48,7 @@ def _require_solved(lab: Lab, exercise: str) -> None:
         expected=f"your last attempt at the {exercise} incident has passed its check",
         observed=seen,
         command="halab incident list",
+        says=lambda: _unsolved(exercise, seen),
     )
 
 

@@ -16,6 +16,7 @@ from halab.core.timeouts import CHECK_WAITS, full_waits, seconds
 from halab.grading.expect import (
     describe,
     holder_names,
+    listed,
     require,
     require_on_every_node,
     require_soon,
@@ -27,7 +28,7 @@ from ..common import story
 from ..common.facts import STARTS_APACHE, starts_at_boot
 from ..common.fence_delays import fence_delay
 from ..common.outages import LEAST_WORK, Outage
-from . import exam_pages
+from . import _findings, exam_pages
 from .chapter_09 import Specification, specification
 from .exam_drills import Site
 from .exam_what_ifs import WhatIfs
@@ -115,7 +116,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
             "stops without quorum": options.get("no-quorum-policy") not in ("ignore", "freeze"),
         }
 
-    want = {
+    want: dict[str, object] = {
         "name": spec.cluster,
         "nodes ready": count,
         "votes for quorum": count // 2 + 1,
@@ -129,6 +130,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         must_answer=True,
         expected=f"the cluster {spec.cluster}, with all nodes ready and one vote each",
         command="corosync-quorumtool -s; crm_mon -1",
+        says=lambda node, seen: _findings.cluster(node.name, seen, want),
     )
     identity = {"name": spec.cluster, "votes of a node": ["1"]}
     require_on_every_node(
@@ -137,6 +139,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         identity,
         expected="one vote for each node",
         command="corosync-quorumtool -s",
+        says=lambda node, seen: _findings.identity(f"On {node.name}", seen, spec.cluster),
     )
     require_on_every_node(
         lab,
@@ -144,6 +147,9 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         identity,
         expected=f"the cluster {spec.cluster} with one vote each, also after corosync's next start",
         command="cat /etc/corosync/corosync.conf",
+        says=lambda node, seen: _findings.identity(
+            f"After corosync's next start on {node.name}", seen, spec.cluster
+        ),
     )
     require_on_every_node(
         lab,
@@ -151,6 +157,10 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         "",
         expected="no node has quorum alone after corosync's next start",
         command="grep expected_votes /etc/corosync/corosync.conf",
+        says=lambda node, _: (
+            f"After corosync's next start, {node.name} would have quorum alone, "
+            "because `expected_votes` is 1."
+        ),
     )
     first = lab.nodes[0]
     alone = scheduler.without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
@@ -160,6 +170,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         expected="nodes without quorum run no resource",
         observed=f"they would run {' and '.join(sorted(started))}",
         command="crm_simulate --live-check --run --quorum false",
+        says=lambda: f"Nodes without quorum would still run {listed(sorted(started))}.",
     )
 
 
@@ -172,6 +183,7 @@ def test_encrypted(lab: Lab) -> None:
         True,
         expected="corosync sends encrypted packets",
         command="corosync-cmapctl totem.crypto",
+        says=lambda node, _: f"On {node.name}, corosync sends no encrypted, authenticated packets.",
     )
     require_on_every_node(
         lab,
@@ -179,6 +191,9 @@ def test_encrypted(lab: Lab) -> None:
         True,
         expected="corosync also encrypts after its next start",
         command="cat /etc/corosync/corosync.conf",
+        says=lambda node, _: (
+            f"On {node.name}, corosync encrypts now, but would not after its next start."
+        ),
     )
 
 
@@ -219,7 +234,13 @@ def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
     # For Apache, item 7 says what must follow a failure.
     if address not in wrong and not WhatIfs(lab, spec, cib).heeded(address):
         wrong[address] = "the cluster does nothing when its monitor fails"
-    require(not wrong, expected="two monitored resources", observed=wrong, command="crm_mon -1r")
+    require(
+        not wrong,
+        expected="two monitored resources",
+        observed=wrong,
+        command="crm_mon -1r",
+        says=lambda: _findings.resource(*next(iter(wrong.items()))),
+    )
 
 
 @item(4, 4, "resources")
@@ -247,6 +268,7 @@ def test_page(site: Site, spec: Specification) -> None:
         within="resource",
         expected="the page of the node that runs both resources",
         command=f"curl {spec.url}",
+        says=lambda seen: _findings.page(seen, spec),
     )
 
 
@@ -267,6 +289,7 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
         [],
         expected="Apache only where the address is, also after a boot",
         command="pgrep -a apache2; systemctl list-dependencies --reverse apache2",
+        says=lambda node, found: _findings.stray(node.name, found[0]),
     )
     now = pacemaker.status(first).places
     here = now[address] or ""
@@ -287,7 +310,13 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
         wrong = "when the address moves, Apache does not stop first and start last"
     else:
         wrong = WhatIfs(lab, spec, cib).address_fails()
-    require(not wrong, expected="together, and in order", observed=wrong, command="crm_simulate")
+    require(
+        not wrong,
+        expected="together, and in order",
+        observed=wrong,
+        command="crm_simulate",
+        says=lambda: _findings.unmet(5, wrong),
+    )
 
 
 @item(6, 2, "page")
@@ -309,11 +338,16 @@ def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
         # Of several Apaches, the one with the address serves. Item 5 finds the others.
         serves = (spec.web_resource, "start", holder) in start.operations
         found.add(holder if serves else places.get(spec.web_resource))
+    others = " or ".join(sorted(name or "no node" for name in found - {spec.preferred}))
     require(
         found == {spec.preferred},
         expected=f"the scheduler prefers {spec.preferred}",
         observed=f"it would start the site on {' or '.join(sorted(map(str, found)))}",
         command="crm_simulate -sL",
+        says=lambda: (
+            f"When all nodes start together, the site could run on {others} "
+            f"instead of {spec.preferred}."
+        ),
     )
 
 
@@ -336,16 +370,22 @@ def test_apache_dies(lab: Lab, spec: Specification, killed: Outage, cib: Element
     elif wait + LEAST_WORK >= spec.outage:
         wrong = f"a death can go unnoticed for {wait:g} s, which leaves no time for the start"
     elif not killed.ended or not killed.server:
-        wrong = f"no page for {killed.gap:.1f} s and more"
+        wrong = f"after Apache died, there was no page for {killed.gap:.1f} s and more"
     elif not _in_time(wait + work, spec):
         wrong = f"a death can go unnoticed for {wait:g} s, and the start then takes {work:.1f} s"
     elif (killed.server != killed.victim) != spec.moves_after_crash:
-        wrong = f"it died on {killed.victim}, and started again on {killed.server}"
+        wrong = f"Apache died on {killed.victim}, and started again on {killed.server}"
     elif spec.moves_after_crash:
         wrong = what_ifs.failure_expires(monitors[0])
     place = "another" if spec.moves_after_crash else "the same"
     expected = f"the page within the longest outage, from {place} node"
-    require(not wrong, expected=expected, observed=wrong, command="pkill -KILL apache2")
+    require(
+        not wrong,
+        expected=expected,
+        observed=wrong,
+        command="pkill -KILL apache2",
+        says=lambda: _findings.unmet(7, wrong),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -362,6 +402,9 @@ def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
         expected=expected,
         observed=f"{cut.gap:.1f} s and more",
         command=f'lab["{cut.victim}"].power_off()',
+        says=lambda: (
+            f"After {cut.victim} lost its power, the page was not back within {cut.gap:.0f} s."
+        ),
     )
     first = next(node for node in lab if node.name != cut.victim)  # the victim may stay away
     cib, devices = pacemaker.cib(first), stonith.devices(first)
@@ -386,6 +429,9 @@ def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
         expected=expected,
         observed=observed,
         command=f'lab["{slowest}"].power_off()',
+        says=lambda: (
+            f"A power cut may cost {spec.outage} s, but the page can be gone for {observed}."
+        ),
     )
 
 
@@ -399,7 +445,14 @@ def test_failback(lab: Lab, spec: Specification, cut: Outage) -> None:
     else:
         wrong = WhatIfs(lab, spec, pacemaker.cib(lab.nodes[0])).preferred_returns()
     expected = "the site moves back" if spec.failback else "the site stays where it is"
-    require(not wrong, expected=expected, observed=wrong, command="crm_simulate -sL")
+    must = "move back" if spec.failback else "stay where it is"
+    require(
+        not wrong,
+        expected=expected,
+        observed=wrong,
+        command="crm_simulate -sL",
+        says=lambda: f"When {spec.preferred} returns, the site must {must}, but {wrong}.",
+    )
 
 
 def _wrong_page(what_ifs: WhatIfs, site: Site, spec: Specification) -> str:
@@ -429,7 +482,13 @@ def crashes(site: Site, spec: Specification) -> str:
 def test_fenced(crashes: str) -> None:
     """Each node that crashes is fenced, the next one serves, and the fenced one returns"""
     expected = "the site survives a crash of each node"
-    require(not crashes, expected=expected, observed=crashes, command="killall -KILL corosync")
+    require(
+        not crashes,
+        expected=expected,
+        observed=crashes,
+        command="killall -KILL corosync",
+        says=lambda: _findings.unmet(10, crashes),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -441,4 +500,12 @@ def black_out(site: Site) -> str:
 def test_cold_start(black_out: str) -> None:
     """After a power failure of all nodes, everything starts by itself"""
     expected = "all nodes ready, the page, and no failed action"
-    require(not black_out, expected=expected, observed=black_out, command="crm_mon -1")
+    require(
+        not black_out,
+        expected=expected,
+        observed=black_out,
+        command="crm_mon -1",
+        says=lambda: (
+            f"The cluster did not start cleanly after a power failure of all nodes: {black_out}."
+        ),
+    )

@@ -54,12 +54,12 @@ class Flaw(NamedTuple):
 
 LEAVES_PROGRAM = Flaw(
     "stop reports success, and leaves the program running",
-    "ocf-tester believes your monitor, so look at `ss -ltnp` after a stop\n"
-    "compare the process that listens with the process that your stop ends",
+    "stop must end the process that listens: compare its id in `ss -ltnp` with the one you stop\n"
+    "after a list of commands in the background, `$!` is the id of a subshell",
 )
 IGNORES_PORT = Flaw(
     f"after a start with port={PORT}, nothing listens at that port",
-    "the program must listen at the port that the parameter names\n"
+    "let start pass the value of the parameter `port` to the program\n"
     "the agent gets the parameter in the variable OCF_RESKEY_port",
 )
 NEEDS_TESTER = Flaw(
@@ -68,17 +68,17 @@ NEEDS_TESTER = Flaw(
 )
 HIDES_PORT = Flaw(
     "its meta-data names no parameter port",
-    "`crm ra info ocf:course:Downloads` shows the parameters that the agent declares",
+    "declare `port` in the meta-data; `crm ra info ocf:course:Downloads` shows the result",
 )
 MISSES_DEATH = Flaw(
     "the program is dead, and monitor reports success",
-    "the cluster restarts a resource only when its monitor fails\n"
+    "let monitor test the program itself: the cluster restarts it only when monitor fails\n"
     "let monitor look for the process, or ask it for a page",
     after_death=True,
 )
 STOP_FAILS = Flaw(
     "after the death of the program, stop fails",
-    "the cluster stops a failed resource first, and fences the node if that stop fails\n"
+    "let stop succeed when the program is gone already, or the cluster fences the node\n"
     "stop must return 0 whenever nothing of the service is left",
     after_death=True,
 )
@@ -88,7 +88,9 @@ def flaw(node: Node) -> Flaw | None:
     """The first flaw of the agent on this node. Leaves no program at the port."""
     found = node.run("test -x %s && cat %s", AGENT, AGENT)
     if not found.ok:
-        return Flaw(f"{AGENT} is missing, or not executable")
+        return Flaw(
+            f"{AGENT} is missing, or not executable", "put the agent on every node, with mode 755"
+        )
     if USES_SYSTEMD.search(found.stdout):
         try:
             return _in_use(Sandbox(node))
@@ -131,7 +133,10 @@ def _described(box: Sandbox) -> Flaw | None:
     answer = box.run(META_DATA, f"{seconds(WAIT):g}", AGENT)
     if not answer.ok:
         error = answer.stderr.strip().partition("\n")[0] or f"exit status {answer.status}"
-        return Flaw(f"meta-data fails: {error}", "run the agent with the argument meta-data")
+        hint = "run the agent with the argument `meta-data`, and correct that error"
+        if error.startswith("timeout:") and "No such file" in error:  # execve(2), ENOENT
+            hint = "the file exists, but the interpreter after `#!` does not: correct line 1"
+        return Flaw(f"meta-data fails: {error}", hint)
     with suppress(StudentError):  # ocf-tester complains about broken XML
         described = pacemaker.parse(answer.stdout, "resource-agent")
         if described.find(".//parameter[@name='port']") is None:
@@ -171,7 +176,7 @@ def _booted(box: Sandbox, text: str) -> Flaw | None:
         return None
     return Flaw(
         f"it works only while {' and '.join(lost)} is there, and nothing makes that at boot",
-        "a boot empties /run and /tmp\nlet start make the folder, or use $HA_RSCTMP",
+        "a boot empties /run and /tmp, so let start make the folder, or use `$HA_RSCTMP`",
     )
 
 

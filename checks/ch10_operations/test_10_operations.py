@@ -6,7 +6,7 @@ import pytest
 
 from halab.cluster import effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.grading.expect import hinted, require, require_on_every_node, require_soon
+from halab.grading.expect import Finding, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -15,7 +15,7 @@ from ..common.drill_steps import drilled
 from ..common.facts import STARTS_APACHE, only_root_reads, starts_at_boot
 from ..common.health import HEALTHY, require_healthy, require_invariants
 from ..common.marker import check
-from . import acl_rights, chapter_10, cib_backup, own_agent, own_alert, ping_rule
+from . import _findings, acl_rights, chapter_10, cib_backup, own_agent, own_alert, ping_rule
 
 #: The fixtures that break the cluster.
 FAULTS = ("cut_off", "toured", "killed")
@@ -33,8 +33,6 @@ GROUPS = "Pacemaker Explained, Collective Resources"
 RULES = "Pacemaker Explained, Moving Resources Due to Connectivity Changes"
 AGENTS = "Pacemaker Administration, Resource Agents"
 ACLS = "Pacemaker Explained, Access Control Lists"
-WHY_IT_STAYS = """compare your rule with a pingd of 0 on that node, and its score with the others
-`crm_simulate -sL` shows the scores; only -INFINITY wins against every stickiness"""
 
 
 @HEALTHY
@@ -47,17 +45,20 @@ def test_healthy(lab: Lab) -> None:
         found = [f"{name} starts Apache" for name in starts_at_boot(node, STARTS_APACHE)]
         return found + [f"{name} starts http.server" for name in starts_at_boot(node, STARTS_FILES)]
 
-    with hinted(lambda: "after a boot, it would run twice\n`systemctl disable UNIT` on that node"):
-        require_on_every_node(
-            lab,
-            rivals,
-            [],
-            within="now",
-            expected="at boot, nothing but the cluster starts a part of the site",
-            command="systemctl list-dependencies",
-        )
-    with hinted(lambda: "`crm_mon -1 --inactive` shows where the cluster runs Apache, if at all"):
-        invariants.test_runs_with_the_address(lab)
+    require_on_every_node(
+        lab,
+        rivals,
+        [],
+        within="now",
+        expected="at boot, nothing but the cluster starts a part of the site",
+        command="systemctl list-dependencies",
+        says=lambda node, found: Finding(
+            f"On {node.name}, {found[0]} at boot, although only the cluster may start it.",
+            "disable that start, or the service runs twice after a boot",
+            "`systemctl disable UNIT` on that node",
+        ),
+    )
+    invariants.test_runs_with_the_address(lab)
 
 
 @check(2, "a group starts its members from left to right", "the address must come first", GROUPS)
@@ -69,19 +70,23 @@ def test_group(cib: Element) -> None:
         expected="a group Site with ClusterIP before WebSite",
         observed=f"its members: {', '.join(map(str, members))}" if members else "no such group",
         command="crm configure show Site",
+        says=lambda: _findings.group(members),
     )
     loose = []
     for pair in cib.iterfind(".//group[@id='Site']/meta_attributes/nvpair"):
         name, value = pair.get("name"), pair.get("value", "true")
         if name in ("ordered", "collocated") and not pacemaker.truth(value):
             loose.append(f"{name}={value}")
-    with hinted(lambda: f"the group's meta attribute {loose[0]} switches that off"):
-        require(
-            not loose,
-            expected="a group that keeps its members on one node, and starts them in order",
-            observed=loose,
-            command="crm configure show Site",
-        )
+    require(
+        not loose,
+        expected="a group that keeps its members on one node, and starts them in order",
+        observed=loose,
+        command="crm configure show Site",
+        says=lambda: Finding(
+            f"The group Site has `{loose[0]}`, so it no longer replaces both constraints.",
+            "remove that meta attribute from the group",
+        ),
+    )
 
 
 @check(
@@ -99,16 +104,21 @@ def test_ping(lab: Lab, cib: Element) -> None:
         within="resource",
         expected="an attribute pingd above 0",
         command="crm_mon -1 --include attributes",
+        says=lambda node, _: _findings.no_ping(node, cib),
     )
-    with hinted(lambda: "these hosts are the cluster itself: they answer without the gateway, too"):
-        require_on_every_node(
-            lab,
-            lambda node: ping_rule.own_hosts(lab, node, cib),
-            "",
-            within="now",
-            expected="a host_list with the gateway",
-            command="crm configure show Ping",
-        )
+    require_on_every_node(
+        lab,
+        lambda node: ping_rule.own_hosts(lab, node, cib),
+        "",
+        within="now",
+        expected="a host_list with the gateway",
+        command="crm configure show Ping",
+        says=lambda node, hosts: Finding(
+            f"On {node.name}, Ping asks only the cluster itself ({hosts}), "
+            "which answers without the gateway, too.",
+            "name the gateway in the parameter `host_list` of Ping",
+        ),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -130,36 +140,43 @@ def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
     first, command = lab.nodes[0], "crm configure show type:location"
     # The drill tries only the node that serves.
     stays = lab.each(lambda node: ping_rule.stays_on(node, cib))
-    with hinted(lambda: WHY_IT_STAYS):
-        require(
-            not any(stays.values()),
-            expected="the site leaves a node whose pingd is 0",
-            observed=f"it would stay on {', '.join(name for name in stays if stays[name])}",
-            command=command,
-        )
+    require(
+        not any(stays.values()),
+        expected="the site leaves a node whose pingd is 0",
+        observed=f"it would stay on {', '.join(name for name in stays if stays[name])}",
+        command=command,
+        says=lambda: _findings.stays(cib, [name for name in stays if stays[name]]),
+    )
     # Rare pings pass the drill whenever the gateway goes silent just before one.
     expected = "the site leaves a node whose pings get no answer, within 30 s"
     delay = ping_rule.delay(first, cib)
-    with hinted(lambda: "the interval of Ping's monitor and its dampen add up"):
-        require(
-            delay <= chapter_10.LIMIT,
-            expected=expected,
-            observed=f"pingd may fall only after {delay:g} s",
-            command="crm configure show Ping",
-        )
-    with hinted(lambda: "look how soon pingd falls, and whether the site can start elsewhere"):
-        require(
-            cut_off,
-            expected=expected,
-            observed="no other node served it",
-            command="crm configure show Ping; crm_simulate -sL",
-        )
+    require(
+        delay <= chapter_10.LIMIT,
+        expected=expected,
+        observed=f"pingd may fall only after {delay:g} s",
+        command="crm configure show Ping",
+        says=lambda: Finding(
+            f"Ping can take {delay:g} s to report a lost gateway, but the site has 30 s to leave.",
+            "shorten the interval of Ping's monitor, or its `dampen`: the two add up",
+        ),
+    )
+    require(
+        cut_off,
+        expected=expected,
+        observed="no other node served it",
+        command="crm configure show Ping; crm_simulate -sL",
+        says=lambda: Finding(
+            "The gateway ignored the serving node's pings, but no other node served within 30 s.",
+            "look how soon `pingd` falls, and whether the site can start elsewhere",
+        ),
+    )
     booted = scheduler.simulate(first, scheduler.all_restarted(cib)).after({})
     require(
         not booted.get("ClusterIP"),
         expected="the site waits until a node has the attribute pingd",
         observed="after a start of all nodes, it would start at once",
         command=command,
+        says=lambda: _findings.starts_early(cib),
     )
 
 
@@ -178,13 +195,19 @@ def flaws(lab: Lab) -> dict[str, own_agent.Flaw]:
 def test_agent_passes(flaws: dict[str, own_agent.Flaw]) -> None:
     """Your agent passes ocf-tester on every node"""
     found = {name: flaw for name, flaw in flaws.items() if not flaw.after_death}
-    _require_none(found, expected="no complaint", command=f"ocf-tester … {own_agent.AGENT}")
+    command = f"ocf-tester -n test -o port={own_agent.PORT} {own_agent.AGENT}"
+    _require_none(found, expected="no complaint", command=command)
 
 
 def _require_none(flaws: dict[str, own_agent.Flaw], *, expected: str, command: str) -> None:
-    with hinted(lambda: next(iter(flaws.values())).hint):
-        observed = {name: flaw.seen for name, flaw in flaws.items()}
-        require(not flaws, expected=expected, observed=observed, command=command)
+    observed = {name: flaw.seen for name, flaw in flaws.items()}
+    require(
+        not flaws,
+        expected=expected,
+        observed=observed,
+        command=command,
+        says=lambda: _findings.agent(flaws),
+    )
 
 
 @check(
@@ -203,22 +226,34 @@ def test_downloads(lab: Lab, cib: Element) -> None:
             agent = template
     seen = f"{last.get('id')} ({agent.get('class')}:{agent.get('provider')}:{agent.get('type')})"
     wanted = "Downloads (ocf:course:Downloads)"
-    require(seen == wanted, expected=wanted, observed=seen, command="crm configure show Site")
+    require(
+        seen == wanted,
+        expected=wanted,
+        observed=seen,
+        command="crm configure show Site",
+        says=lambda: _findings.last_member(cib, seen),
+    )
     require_soon(
         lambda: chapter_10.has_files(lab),
         within="resource",
         expected="an answer at port 8000 of the virtual IP",
         command=f"curl http://{lab.virtual_ip}:8000/",
+        says=lambda _: _findings.no_files(lab, cib),
     )
     url = f"http://{lab.virtual_ip}:8000/{OFFERED}"
-    with hinted(lambda: "the program answers; `pgrep -af http.server` shows its arguments"):
-        require_soon(
-            lambda: lab.nodes[0].run("curl -s -o /dev/null -w '%%{http_code}' %s", url).stdout,
-            lambda status: status == "200",
-            within="http",
-            expected=f"HTTP status 200 for the file /usr/share/doc/{OFFERED}",
-            command=f"curl --head {url}",
-        )
+    require_soon(
+        lambda: lab.nodes[0].run("curl -s -o /dev/null -w '%%{http_code}' %s", url).stdout,
+        lambda status: status == "200",
+        within="http",
+        expected=f"HTTP status 200 for the file /usr/share/doc/{OFFERED}",
+        command=f"curl --head {url}",
+        says=lambda status: Finding(
+            f"Your program answers, but does not offer /usr/share/doc/{OFFERED} "
+            f"(HTTP status {status}).",
+            "let the agent start it with the folder /usr/share/doc, then restart Downloads",
+            "`pgrep -af http.server` on the serving node shows its arguments",
+        ),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -244,16 +279,24 @@ def test_restarts(lab: Lab, cib: Element, flaws: dict[str, own_agent.Flaw], kill
     first = lab.nodes[0]
     resource = effective.resources(first, cib, first.name).get("Downloads")
     interval = resource.monitors[0].interval / 1000 if resource and resource.monitors else 0
-    with hinted(lambda: "a death can stay unnoticed for the whole interval of the monitor"):
-        require(
-            interval <= chapter_10.LIMIT,
-            expected=expected,
-            observed=f"a monitor only every {interval:g} s",
-            command="crm configure show Downloads",
-        )
-    where = "look at what your monitor returns after the death, and at `on-fail` of Downloads"
-    with hinted(lambda: where if interval else ""):
-        require(killed, expected=expected, observed="no answer", command="fuser --kill 8000/tcp")
+    require(
+        interval <= chapter_10.LIMIT,
+        expected=expected,
+        observed=f"a monitor only every {interval:g} s",
+        command="crm configure show Downloads",
+        says=lambda: Finding(
+            f"The cluster monitors Downloads only every {interval:g} s, "
+            "but the files must be back within 30 s.",
+            "shorten the interval of the monitor, and leave time for the restart",
+        ),
+    )
+    require(
+        killed,
+        expected=expected,
+        observed="no answer",
+        command="fuser --kill 8000/tcp",
+        says=lambda: _findings.not_back(interval),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -276,6 +319,7 @@ def test_every_node(lab: Lab, toured: dict[str, str]) -> None:
         expected="the page and the files from each node, while the others are in standby",
         observed={node.name: "does not serve" for node in lab if node.name not in toured},
         command="crm node standby NODE",
+        says=lambda: _findings.not_served(lab, [one.name for one in lab if one.name not in toured]),
     )
 
 
@@ -290,37 +334,48 @@ def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
     """Each node writes a line when it starts a resource"""
     calls = own_alert.calls(cib)
     unheard = own_alert.unselected(calls) if calls else []
-    with hinted(lambda: "with `select`, an alert gets only the kinds of events that it lists"):
-        require(
-            not unheard,
-            expected="a line for each kind of event",
-            observed=f"no alert gets events of the kind {' or '.join(unheard)}",
-            command="crm configure show type:alert",
-        )
+    require(
+        not unheard,
+        expected="a line for each kind of event",
+        observed=f"no alert gets events of the kind {' or '.join(unheard)}",
+        command="crm configure show type:alert",
+        says=lambda: Finding(
+            f"Your alert's filter leaves out the events of the kind {' or '.join(unheard)}.",
+            "remove `select` from the alert, so that it gets these events, too",
+        ),
+    )
     lacks = {name: chapter_10.alert_lacks(name, text) for name, text in toured.items()}
     wrong = {name: lack for name, lack in lacks.items() if lack}
     expected = "a new line for the start of Downloads"
-    written = all(lack.startswith("its line") for lack in wrong.values())
-    with hinted(lambda: "each part of the line has a variable CRM_alert_…" if written else ""):
-        require(not wrong, expected=expected, observed=wrong, command=f"tail {chapter_10.LOG}")
-    with hinted(lambda: "read the agent's conditions, and each alert's filter and recipients"):
-        require_on_every_node(
-            lab,
-            lambda node: own_alert.miscounted(node, calls),
-            "",
-            within="now",
-            expected="one line per event",
-            command="crm configure show type:alert",
-        )
-    with hinted(lambda: "a boot empties that folder\nkeep the agent in /usr/local/bin"):
-        require_on_every_node(
-            lab,
-            lambda node: own_alert.volatile(node, calls),
-            [],
-            within="now",
-            expected="an alert agent that is still there after a boot",
-            command="findmnt --target AGENT",
-        )
+    require(
+        not wrong,
+        expected=expected,
+        observed=wrong,
+        command=f"tail {chapter_10.LOG}",
+        says=lambda: _findings.alert_line(lab, calls, wrong),
+    )
+    require_on_every_node(
+        lab,
+        lambda node: own_alert.miscounted(node, calls),
+        "",
+        within="now",
+        expected="one line per event",
+        command="crm configure show type:alert",
+        says=lambda node, seen: _findings.miscounted(node, seen, calls),
+    )
+    require_on_every_node(
+        lab,
+        lambda node: own_alert.volatile(node, calls),
+        [],
+        within="now",
+        expected="an alert agent that is still there after a boot",
+        command="findmnt --target AGENT",
+        says=lambda node, paths: Finding(
+            f"On {node.name}, the alert agent {paths[0]} is in a folder that a boot empties.",
+            "keep the agent in a folder such as /usr/local/bin, and give the alert that path",
+            command=f"findmnt --target {paths[0]}",
+        ),
+    )
 
 
 @check(
@@ -346,15 +401,16 @@ def test_viewer_reads(lab: Lab) -> None:
         "",
         expected="a status with the resources",
         command="runuser -u viewer -- /usr/sbin/crm_mon -1",
+        says=lambda node, seen: _findings.viewer_reads(node, seen, pacemaker.cib(node)),
     )
 
 
-@check(
-    2,
-    "are ACLs switched on, and does a role of this user allow writing?",
-    "the property enable-acl must be true, and the roles of viewer may only read",
-    ACLS,
-    "viewer_reads",
+@pytest.mark.check(
+    points=2,
+    hint="give viewer only roles that have no `write` permission",
+    more="a user also gets the roles of its groups; `id viewer` lists these groups",
+    read=ACLS,
+    needs=("viewer_reads",),
 )
 def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     """The user viewer cannot change the configuration"""
@@ -367,14 +423,24 @@ def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     where = "" if len(wrote) == len(lab.nodes) else f" on {', '.join(one.name for one in wrote)}"
     expected = "no change is allowed"
     require(
-        not wrote, expected=expected, observed=f"viewer has set a property{where}", command=command
+        not wrote,
+        expected=expected,
+        observed=f"viewer has set a property{where}",
+        command=command,
+        says=lambda: _findings.viewer_wrote(cib, [one.name for one in wrote]),
     )
     groups = lab.each(lambda node: node.run("id --name --groups viewer").stdout.split())
     writing = {name: acl_rights.writing_roles(cib, "viewer", its) for name, its in groups.items()}
     observed = {
         name: f"may write with {', '.join(roles)}" for name, roles in writing.items() if roles
     }
-    require(not observed, expected=expected, observed=observed, command=f"id viewer; {command}")
+    require(
+        not observed,
+        expected=expected,
+        observed=observed,
+        command=f"id viewer; {command}",
+        says=lambda: _findings.viewer_may_write(observed),
+    )
 
 
 TRACE = "/root/start.trace"
@@ -388,15 +454,25 @@ TRACE = "/root/start.trace"
 def test_traced(lab: Lab) -> None:
     """You have started Apache by hand, and kept the trace of its agent"""
     text = lab.nodes[0].run("cat %s", TRACE).stdout
-    lacks = ""
+    lacks = hint = ""
     if not text:
         lacks = "no such file, or an empty one"
+        hint = "the exercise by-hand is optional; to do it, keep the start's output on this node"
     elif not re.search(r"Operation force-start for WebSite .* returned 0", text):
         lacks = "it reports no successful force-start of WebSite"
+        hint = "run `--force-start` on the node that serves, and keep both of its output streams"
     elif not re.search(r"(?m)^\++ ", text):
         lacks = "it has none of the agent's commands"
     expected = f"{TRACE} on {lab.nodes[0].name} has the trace of a start"
-    require(not lacks, expected=expected, observed=lacks, command=f"less {TRACE}")
+    require(
+        not lacks,
+        expected=expected,
+        observed=lacks,
+        command=f"less {TRACE}",
+        says=lambda: Finding(
+            f"On {lab.nodes[0].name}, {TRACE} has no trace of a start: {lacks}.", hint
+        ),
+    )
 
 
 @check(
@@ -423,4 +499,5 @@ def test_backup(lab: Lab, cib: Element) -> None:
         expected="a whole backup on two nodes or more, which only root can read",
         observed=seen,
         command=f"ls -l {BACKUP}",
+        says=lambda: _findings.backup(BACKUP, seen),
     )

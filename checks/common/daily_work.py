@@ -5,7 +5,7 @@ Each looks only at the traces of its own exercise. The chapter's other checks ju
 
 import pytest
 
-from halab.grading.expect import require
+from halab.grading.expect import Finding, require
 from halab.lab.node import Node
 
 #: Takes an XPath and a program. The program's crm_mon reads a copy of the CIB without these parts.
@@ -55,7 +55,37 @@ def require_answer(program: str, answer: tuple[int, str], want: int, case: str) 
         expected=f"a line of text and the exit status {want} {case}",
         observed=f"the exit status {status}, and {repr(line) if line else 'no text'}",
         command=f"{program}; echo $?",
+        says=lambda: _wrong_answer(program, status, want, case),
     )
+
+
+def _wrong_answer(program: str, status: int, want: int, case: str) -> Finding:
+    start = f"{case[:1].upper()}{case[1:]}, {program}"
+    if status == want:
+        return Finding(
+            f"{start} exits with the right status, but prints no text.",
+            "print one line to the standard output before each `exit`",
+        )
+    if status == 124:  # timeout(1)
+        hint = "look for a command that never ends, or that waits for input"
+        return Finding(f"{start} does not end in time.", hint)
+    sentence = f"{start} exits with {status} instead of {want}."
+    if status in (126, 127):
+        hint = "this status means that a command could not be run; run the program to see which"
+        return Finding(sentence, hint)
+    if want == 1:
+        return Finding(sentence)  # the marker's hint is about the exercise's warning
+    if want == 0:
+        return Finding(sentence, "run the program by hand, and find the test that raises the alarm")
+    return Finding(sentence, f"test for this case before the milder ones, and exit with {want}")
+
+
+def _no_program(node: Node, program: str) -> Finding:
+    if node.run("test -e %s", program).ok:
+        sentence = f"On {node.name}, {program} is not executable."
+        return Finding(sentence, "change its mode with `chmod`")
+    hint = "this exercise is optional; to do it, write the program under exactly that name"
+    return Finding(f"{node.name} has no program {program}.", hint)
 
 
 def require_program(node: Node, program: str) -> None:
@@ -65,6 +95,7 @@ def require_program(node: Node, program: str) -> None:
         expected=f"the program {program} on {node.name}",
         observed="it is missing, or not executable",
         command=f"ls -l {program}",
+        says=lambda: _no_program(node, program),
     )
     done = node.run("CIB_file=/nonexistent timeout 20 %s", program)
     require_answer(program, (done.status, done.stdout), 2, "when crm_mon cannot read the CIB")
