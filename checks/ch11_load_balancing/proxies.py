@@ -18,7 +18,7 @@ from halab.lab.node import Node
 
 from ..common.crash_test import OFTEN, happens
 from ..common.drill_steps import forget_failures
-from . import chapter_11, next_start
+from . import _findings, chapter_11, next_start
 from .chapter_11 import PAGE, PATIENCE, Requests
 
 #: The name of a place -> the address at which a client reaches one HAProxy.
@@ -136,6 +136,7 @@ def require_balanced(lab: Lab, places: Places, when: str = "") -> Findings:
         within="resource",
         expected=f"pages of all nodes{when}",
         command=f"curl http://{lab.virtual_ip}/",
+        says=partial(_findings.unbalanced, lab),
     )
 
 

@@ -1,6 +1,7 @@
 """Chapter 11: Apache as a clone behind HAProxy, and a second address with keepalived."""
 
 import re
+from collections.abc import Callable
 from functools import partial
 
 import pytest
@@ -9,9 +10,10 @@ from halab.access.http import ask, fetch
 from halab.cluster import effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import (
+    Finding,
     describe,
-    hinted,
     holder_names,
+    listed,
     require,
     require_on_every_node,
     require_soon,
@@ -25,14 +27,14 @@ from ..common.facts import STARTS_APACHE, boot_problem, service_state, starts_at
 from ..common.health import HEALTHY, require_healthy, require_invariants
 from ..common.lab_views import address
 from ..common.marker import check
-from . import chapter_11, next_start, proxies
+from . import _findings, chapter_11, next_start, proxies
 from .proxies import Findings
 
 #: The fixtures that break the cluster.
 FAULTS = ("broken_page", "restarts", "crashed", "proxy_stopped")
 CLONES = "Pacemaker Explained, Clones"
 MANUAL = "HAProxy's configuration manual, section 4"
-FILE = "/etc/haproxy/haproxy.cfg"
+FILE = _findings.FILE
 NO_LOSS = "every request gets a page within 2 s"
 #: A unit -> what starts its program, in a unit or in a script. `haproxy -c` only reads the file.
 STARTS = {
@@ -53,21 +55,28 @@ def _require_clone(lab: Lab, cib: Element, name: str, unit: str) -> effective.Re
         within="resource",
         expected=f"the cluster runs {name} on every node",
         command="crm_mon -1 --inactive",
+        says=lambda _: _findings.not_everywhere(lab, name),
     )
     require(
         cib.find(f".//clone[@id='{name}Clone']//primitive[@id='{name}']") is not None,
         expected=f"a clone {name}Clone around {name}",
         observed=[one.get("id") for one in cib.iter("clone")],
         command="crm configure show type:clone",
+        says=lambda: Finding(
+            f"{name} runs on every node, but not in a clone called {name}Clone.",
+            "give the clone exactly that name, because later cells use it",
+        ),
     )
     known = effective.resources(first, cib, first.name)
     resource = known.get(name) or known[f"{name}:0"]  # a unique clone numbers its instances
     monitors = resource.monitors
+    longest = 10_000 if name == "Web" else 60_000
     require(
-        monitors and monitors[0].interval <= (10_000 if name == "Web" else 60_000),
+        monitors and monitors[0].interval <= longest,
         expected=f"a monitor of {name} that runs often enough",
         observed=f"one every {monitors[0].interval // 1000} s" if monitors else "no monitor",
         command=f"crm configure show {name}",
+        says=lambda: _findings.rare_monitor(name, [one.interval for one in monitors], longest),
     )
     require_on_every_node(
         lab,
@@ -76,6 +85,7 @@ def _require_clone(lab: Lab, cib: Element, name: str, unit: str) -> effective.Re
         within="now",
         expected=f"nothing but the cluster starts {unit}, also at boot",
         command=f"systemctl is-enabled {unit}; systemctl list-dependencies --reverse {unit}",
+        says=partial(_findings.started_at_boot, unit),
     )
     return resource
 
@@ -114,20 +124,29 @@ def test_back_ends(lab: Lab, cib: Element) -> None:
         expected="the node's own page at its port 8080",
         command="curl http://NODE:8080/",
         within="http",
+        says=_findings.no_page,
     )
-    with hinted(lambda: "each `Listen` opens a port: `grep -R Listen /etc/apache2` finds them"):
-        require_on_every_node(
-            lab, _other_ports, [], expected="Apache listens at port 8080 only", command="ss -ltnp"
-        )
-    with hinted(lambda: "the files in /etc/apache2 have changed since that Apache read them"):
-        require_on_every_node(
-            lab,
-            lambda node: next_start.apache_problem(node, web.params, "8080"),
-            "",
-            within="now",
-            expected="after its next start, too, Apache serves its page at port 8080 only",
-            command="apache2ctl -S; grep -R Listen /etc/apache2",
-        )
+    require_on_every_node(
+        lab,
+        _other_ports,
+        [],
+        expected="Apache listens at port 8080 only",
+        command="ss -ltnp",
+        says=lambda node, ports: Finding(
+            f"Apache on {node.name} listens not only at port 8080, but {listed(ports)}.",
+            "remove the other `Listen` lines from /etc/apache2 there, and restart that Apache",
+            command=f"ss -ltnp; {_findings.LISTEN}",
+        ),
+    )
+    require_on_every_node(
+        lab,
+        lambda node: next_start.apache_problem(node, web.params, "8080"),
+        "",
+        within="now",
+        expected="after its next start, too, Apache serves its page at port 8080 only",
+        command="apache2ctl -S; grep -R Listen /etc/apache2",
+        says=_findings.apache_later,
+    )
 
 
 @check(
@@ -150,26 +169,27 @@ def test_configured(lab: Lab) -> None:
         within="now",
         expected="a valid file",
         command=f"haproxy -c -f {FILE}",
+        says=_findings.invalid,
     )
 
     def unbindable(node: Node) -> list[str]:
         found = next_start.unbindable(node, address(lab, chapter_11.VRRP))
         return [f"it could not bind {one}" for one in found[:1]]
 
-    hint = (
-        "`bind` names an address that the node does not hold after a boot, and no file in "
-        "/etc/sysctl.d sets net.ipv4.ip_nonlocal_bind\n"
-        "`bind :80` needs no setting; a boot forgets `sysctl -w`, and ignores /etc/sysctl.conf"
+    require_on_every_node(
+        lab,
+        unbindable,
+        [],
+        within="now",
+        expected="HAProxy would start after a boot",
+        command=f"grep bind {FILE}; systemd-analyze cat-config sysctl.d | grep nonlocal",
+        says=lambda node, found: Finding(
+            f"After a boot, HAProxy on {node.name} would not start, because {found[0]}.",
+            "`bind` names an address that the node does not hold then: name only the port, or set "
+            "`net.ipv4.ip_nonlocal_bind` in a file in /etc/sysctl.d",
+            "`bind :80` needs no setting; a boot forgets `sysctl -w`, and ignores /etc/sysctl.conf",
+        ),
     )
-    with hinted(lambda: hint):
-        require_on_every_node(
-            lab,
-            unbindable,
-            [],
-            within="now",
-            expected="HAProxy would start after a boot",
-            command=f"grep bind {FILE}; systemd-analyze cat-config sysctl.d | grep nonlocal",
-        )
 
 
 @check(
@@ -182,13 +202,16 @@ def test_configured(lab: Lab) -> None:
 def test_proxies(lab: Lab, cib: Element) -> None:
     """The cluster runs HAProxy on every node"""
     agent = _require_clone(lab, cib, "Proxy", "haproxy").agent
-    with hinted(lambda: "the class `systemd` makes a resource of a unit"):
-        require(
-            re.fullmatch(r"(systemd|service):haproxy(\.service)?", agent),
-            expected="Proxy runs HAProxy through its systemd unit",
-            observed=f"its agent is {agent}",
-            command="crm configure show Proxy",
-        )
+    require(
+        re.fullmatch(r"(systemd|service):haproxy(\.service)?", agent),
+        expected="Proxy runs HAProxy through its systemd unit",
+        observed=f"its agent is {agent}",
+        command="crm configure show Proxy",
+        says=lambda: Finding(
+            f"Proxy has the agent `{agent}`, so it does not run HAProxy's systemd unit.",
+            "define Proxy with the class `systemd`, and the name of that unit",
+        ),
+    )
 
 
 @check(
@@ -202,19 +225,36 @@ def test_proxies(lab: Lab, cib: Element) -> None:
 def test_balanced(lab: Lab) -> None:
     """The virtual IP, and every HAProxy, spread the requests over all nodes"""
     found = proxies.at_every_proxy(lab, partial(proxies.require_balanced, lab))
-    with hinted(lambda: "`ss -ltnp` on that node shows where its HAProxy listens"):
-        require(not found, expected="pages of all nodes", observed=found, command="ss -ltnp")
+    require(
+        not found,
+        expected="pages of all nodes",
+        observed=found,
+        command="ss -ltnp",
+        says=lambda: Finding(
+            f"{listed(found)} serves no page at port 80, at its own address or at the virtual IP.",
+            f"look at `bind` in its {FILE}, and at whether ClusterIP may run there",
+        ),
+    )
 
 
-def _require_none(lab: Lab, found: Findings, expected: str) -> None:
+def _require_none(
+    lab: Lab, found: Findings, expected: str, symptom: str, flaw_of: Callable[[str], str]
+) -> None:
     """Report the findings of a drill, and name their places unless all HAProxies have the same."""
     observed: object = {f"at {place}": text for place, text in found.items()}
     running = found.keys() - {proxies.COPY.format(node.name) for node in lab}
     if len(running) == len(lab.nodes) and len(set(found.values())) == 1:
         observed = next(iter(found.values()))
-    with hinted(lambda: proxies.unloaded(lab, found)):
-        command = "journalctl --unit haproxy"
-        require(not found, expected=expected, observed=observed, command=command)
+    command = "journalctl --unit haproxy"
+    require(
+        not found,
+        expected=expected,
+        observed=observed,
+        command=command,
+        says=lambda: _findings.failed_drill(
+            lab, found, symptom, flaw_of, proxies.unloaded(lab, found)
+        ),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -232,7 +272,8 @@ def broken_page(lab: Lab) -> Findings:
 def test_health_check(lab: Lab, broken_page: Findings) -> None:
     """A back end with a broken page gets no requests"""
     expected = "only good pages, 10 s after a back end began to answer with 403"
-    _require_none(lab, broken_page, expected)
+    symptom = "a back end with a broken page still gets requests after 10 s"
+    _require_none(lab, broken_page, expected, symptom, _findings.health_flaw)
 
 
 @pytest.fixture(scope="module")
@@ -249,7 +290,8 @@ def restarts(lab: Lab) -> Findings:
 )
 def test_restart(lab: Lab, restarts: Findings) -> None:
     """No request fails while each back end restarts"""
-    _require_none(lab, restarts, NO_LOSS)
+    symptom = "some requests fail while a back end restarts"
+    _require_none(lab, restarts, NO_LOSS, symptom, _findings.restart_flaw)
 
 
 @pytest.fixture(scope="module")
@@ -266,7 +308,8 @@ def crashed(lab: Lab) -> Findings:
 )
 def test_crash(lab: Lab, crashed: Findings) -> None:
     """No request fails when a back end dies before it answers"""
-    _require_none(lab, crashed, NO_LOSS)
+    symptom = "requests fail when a back end dies before it answers them"
+    _require_none(lab, crashed, NO_LOSS, symptom, _findings.crash_flaw)
 
 
 def _keepalived_problem(node: Node) -> str:
@@ -294,13 +337,16 @@ def _require_outside(lab: Lab, cib: Element, second: str) -> None:
     for name, resource in effective.resources(first, cib, first.name).items():
         if "keepalived" in resource.agent or resource.params.get("ip") == second:
             found.append(f"the resource {name} ({resource.agent})")
-    with hinted(lambda: "stop that resource and delete it; then let systemd start keepalived"):
-        require(
-            not found,
-            expected=f"the cluster leaves keepalived and {second} alone",
-            observed=found,
-            command="crm configure show type:primitive",
-        )
+    require(
+        not found,
+        expected=f"the cluster leaves keepalived and {second} alone",
+        observed=found,
+        command="crm configure show type:primitive",
+        says=lambda: Finding(
+            f"The cluster has {listed(found)}, but it must manage neither keepalived nor {second}.",
+            "stop that resource and delete it; then let systemd start keepalived",
+        ),
+    )
 
 
 @check(
@@ -314,32 +360,33 @@ def test_vrrp(lab: Lab, cib: Element) -> None:
     """Keepalived runs on every node, and one of them serves at the second address"""
     other = chapter_11.addresses(lab)["keepalived"]
     _require_outside(lab, cib, str(other.virtual_ip))
-    with hinted(
-        lambda: "`systemctl status keepalived` shows whether it is enabled, and its errors"
-    ):
-        require_on_every_node(
-            lab,
-            _keepalived_problem,
-            "",
-            expected="keepalived runs, and starts at boot",
-            command="systemctl status keepalived",
-        )
-    hint = "keepalived does not notice a change of its file\nrestart it, once the file is right"
-    with hinted(lambda: hint):
-        require_on_every_node(
-            lab,
-            next_start.keepalived_difference,
-            "",
-            within="now",
-            expected="keepalived has loaded its current file",
-            command="systemctl kill --kill-whom=main -s USR1 keepalived; less /tmp/keepalived.data",
-        )
+    require_on_every_node(
+        lab,
+        _keepalived_problem,
+        "",
+        expected="keepalived runs, and starts at boot",
+        command="systemctl status keepalived",
+        says=_findings.keepalived_down,
+    )
+    require_on_every_node(
+        lab,
+        next_start.keepalived_difference,
+        "",
+        within="now",
+        expected="keepalived has loaded its current file",
+        command="systemctl kill --kill-whom=main -s USR1 keepalived; less /tmp/keepalived.data",
+        says=lambda node, difference: Finding(
+            f"Keepalived on {node.name} has not loaded its current file: {difference}.",
+            "make sure that the file agrees with those of the other nodes, then restart keepalived",
+        ),
+    )
     require_soon(
         partial(_unserved, other),
         lambda finding: not finding,
         within="resource",
         expected=f"one node holds {other.virtual_ip}, and a client gets a page there",
         command="ip -brief address",
+        says=lambda _: _findings.unserved(other),
     )
 
 
@@ -348,9 +395,16 @@ def proxy_stopped(lab: Lab) -> Findings:
     return drilled(proxies.wandering_proxy, lab, Findings)
 
 
-def _require_left(finding: str | None, command: str) -> None:
+def _require_left(lab: Lab, found: Findings, mover: str, command: str) -> None:
+    finding = found.get(mover, "")
     expected = "the address moves to a node with HAProxy, and a client gets a page there"
-    require(not finding, expected=expected, observed=finding, command=command)
+    require(
+        not finding,
+        expected=expected,
+        observed=finding,
+        command=command,
+        says=lambda: _findings.left_behind(chapter_11.addresses(lab)[mover], mover, finding),
+    )
 
 
 @check(
@@ -362,18 +416,18 @@ def _require_left(finding: str | None, command: str) -> None:
 )
 def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
     """The virtual IP leaves a node without HAProxy"""
-    _require_left(proxy_stopped.get("pacemaker"), "crm configure show type:colocation")
+    _require_left(lab, proxy_stopped, "pacemaker", "crm configure show type:colocation")
     # The drill has stopped HAProxy. What follows its death is up to the monitor.
     first = lab.nodes[0]
     cib = scheduler.without_failures(pacemaker.cib(first))
     done = scheduler.simulate(first, cib, *recovery.failure_of(lab, cib, "Proxy")).operations
-    with hinted(lambda: "look at `on-fail` of Proxy's monitor, and in `op_defaults`"):
-        require(
-            any(one.task == "start" for one in done),
-            expected="when HAProxy dies, the cluster starts it again or moves the address",
-            observed="the scheduler would do neither",
-            command="crm configure show Proxy",
-        )
+    require(
+        any(one.task == "start" for one in done),
+        expected="when HAProxy dies, the cluster starts it again or moves the address",
+        observed="the scheduler would do neither",
+        command="crm configure show Proxy",
+        says=lambda: _findings.death_ignored(cib),
+    )
 
 
 @check(
@@ -383,6 +437,6 @@ def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
     "keepalived.conf(5)",
     "vrrp",
 )
-def test_follows(proxy_stopped: Findings) -> None:
+def test_follows(lab: Lab, proxy_stopped: Findings) -> None:
     """Keepalived's address leaves a node without HAProxy"""
-    _require_left(proxy_stopped.get("keepalived"), "journalctl --unit keepalived")
+    _require_left(lab, proxy_stopped, "keepalived", "journalctl --unit keepalived")

@@ -64,6 +64,8 @@ BEHIND = 2
 LIMIT = WAITS["failover"]
 #: Seconds for a command that copies, recovers or starts a server.
 SLOW = WAITS["boot"] + WAITS["resource"]
+#: What the drill expects before it breaks anything.
+WRITES_AT_FIRST = "the primary acknowledges rows before the fault"
 COLOURS = {
     "acknowledged": lanes.WELL,
     "acknowledged, and lost": BAD,
@@ -335,7 +337,7 @@ def _crash(victim: Node, patience: str | float) -> Rows:
     with Writer(address(lab, PRIMARY), patience) as client:
         before = _acknowledged(client, 75, since=0, within="resource")
         if not before:
-            raise StudentError("the primary acknowledges rows before the fault", "it does not")
+            raise StudentError(WRITES_AT_FIRST, "it does not")
         try:
             _steps.say("cutting the replication")
             with dropped(victim, replication):

@@ -1,11 +1,22 @@
 """Chapter 12: PostgreSQL as a promotable clone that loses no acknowledged row."""
 
+from functools import partial
+
 import pytest
 
 from halab.cluster import effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
-from halab.grading.expect import hinted, holder_names, require, require_on_every_node, require_soon
+from halab.grading.expect import (
+    Finding,
+    Mismatch,
+    hinted,
+    holder_names,
+    listed,
+    require,
+    require_on_every_node,
+    require_soon,
+)
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -15,9 +26,9 @@ from ..common.facts import starts_at_boot
 from ..common.health import HEALTHY, require_healthy, require_invariants
 from ..common.lab_views import address, at_address
 from ..common.marker import check
-from . import chapter_12, standbys, switchover
+from . import _findings, chapter_12, standbys, switchover
 from .chapter_12 import BIN, CONFIG, DATA, PRIMARY, Rows
-from .writer import PASSWORD, SILENT, query
+from .writer import SILENT, query
 
 #: The fixtures that break the cluster.
 FAULTS = ("crashed",)
@@ -69,16 +80,17 @@ def test_copies(lab: Lab) -> None:
         expected="the same database system identifier on every node",
         observed={name: others[name] for name in found if not first or found[name] != first},
         command=f"runuser -u postgres -- {BIN}/pg_controldata {DATA}",
+        says=lambda: _findings.no_copy(lab, found),
     )
-    with hinted(lambda: "a server does not start on such a folder"):
-        require_on_every_node(
-            lab,
-            lambda node: node.run(UNUSABLE).stdout.strip(),
-            "",
-            within="now",
-            expected="a data folder of postgres, with the mode 700 or 750, without recovery.conf",
-            command=f"ls -la {DATA}",
-        )
+    require_on_every_node(
+        lab,
+        lambda node: node.run(UNUSABLE).stdout.strip(),
+        "",
+        within="now",
+        expected="a data folder of postgres, with the mode 700 or 750, without recovery.conf",
+        command=f"ls -la {DATA}",
+        says=_findings.unusable,
+    )
     marked = lab.each(lambda node: node.run(f"test -e {DATA}/standby.signal").ok)
     asked = lab.nodes[0].run("cibadmin --query --xpath %s", "//primitive[@id='Db']")
     by_hand = asked.status == NO_SUCH_OBJECT
@@ -88,31 +100,41 @@ def test_copies(lab: Lab) -> None:
         expected="standby.signal on all nodes but one",
         observed=marked,
         command=f"ls {DATA}",
+        says=lambda: _findings.unmarked(marked),
     )
     if by_hand:
         _require_stopped([node for node in lab if marked[node.name]])
     overriding = f"grep ^primary_conninfo {DATA}/postgresql.auto.conf | tail -n 1 | grep -qv %s"
     wrong = [node.name for node in lab if node.run(overriding, f"application_name={node.name}").ok]
-    with hinted(lambda: "`-R` writes such a line, but the agent needs the one in cluster.conf"):
-        require(
-            not wrong,
-            expected="each node keeps the primary_conninfo with its own name",
-            observed=f"postgresql.auto.conf overrides it on {', '.join(wrong)}",
-            command=f"cat {DATA}/postgresql.auto.conf",
-        )
+    require(
+        not wrong,
+        expected="each node keeps the primary_conninfo with its own name",
+        observed=f"postgresql.auto.conf overrides it on {', '.join(wrong)}",
+        command=f"cat {DATA}/postgresql.auto.conf",
+        says=lambda: Finding(
+            f"On {listed(wrong)}, postgresql.auto.conf overrides `primary_conninfo` with a value "
+            "that lacks the node's name.",
+            "remove that line, which `pg_basebackup -R` writes: the agent needs the "
+            "`application_name` from cluster.conf",
+        ),
+    )
 
 
 def _require_stopped(nodes: list[Node]) -> None:
     """Raise Mismatch if a server runs on one of these nodes."""
     pg_ctl = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG}"
     running = [node.name for node in nodes if node.run(f"cd /; {pg_ctl} status").ok]
-    with hinted(lambda: f"only the cluster may start a standby\nstop it with `{pg_ctl} stop`"):
-        require(
-            not running,
-            expected="no standby runs before the cluster has the resource Db",
-            observed=f"a server runs on {', '.join(running)}",
-            command="pg_lsclusters",
-        )
+    require(
+        not running,
+        expected="no standby runs before the cluster has the resource Db",
+        observed=f"a server runs on {', '.join(running)}",
+        command="pg_lsclusters",
+        says=lambda: Finding(
+            f"PostgreSQL already runs on {listed(running)}, but only the cluster may start it.",
+            "stop the server there with `pg_ctl`, and leave the start out of your answer",
+            f"`{pg_ctl} stop`",
+        ),
+    )
 
 
 @check(
@@ -146,15 +168,7 @@ def test_roles(lab: Lab) -> None:
         }
         return seen | {f"{name} refuses the check": [said] for name, said in refusals.items()}
 
-    def password() -> str:
-        if PASSWORD not in refusals.values():
-            return ""
-        return (
-            "a server asks for a password, but the checks have none\nin pg_hba.conf, keep `trust` "
-            f"for the users postgres and app from {lab.settings.host_address}; then reload"
-        )
-
-    with hinted(password):
+    with hinted(lambda: _findings.cluster_cause(lab)):
         require_soon(
             view,
             lambda seen: (
@@ -166,15 +180,18 @@ def test_roles(lab: Lab) -> None:
             within="election",
             expected="Db on every node, and one promoted server that alone is writable",
             command="crm_mon -1 --inactive",
+            says=lambda seen: _findings.roles(
+                lab, seen["it has promoted"], seen["writable"], refusals
+            ),
         )
     unwatched = promotions.unwatched(lab.nodes[0], pacemaker.cib(lab.nodes[0]))
-    with hinted(lambda: "each role needs a monitor of its own, with another interval"):
-        require(
-            not unwatched,
-            expected="the cluster watches Db in both roles",
-            observed=unwatched,
-            command="crm configure show Db",
-        )
+    require(
+        not unwatched,
+        expected="the cluster watches Db in both roles",
+        observed=unwatched,
+        command="crm configure show Db",
+        says=lambda: _findings.unwatched(unwatched),
+    )
 
 
 @check(
@@ -194,12 +211,17 @@ def test_address(lab: Lab, cib: Element) -> None:
         within="resource",
         expected=f"only the primary holds {there.virtual_ip}",
         command="ip -brief address",
+        says=lambda names: _findings.misplaced(there, cib, names, promoted),
     )
     require(
         cib.find(".//primitive[@id='DbIP']") is not None,
         expected="the address is the resource DbIP",
         observed="there is no such resource",
         command="crm_mon -1",
+        says=lambda: Finding(
+            f"The primary holds {there.virtual_ip}, but the cluster has no resource called DbIP.",
+            "let a resource with exactly that name manage the address",
+        ),
     )
     given = effective.resources(first, cib, promoted[0]).get("DbIP")
     require(
@@ -207,26 +229,37 @@ def test_address(lab: Lab, cib: Element) -> None:
         expected=f"DbIP has the parameter ip={there.virtual_ip}",
         observed=given and given.params.get("ip"),
         command="crm configure show DbIP",
+        says=lambda: Finding(
+            f"The primary holds {there.virtual_ip}, but that is not the address of DbIP.",
+            f"set DbIP's parameter `ip` to {there.virtual_ip}, and let nothing else add it",
+        ),
     )
     expected = "at a planned switch: demote, stop the address; promote, start the address"
     cib = promotions.managed(cib)  # maintenance is a finding of `healthy`
     free = scheduler.unplaced(cib)
     for heir in reversed([node.name for node in lab if node.name not in promoted]):
         wrong = switchover.flaw_of_switch(first, free, heir)
-        require(not wrong, expected=expected, observed=wrong, command="crm configure show")
-        with hinted(lambda: "every node must be able to become the primary, with the address"):
-            require(
-                not switchover.flaw_of_switch(first, cib, heir),
-                expected=expected,
-                observed=f"a location constraint keeps the primary or its address from {heir}",
-                command="crm configure show type:location",
-            )
+        require(
+            not wrong,
+            expected=expected,
+            observed=wrong,
+            command="crm configure show",
+            says=partial(_findings.bad_switch, cib, heir, wrong),
+        )
+        require(
+            not switchover.flaw_of_switch(first, cib, heir),
+            expected=expected,
+            observed=f"a location constraint keeps the primary or its address from {heir}",
+            command="crm configure show type:location",
+            says=partial(_findings.kept_from, cib, heir),
+        )
     steps = promotions.steps_of(scheduler.graph(first, promotions.with_another_primary(free, None)))
     require(
         ("DbIP", "stop") in steps and ("DbIP", "start") not in steps,
         expected="the address runs only on a primary",
         observed="without a primary, it would run on a standby",
         command="crm configure show type:colocation",
+        says=lambda: _findings.on_a_standby(cib),
     )
     restarted = promotions.with_another_primary(scheduler.all_restarted(cib), promoted[0])
     require(
@@ -236,6 +269,10 @@ def test_address(lab: Lab, cib: Element) -> None:
         expected="after a stop of the whole cluster: start Db, promote it, start the address",
         observed="the cluster would not get that far",
         command="crm configure show type:order",
+        says=lambda: Finding(
+            "After a stop of all nodes, the cluster would not both promote Db and start DbIP.",
+            _findings.order_flaw(cib),
+        ),
     )
 
 
@@ -254,54 +291,47 @@ def test_streaming(lab: Lab) -> None:
         within="election",
         expected="every other node streams from the primary",
         command=f"psql -h {address(lab, PRIMARY)} -U postgres -c 'table pg_stat_replication'",
+        says=partial(_findings.not_streaming, lab),
     )
     behind = drilled(chapter_12.stale, lab, list[str])
-    with hinted(lambda: _why_stale(lab.node(behind[0]))):
-        require(
-            not behind,
-            expected="a new row is soon on every node",
-            observed=f"it is missing on {', '.join(behind)}",
-            command="psql -h NODE -U app -c 'select count(*) from rows'",
-        )
+    require(
+        not behind,
+        expected="a new row is soon on every node",
+        observed=f"it is missing on {', '.join(behind)}",
+        command="psql -h NODE -U app -c 'select count(*) from rows'",
+        says=lambda: _findings.stale(lab, behind),
+    )
     server = chapter_12.primary(lab)
 
     def cannot_follow(node: Node) -> str:
         heirs = [other for other in lab if other not in (node, server)]
         return standbys.cannot_follow(node, heirs)
 
-    with hinted(lambda: f"any node may become the primary: compare {CONFIG} on all nodes"):
-        require_on_every_node(
-            lab,
-            cannot_follow,
-            "",
-            within="resource",
-            expected="each node could stream from whichever node becomes the primary",
-            command=f"cat {CONFIG}/pg_hba.conf; grep -r ^primary_conninfo {CONFIG}",
-        )
-    with hinted(lambda: "a reload or a restart puts pg_hba.conf into force as it is on the disk"):
-        require_on_every_node(
-            lab,
-            standbys.refuses_later,
-            "",
-            expected="after its next reload, each server still admits all who need it",
-            command="psql -h NODE -U postgres -c 'table pg_hba_file_rules'",
-        )
-    with hinted(lambda: "any node may become the primary, and any node may become a standby"):
-        require_on_every_node(
-            lab,
-            lambda node: standbys.unfit(node, server),
-            "",
-            expected="each server's settings suit both roles",
-            command="psql -h NODE -U postgres -c 'table pg_file_settings'",
-        )
-
-
-def _why_stale(node: Node) -> str:
-    try:
-        query(node.address, "select from rows limit 1")
-    except StudentError as error:
-        return f"{node.name} does not show the table: {error.seen}"
-    return "that standby receives the changes; find out whether it applies them"
+    require_on_every_node(
+        lab,
+        cannot_follow,
+        "",
+        within="resource",
+        expected="each node could stream from whichever node becomes the primary",
+        command=f"cat {CONFIG}/pg_hba.conf; grep -r ^primary_conninfo {CONFIG}",
+        says=_findings.cannot_follow,
+    )
+    require_on_every_node(
+        lab,
+        standbys.refuses_later,
+        "",
+        expected="after its next reload, each server still admits all who need it",
+        command="psql -h NODE -U postgres -c 'table pg_hba_file_rules'",
+        says=_findings.refuses_later,
+    )
+    require_on_every_node(
+        lab,
+        lambda node: standbys.unfit(node, server),
+        "",
+        expected="each server's settings suit both roles",
+        command="psql -h NODE -U postgres -c 'table pg_file_settings'",
+        says=_findings.unfit,
+    )
 
 
 @check(
@@ -331,6 +361,7 @@ def test_stays_out(lab: Lab) -> None:
         within="now",
         expected="none of them starts at boot",
         command="systemctl is-enabled corosync pacemaker postgresql",
+        says=_findings.starts_at_boot,
     )
 
 
@@ -350,17 +381,16 @@ def test_synchronous(lab: Lab) -> None:
         "it waits",
         expected="a commit waits for a standby",
         command="psql -h NODE -U app -c 'show synchronous_standby_names'",
+        says=_findings.not_synchronous,
     )
-    with hinted(
-        lambda: "the files differ from what the server has loaded: correct them, and reload"
-    ):
-        require_on_every_node(
-            lab,
-            lambda node: _mode(node, restarted=True),
-            "it waits",
-            expected="a commit also waits for a standby after the server's next start",
-            command=f"grep -r ^synchronous_ {CONFIG} {DATA}/postgresql.auto.conf",
-        )
+    require_on_every_node(
+        lab,
+        lambda node: _mode(node, restarted=True),
+        "it waits",
+        expected="a commit also waits for a standby after the server's next start",
+        command=f"grep -r ^synchronous_ {CONFIG} {DATA}/postgresql.auto.conf",
+        says=partial(_findings.not_synchronous, restarted=True),
+    )
 
 
 def _mode(node: Node, *, restarted: bool = False) -> str:
@@ -382,7 +412,14 @@ def _mode(node: Node, *, restarted: bool = False) -> str:
 
 @pytest.fixture(scope="module")
 def crashed(lab: Lab) -> Rows:
-    return drilled(chapter_12.crash_and_rejoin, lab, Rows)
+    try:
+        return drilled(chapter_12.crash_and_rejoin, lab, Rows)
+    except StudentError as error:
+        if error.expected != chapter_12.WRITES_AT_FIRST:
+            raise
+        sentence = "The primary acknowledges no row, even before the drill has broken anything."
+        with hinted(lambda: _findings.waiting_cause(lab, sentence, empty=False)):
+            raise Mismatch(error.expected, error.seen) from None
 
 
 @check(
@@ -395,13 +432,16 @@ def crashed(lab: Lab) -> Rows:
     "streaming",
     "stays_out",
 )
-def test_goes_on(crashed: Rows) -> None:
+def test_goes_on(lab: Lab, crashed: Rows) -> None:
     """When the primary dies, the client can write again"""
     require(
         crashed.heir,
         expected="a new primary acknowledges rows",
         observed="no row was acknowledged",
         command="crm_mon -1",
+        says=lambda: _findings.waiting_cause(
+            lab, "After the primary had lost its power, no server acknowledged a row.", empty=False
+        ),
     )
 
 
@@ -412,13 +452,16 @@ def test_goes_on(crashed: Rows) -> None:
     "PostgreSQL's manual, Synchronous Replication",
     "goes_on",
 )
-def test_no_lost_row(crashed: Rows) -> None:
+def test_no_lost_row(lab: Lab, crashed: Rows) -> None:
     """The new primary has every row that the old one acknowledged"""
     require(
         not crashed.lost,
         expected="no acknowledged row is lost",
         observed="some are missing on the new primary",
         command="tools.crash(tools.primary(lab))",
+        says=lambda: _findings.waiting_cause(
+            lab, "The new primary lacks rows that the old one had acknowledged.", empty=True
+        ),
     )
 
 
@@ -440,6 +483,7 @@ def test_switched(lab: Lab) -> None:
         expected=f"the agent on {lab[3].name} has logged a switchover",
         observed="it has logged none",
         command="grep -i switchover /var/log/pacemaker/pacemaker.log",
+        says=lambda: f"{lab[3].name} has never become the primary through a planned switchover.",
     )
 
 

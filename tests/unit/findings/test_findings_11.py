@@ -1,0 +1,47 @@
+"""Which cause the checks of chapter 11 read from a configuration."""
+
+import pytest
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+
+findings = _course.code(CHECKS / "ch11_load_balancing/_findings.py")
+GOOD = """listen web
+  mode http
+  bind :80
+  balance roundrobin
+  option httpchk GET /
+  default-server check inter 1s
+  server a 10.0.0.1:8080
+  retries 3
+  option redispatch 1
+  retry-on all-retryable-errors
+"""
+
+
+def balance(text):
+    return findings.balance_flaw(text, {"a": "10.0.0.1"})
+
+
+def test_a_good_file_is_not_blamed_for_an_idle_back_end():
+    assert not balance(GOOD)
+
+
+@pytest.mark.parametrize(
+    ("explain", "old", "new", "said"),
+    [
+        (balance, "bind :80", "bind :8000", "`bind :8000`"),
+        (balance, "0.1:", "0.11:", "no `server` line"),
+        (balance, ":8080", ":9000", "listens at port 8080"),
+        (balance, "roundrobin", "source", "`balance source`"),
+        (findings.health_flaw, "option httpchk", "# option httpchk", "lacks `option httpchk`"),
+        (findings.health_flaw, ":8080", ":8080 no-check", "never tests"),
+        (findings.health_flaw, "1s", "20s", "inter 20s"),
+        (findings.restart_flaw, "retries 3", "retries 0", "gives up"),
+        (findings.restart_flaw, "option redispatch 1", "", "lacks `option redispatch`"),
+        (findings.crash_flaw, "mode http", "mode tcp", "`mode http`"),
+        (findings.crash_flaw, "all-retryable-errors", "503", "`empty-response`"),
+    ],
+)
+def test_the_wrong_line_is_named(explain, old, new, said):
+    assert said in explain(GOOD.replace(old, new))

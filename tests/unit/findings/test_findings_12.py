@@ -1,0 +1,46 @@
+"""Which cause the checks of chapter 12 read from constraints and settings."""
+
+import pytest
+from lxml import etree
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+
+findings = _course.code(CHECKS / "ch12_database/_findings.py")
+GOOD = """<constraints>
+<rsc_colocation id="with" score="INFINITY" rsc="DbIP" with-rsc="DbClone" with-rsc-role="Promoted"/>
+<rsc_order id="up" first="DbClone" first-action="promote" then="DbIP" then-action="start"
+  symmetrical="false"/>
+<rsc_order id="down" first="DbClone" first-action="demote" then="DbIP" then-action="stop"
+  symmetrical="false"/>
+</constraints>"""
+
+
+def advice(text):
+    return findings.bad_switch(etree.fromstring(text), "b", "the address would stay behind").hint
+
+
+def test_good_constraints_are_not_blamed():
+    assert not advice(GOOD)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ("INFINITY", "1000", "the score 1000"),
+        ('with-rsc-role="Promoted"', "", "add that role"),
+        ('"DbIP" with-rsc="DbClone"', '"DbClone" with-rsc="DbIP"', "name DbIP first"),
+        ('symmetrical="false"', "", "`symmetrical=false` to up and down"),
+        ('rsc_order id="down"', "other", "add an order that puts `DbClone:demote`"),
+        ('"promote"', '"start"', "the order up puts `DbClone:start`"),
+    ],
+)
+def test_the_wrong_constraint_is_named(old, new, said):
+    assert said in advice(GOOD.replace(old, new))
+
+
+@pytest.mark.parametrize(
+    ("value", "said"), [("", "empty"), ("ANY 1 (b)", "leaves out c"), ("2 (*)", "stops all writes")]
+)
+def test_each_wrong_list_of_standbys_has_its_own_sentence(value, said):
+    assert said in findings.names_flaw(value, ["b", "c"])[0]
