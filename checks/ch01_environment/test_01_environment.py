@@ -11,12 +11,12 @@ import pytest
 
 from halab.access.http import listens
 from halab.core.errors import LabError
-from halab.grading.expect import hinted, require, require_on_every_node, require_soon
+from halab.grading.expect import Finding, hinted, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common.diagnosis import invisible_character
-from . import bridged
+from . import _findings, bridged
 
 #: Prints the page at an address. Every node has Python; curl may have been removed.
 FETCH = """import sys, urllib.request
@@ -30,10 +30,7 @@ TOO_WIDE = (
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "on the host: `ip link add` creates the bridge, `ip link set … up` switches it on, `ip "
-        "addr del` removes an address that does not belong there"
-    ),
+    hint="create the bridge on the host with `ip link add`, and give it its address",
     more="run the first cell below the heading The bridge again",
     read="ip-link(8)",
 )
@@ -46,6 +43,7 @@ def test_bridge(lab: Lab) -> None:
         expected=f"{settings.bridge} is a bridge, and up",
         observed=faults,
         command=f"ip -d link show dev {settings.bridge}",
+        says=lambda: _findings.link(faults, settings.bridge),
     )
     want = f"{settings.host_address}/{settings.subnet.prefixlen} on {settings.bridge}"
     found = [
@@ -58,6 +56,7 @@ def test_bridge(lab: Lab) -> None:
         expected=f"the host has {want}, and no other address in this network",
         observed=found,
         command="ip -4 addr",
+        says=lambda: _findings.host_address(found, want),
     )
 
 
@@ -71,17 +70,23 @@ def test_running(lab: Lab) -> None:
     """Every node runs"""
     states = lab.each(lambda node: node.state)
     wrong = {name: state for name, state in states.items() if state != "running"}
-    require(not wrong, expected="every node is running", observed=wrong, command="virsh list --all")
+    require(
+        not wrong,
+        expected="every node is running",
+        observed=wrong,
+        command="virsh list --all",
+        says=lambda: _findings.not_running(*min(wrong.items())),
+    )
 
 
 @pytest.mark.check(
     points=1,
     needs=("bridge", "running"),
     hint=(
-        "a cable is not in the bridge or not up; it has the name of its node, and `ip link` on the "
-        "host shows where it ends"
+        "the cable is the host's interface with the node's name: attach it to $BRIDGE and "
+        "switch it on, with `ip link set`"
     ),
-    more="`ip link set NODE master $BRIDGE up` on the host, for each node listed above",
+    more="`ip link set NODE master $BRIDGE up` on the host, for each such node",
     read="bridge(8), ip-link(8)",
 )
 def test_plugged(lab: Lab) -> None:
@@ -92,17 +97,14 @@ def test_plugged(lab: Lab) -> None:
         lambda faults: not faults,
         expected=f"every node plugged into {lab.settings.bridge}",
         command="ovs-vsctl show" if openvswitch else "bridge link",
+        says=lambda faults: _findings.link(faults, lab.settings.bridge),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=("running",),
-    hint=(
-        "compare the observed addresses with /etc/network/interfaces on that node, which a boot "
-        "reads; `none` means that eth0 is down or has no address: look at its entry and at `auto`; "
-        "node k has the last number 9 + k"
-    ),
+    hint="correct the entry of eth0 in /etc/network/interfaces, and reboot the node",
     more=(
         "`ip link set eth0 up; ip addr flush dev eth0; ifdown eth0; ifup eth0` on its console "
         "(`halab console NODE`)"
@@ -139,6 +141,7 @@ def test_addresses(lab: Lab) -> None:
             "network"
         ),
         command="ip -4 addr",
+        says=lambda found: _findings.address(lab, found),
     )
 
 
@@ -146,10 +149,7 @@ def test_addresses(lab: Lab) -> None:
     points=1,
     partial=True,
     needs=("addresses",),
-    hint=(
-        "correct /etc/network/interfaces where observed and expected differ; an address that `ip "
-        "addr add` added is gone after a reboot"
-    ),
+    hint="correct /etc/network/interfaces, because a reboot loses what `ip addr add` added",
     more=(
         "/etc/network/interfaces needs `auto eth0`, and `iface eth0 inet static` with `address` "
         "and `gateway`"
@@ -164,6 +164,17 @@ def test_addresses_at_boot(lab: Lab) -> None:
         configured = _configured_by_networkd(node) or _configured_by_ifupdown(node)
         return configured.replace(str(node.address), "ADDRESS")
 
+    def explain(node: Node, _: str) -> Finding:
+        # Ask again: the answer cannot tell our word ADDRESS from one that the student has typed.
+        networkd = _configured_by_networkd(node)
+        return _findings.at_boot(
+            node.name,
+            networkd or _configured_by_ifupdown(node),
+            f"{node.address}/{lab.settings.subnet.prefixlen}",
+            str(lab.settings.host_address),
+            networkd=bool(networkd),
+        )
+
     with hinted(lambda: invisible_character(lab, "/etc/network/interfaces")):
         require_on_every_node(
             lab,
@@ -171,6 +182,7 @@ def test_addresses_at_boot(lab: Lab) -> None:
             want,
             expected=f"eth0 comes up with the node's {want}",
             command="ifquery --list; ifquery eth0",
+            says=explain,
         )
 
 
@@ -247,6 +259,7 @@ def test_hostnames(lab: Lab) -> None:
         "",
         expected="uname -n and /etc/hostname are the node's name",
         command="uname -n; cat /etc/hostname",
+        says=_findings.hostname,
     )
 
 
@@ -254,10 +267,7 @@ def test_hostnames(lab: Lab) -> None:
     points=2,
     partial=True,
     needs=("addresses",),
-    hint=(
-        "/etc/hosts has no line or a wrong line for a name: the address comes first, then the "
-        "name, and node k has the last number 9 + k; the file must be the same on all nodes"
-    ),
+    hint="/etc/hosts needs one line for each node: first its address, then its name",
     more=(
         "on that node, delete each wrong line, and `echo 'ADDRESS NAME' >> /etc/hosts` for each "
         "missing name; localhost is 127.0.0.1"
@@ -287,6 +297,7 @@ def test_names(lab: Lab) -> None:
                 "address each"
             ),
             command="getent -s files ahostsv4 NAME",
+            says=lambda node, seen: _findings.hosts(node.name, seen, want),
         )
 
 
@@ -310,6 +321,7 @@ def test_each_reaches_each(lab: Lab) -> None:
         [],
         expected="every name answers",
         command="ping -c 1 NAME",
+        says=_findings.no_ping,
     )
 
 
@@ -326,6 +338,7 @@ def test_forwarding(lab: Lab) -> None:
         expected="net.ipv4.ip_forward is 1",
         observed="0",
         command="sysctl net.ipv4.ip_forward",
+        says=lambda: "The host does not forward packets, because `net.ipv4.ip_forward` is 0.",
     )
 
 
@@ -333,12 +346,12 @@ def test_forwarding(lab: Lab) -> None:
     points=2,
     needs=("addresses", "forwarding"),
     hint=(
-        "the host does not translate what leaves through eth0: compare the rule that `nft list "
-        "ruleset` shows there with the task; or the node has no route (`ip route`)"
+        "the host's NAT rule must match the nodes' packets as they leave through eth0, and "
+        "give them the address of eth0"
     ),
     more=(
-        "`ip route` on the node must name the host as gateway; `nft add rule ip halab postrouting "
-        "oifname eth0 masquerade` on the host"
+        "`nft flush chain ip halab postrouting; nft add rule ip halab postrouting oifname eth0"
+        " masquerade` on the host"
     ),
     read="nft(8), NAT statements",
 )
@@ -354,6 +367,7 @@ def test_way_out(lab: Lab) -> None:
         within="http",
         expected=f"the server outside answers {want!r}",
         command=f"curl {url}",
+        says=_findings.no_way_out,
     )
     translated = bridged.translated(lab)
     with hinted(lambda: TOO_WIDE):
@@ -362,6 +376,7 @@ def test_way_out(lab: Lab) -> None:
             expected="packets between the nodes keep their source address",
             observed={name: f"its packets get {address}" for name, address in translated.items()},
             command="nft list ruleset",
+            says=lambda: _findings.translated(lab, translated),
         )
 
 
@@ -392,13 +407,14 @@ def test_resolver(lab: Lab) -> None:
             want,
             expected=f"a name server resolves www.example.org to {want}",
             command=lookup,
+            says=lambda node, _: _findings.resolver(node, want),
         )
 
 
 @pytest.mark.check(
     points=1,
     needs=("addresses",),
-    hint="/etc/apt/sources.list must name the lab's repository",
+    hint="restore /etc/apt/sources.list, for example from another node",
     more=(
         "its only line is `deb [trusted=yes] http://GATEWAY/ ./`, where GATEWAY is the host's "
         "address on the bridge"
@@ -416,6 +432,7 @@ def test_packages(lab: Lab) -> None:
         True,
         expected="apt-get update reaches the lab's repository",
         command="apt-get update && apt-cache policy corosync",
+        says=lambda node, _: _findings.repository(node, f"apt-get {options} update"),
     )
 
 

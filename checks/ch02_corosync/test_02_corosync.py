@@ -11,6 +11,7 @@ from halab.cluster import corosync
 from halab.core.errors import HalabError
 from halab.core.timeouts import seconds
 from halab.grading.expect import (
+    Finding,
     Mismatch,
     all_equal,
     describe,
@@ -25,13 +26,14 @@ from halab.lab.node import Node
 
 from ..common.diagnosis import invisible_character, quoting
 from ..common.facts import boot_problem, only_root_reads, service_state
-from . import packets
+from . import _findings, packets
 
 FILE = "/etc/corosync/corosync.conf"
 #: A link must count as connected after so many milliseconds.
 SLOWEST_LINK = 30_000
 FIXED_CONSENSUS = (
-    "the token grows with each new node, but a fixed consensus does not follow it\n"
+    "the token grows with each new node, but a fixed consensus does not follow it: leave "
+    "`consensus` unset on every node, so that corosync computes it, and reload\n"
     "delete the line `consensus` on every node, then `corosync-cfgtool -R`"
 )
 #: These checks change nothing, so they share their facts (`halab.grading.plugin`).
@@ -52,7 +54,7 @@ def _naming_comments(lab: Lab) -> Iterator[None]:
                 for number, line in enumerate(text.split("\n"), start=1):
                     option, mark, comment = line.strip().partition("#")
                     if option and mark and mark + comment in str(mismatch.seen):
-                        mismatch.hint = mismatch.hint or (
+                        mismatch.hint = (
                             f"corosync takes `{mark}{comment}` in line {number} of {FILE} for a "
                             "part of the value: a comment needs its own line\nmove or remove it on "
                             "every node, then `systemctl restart corosync` on each"
@@ -62,10 +64,7 @@ def _naming_comments(lab: Lab) -> Iterator[None]:
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "corosync was not started on that node, or it cannot start: then corosync's own error is "
-        "under `observed`, after the state of the service"
-    ),
+    hint="corosync was not started on that node, or it cannot start",
     more=(
         "`systemctl start corosync`; if it ends again, `corosync -t` checks the file, and "
         "`journalctl -u corosync -n 20` says why corosync ended"
@@ -79,7 +78,7 @@ def test_service(lab: Lab) -> None:
         found = service_state(node, "corosync")
         return found if found == "active" else f"{found}, {corosync.start_problem(node)}"
 
-    with _naming_comments(lab), hinted(lambda: invisible_character(lab, FILE)):
+    with hinted(lambda: invisible_character(lab, FILE)), _naming_comments(lab):
         require_on_every_node(
             lab,
             state,
@@ -88,16 +87,14 @@ def test_service(lab: Lab) -> None:
             expected="the service is active",
             command="systemctl is-active corosync; corosync -t",
             must_answer=True,
+            says=_findings.service,
         )
 
 
 @pytest.mark.check(
     points=1,
     needs=("service",),
-    hint=(
-        "corosync's packets do not arrive; if `observed` names a rule, remove it, or accept "
-        "corosync's UDP port before it"
-    ),
+    hint="look for a filter or a route that discards them, on both nodes and on the host",
     more=(
         "`nft list ruleset` or `iptables-save` on that node and on the host shows all rules; "
         "without a rule, look at `ip rule`, `ip route` and `tc filter show dev eth0 ingress`"
@@ -111,15 +108,16 @@ def test_packets(lab: Lab) -> None:
         return  # they could only agree because their packets arrive
     lost = packets.lost(lab)
     observed = {f"{port} gets nothing from": senders for port, senders in lost.items()}
-    if lost:
-        for name, rule in packets.dropping_rules(lab).items():
-            observed[f"rule of {name}"] = [rule]
+    rules = packets.dropping_rules(lab) if lost else {}
+    for name, rule in rules.items():
+        observed[f"rule of {name}"] = [rule]
     with hinted(lambda: packets.cause(lab)):
         require(
             not lost,
             expected="each node gets the packets of all others",
             observed=observed,
             command="nft list ruleset; iptables-save",
+            says=lambda: _findings.lost_packets(lost, rules),
         )
 
 
@@ -127,9 +125,8 @@ def test_packets(lab: Lab) -> None:
     points=2,
     needs=("service", "packets"),
     hint=(
-        "corosync runs, but the nodes do not form one membership; if `observed` quotes a journal, "
-        "begin with that error; otherwise compare corosync.conf on all nodes, and look at the node "
-        "IDs and the token"
+        "check the nodelist and the token in corosync.conf, and restart corosync on every "
+        "node, so that all run with the same file"
     ),
     more=(
         "`journalctl -u corosync -n 30` on each node; after a correction, `systemctl restart "
@@ -141,32 +138,7 @@ def test_members(lab: Lab) -> None:
     """Every node sees all nodes as members, and keeps seeing them"""
     want = [node.number for node in lab]
 
-    def refused() -> str:
-        """A hint for packets that arrive, and that corosync refuses."""
-        errors = " ".join(lab.each(packets.complaint).values())
-        if re.search("decrypt|Digest does not match", errors):
-            return (
-                "corosync cannot decrypt another node's packets: the nodes run with different keys "
-                "or ciphers\ncopy authkey and corosync.conf from one node to all others, then "
-                "`systemctl restart corosync` on each: a copy alone changes nothing"
-            )
-        for address in (lab.settings.host_address, lab.settings.uplink_address):
-            if f"Packet rejected from {address}:" in errors:
-                return (
-                    "corosync rejects its neighbours' packets, because the host's NAT gives them "
-                    f"the host's address, {address}; correct the exercise `nat` of chapter 01, and "
-                    "run only that cell again\n`nft flush chain ip halab postrouting; nft add rule "
-                    "ip halab postrouting oifname eth0 masquerade; conntrack -F` on the host; the "
-                    "last command makes the kernel forget its old translations"
-                )
-        if "Packet rejected" in errors:
-            return (
-                "corosync rejects packets from an address that is not in its nodelist\ncorrect "
-                "`ring0_addr` on that node, then `systemctl restart corosync` there"
-            )
-        return ""
-
-    with hinted(refused), quoting(lab, packets.complaint):
+    with quoting(lab, packets.complaint):
         require_on_every_node(
             lab,
             corosync.joined,
@@ -174,12 +146,14 @@ def test_members(lab: Lab) -> None:
             within="membership",
             expected=f"members {describe(want)}",
             command="corosync-cmapctl runtime.members.",
+            says=lambda *_: _findings.members(lab),
         )
         require_steady(
             lambda: lab.each(corosync.joined),
             lambda seen: all(ids == want for ids in seen.values()),
             expected=f"members {describe(want)}, all the time",
             command="corosync-cmapctl runtime.members.",
+            says=lambda *_: _findings.members(lab),
         )
 
 
@@ -187,8 +161,8 @@ def test_members(lab: Lab) -> None:
     points=2,
     needs=("members",),
     hint=(
-        "no quorum provider is in force: compare the section `quorum` of corosync.conf with "
-        "votequorum(5)"
+        "corosync.conf needs a section `quorum` with the option `provider`, on every node; "
+        "then restart corosync on each"
     ),
     more=(
         "`provider: corosync_votequorum` on a line of its own in that section, on every node; a "
@@ -199,26 +173,15 @@ def test_members(lab: Lab) -> None:
 def test_quorum(lab: Lab) -> None:
     """Every node has quorum"""
 
-    def too_few_votes() -> str:
-        """A hint for a provider that answers, and misses votes."""
-        for node in lab:
-            if corosync.quorate(node) is False:
-                return (
-                    f"quorum needs {corosync.needed(node)} votes, more than the members have\n"
-                    "on every node, remove `expected_votes`, `quorum_votes` and each node that "
-                    "does not exist from corosync.conf; then `corosync-cfgtool -R`"
-                )
-        return ""
-
-    with hinted(too_few_votes):
-        require_on_every_node(
-            lab,
-            lambda node: corosync.quorate(node) or "no quorum",
-            True,
-            within="membership",
-            expected="quorate",
-            command="corosync-quorumtool -s",
-        )
+    require_on_every_node(
+        lab,
+        lambda node: corosync.quorate(node) or "no quorum",
+        True,
+        within="membership",
+        expected="quorate",
+        command="corosync-quorumtool -s",
+        says=_findings.quorum,
+    )
 
 
 @pytest.mark.check(
@@ -229,7 +192,7 @@ def test_quorum(lab: Lab) -> None:
         "nodes needs no special rule"
     ),
     more=(
-        "on every node, remove each rule under `observed` and every `quorum_votes`, then "
+        "on every node, remove each special rule and every `quorum_votes`, then "
         "`corosync-cfgtool -R`"
     ),
     read="votequorum(5)",
@@ -239,26 +202,14 @@ def test_majority(lab: Lab) -> None:
     count = len(lab.nodes)
     want = {"votes": [1] * count, "needed": count // 2 + 1, "special rules": []}
 
-    def kept() -> str:
-        """A hint for a rule that is in force although the configuration no longer has it."""
-        for node in lab:
-            cmap = corosync.cmap(node)
-            for rule in _special(node):
-                if cmap.get(f"quorum.{rule}", "0") == "0":
-                    return (
-                        f"`{rule}` is no longer in the configuration, but still in force: a reload "
-                        "does not end it\n`systemctl restart corosync` on every node"
-                    )
-        return ""
-
-    with hinted(kept):
-        require_on_every_node(
-            lab,
-            _voting,
-            want,
-            expected=describe(want),
-            command="corosync-quorumtool -s; corosync-cmapctl | grep quorum",
-        )
+    require_on_every_node(
+        lab,
+        _voting,
+        want,
+        expected=describe(want),
+        command="corosync-quorumtool -s; corosync-cmapctl | grep quorum",
+        says=lambda node, _: _findings.majority(node, _special(node)),
+    )
 
 
 #: Options of votequorum(5) that let less than a majority act.
@@ -286,8 +237,8 @@ def _special(node: Node) -> list[str]:
     points=2,
     needs=("members",),
     hint=(
-        "the totem section needs `crypto_cipher` and `crypto_hash`, spelt like this; only the "
-        "transport knet encrypts (`udp` and `udpu` are deprecated)"
+        "name the cipher with `crypto_cipher` and the hash with `crypto_hash`, in the section "
+        "`totem` on every node; then reload corosync"
     ),
     more=(
         "`crypto_cipher: aes256` and `crypto_hash: sha256` in totem on every node, then "
@@ -310,6 +261,7 @@ def test_encryption(lab: Lab) -> None:
         True,
         expected="a cipher is set",
         command="corosync-cmapctl totem.",
+        says=_findings.no_cipher,
     )
     before = lab.each(corosync.encrypted)
     # With a long token the members send few packets, so this wait is longer than others.
@@ -320,6 +272,10 @@ def test_encryption(lab: Lab) -> None:
         within="resource",
         expected="corosync sends encrypted packets",
         command="corosync-cmapctl -m stats stats.knet.handle.tx_crypt_packets",
+        says=lambda node, _: Finding(
+            f"On {node.name}, corosync has a cipher, but sends no encrypted packets.",
+            "restart corosync on every node, so that it applies the cipher",
+        ),
     )
 
 
@@ -352,21 +308,15 @@ def test_links(lab: Lab) -> None:
                 found.append(f"link {link} takes {delay / 1000:g} s to connect")
         return found
 
-    def slow() -> str:
-        """A hint for links that would connect if one waited long enough."""
-        if any("takes" in found for node in lab for found in broken(node)):
-            return "leave out `knet_ping_interval`, `knet_ping_timeout` and `knet_pong_count`"
-        return ""
-
-    with hinted(slow):
-        require_on_every_node(
-            lab,
-            broken,
-            [],
-            within="membership",
-            expected="no broken link",
-            command="corosync-cfgtool -s",
-        )
+    require_on_every_node(
+        lab,
+        broken,
+        [],
+        within="membership",
+        expected="no broken link",
+        command="corosync-cfgtool -s",
+        says=_findings.links,
+    )
 
 
 @pytest.mark.check(
@@ -404,6 +354,7 @@ def test_consensus(lab: Lab) -> None:
             f"times that, and {1.2 * longest:g} ms or less"
         ),
         command="corosync-cmapctl totem.token; corosync-cmapctl runtime.config.totem.",
+        says=lambda node, answer: _findings.timeouts(node.name, answer, longest),
     )
 
     def fixed(node: Node) -> str:
@@ -418,6 +369,7 @@ def test_consensus(lab: Lab) -> None:
             "",
             expected="a consensus that stays right when the cluster grows",
             command="corosync-cmapctl totem.consensus",
+            says=lambda node, _: f"On {node.name}, corosync runs with a fixed `consensus`.",
         )
 
 
@@ -443,6 +395,7 @@ def test_identities(lab: Lab) -> None:
             want,
             expected=describe(want),
             command="corosync-cmapctl nodelist.node.; corosync-cmapctl runtime.members.",
+            says=lambda node, seen: _findings.identity(node.name, seen, want),
         )
 
 
@@ -450,8 +403,8 @@ def test_identities(lab: Lab) -> None:
     points=2,
     needs=("service",),
     hint=(
-        "this corosync does not read what is named under `observed`, and gives no warning; compare "
-        "it with corosync.conf(5), because older guides have options that no longer exist"
+        "corosync silently ignores what is misspelt, misplaced or obsolete: correct or delete "
+        "it in corosync.conf on every node, then restart corosync on each"
     ),
     more=(
         "correct or remove that line on every node, then `systemctl restart corosync` on each: a "
@@ -475,28 +428,26 @@ def test_known_options(lab: Lab) -> None:
             [],
             expected="no unknown option, no unknown section",
             command="corosync-cmapctl; cat /etc/corosync/corosync.conf",
+            says=_findings.unknown,
         )
 
 
 @pytest.mark.check(
     points=1,
     needs=("service",),
-    hint="the file differs between nodes: copy it from one node to the others",
+    hint="copy the right version of the file to all nodes, then reload corosync",
     more="`corosync-cfgtool -R` makes all nodes read their file again, but copies nothing",
     read="corosync.conf(5)",
 )
 def test_same_configuration(lab: Lab) -> None:
     """Every node has the same configuration on disk"""
-    _require_same_file(lab, corosync.file_read)
+    _require_same_file(lab, corosync.file_read, _findings.other_file)
 
 
 @pytest.mark.check(
     points=2,
     needs=("service",),
-    hint=(
-        "corosync would not start again as it runs now: `observed` has the values that differ, or "
-        "the error that would end it"
-    ),
+    hint="make corosync.conf and the running corosync agree",
     more=(
         "correct the file on every node, then `corosync-cfgtool -R`; if a difference remains, "
         "`systemctl restart corosync` on every node"
@@ -505,13 +456,18 @@ def test_same_configuration(lab: Lab) -> None:
 )
 def test_in_force(lab: Lab) -> None:
     """Every node runs with the configuration that corosync would have after its next start"""
-    with _naming_comments(lab), hinted(lambda: invisible_character(lab, FILE)):
+    with (
+        hinted(lambda: invisible_character(lab, FILE)),
+        _naming_comments(lab),
+        hinted(lambda: _findings.no_next_start(lab)),
+    ):
         require_on_every_node(
             lab,
             corosync.not_in_force,
             {},
             expected="corosync would start with the values that are in force",
             command="corosync -t; corosync-cmapctl",
+            says=_findings.not_in_force,
         )
 
 
@@ -519,9 +475,7 @@ def test_in_force(lab: Lab) -> None:
     points=2,
     needs=("service",),
     hint=(
-        "the key is missing, differs between nodes, or other users can read it: compare `sha256sum "
-        "/etc/corosync/authkey` and `ls -l /etc/corosync/authkey` on all nodes; a copy may "
-        "get another mode"
+        "make the key on one node only, copy that file to all others, and restart corosync on each"
     ),
     more=(
         "run `corosync-keygen` on one node; copy its file to the others, with owner root and mode "
@@ -537,15 +491,16 @@ def test_key(lab: Lab) -> None:
         True,
         expected="mode 400, owner root",
         command="ls -l /etc/corosync/authkey",
+        says=_findings.key_mode,
     )
-    _require_same_file(lab, corosync.key_file)
+    _require_same_file(lab, corosync.key_file, _findings.other_key)
 
 
 @pytest.mark.check(
     points=0,
     needs=("key",),
     level="warning",
-    hint="the key file changed after corosync read it: only a start or a reload reads it again",
+    hint="corosync still uses the key that it read: reload it once all nodes have the file",
     more=(
         "if the key is new: `corosync-cfgtool -R` on one node, once all nodes have it; if it is "
         "the old key again, nothing is wrong"
@@ -570,16 +525,27 @@ def test_key_in_force(lab: Lab) -> None:
         "older",
         expected="the key on disk is older than corosync's last start or reload",
         command="stat -c %y /etc/corosync/authkey; systemctl status corosync",
+        says=lambda node, _: f"On {node.name}, the key file changed after corosync read it.",
     )
 
 
-def _require_same_file(lab: Lab, path: Callable[[Node], str]) -> None:
+def _require_same_file(
+    lab: Lab, path: Callable[[Node], str], differs: Callable[[Lab, dict[str, str]], Finding | str]
+) -> None:
     missing = "cannot be read"
+
+    def explain(digests: dict[str, str]) -> Finding | str:
+        for node in lab:
+            if digests[node.name] == missing:
+                return f"On {node.name}, {path(node)} {missing}."
+        return differs(lab, digests)
+
     require_soon(
         lambda: lab.each(lambda node: node.run("sha256sum %s", path(node)).stdout[:12] or missing),
         lambda digests: all_equal(digests) and missing not in digests.values(),
         expected="the same digest on every node",
         command=f"sha256sum {path(lab.nodes[0])}",
+        says=explain,
     )
 
 
@@ -587,10 +553,7 @@ def _require_same_file(lab: Lab, path: Callable[[Node], str]) -> None:
     points=1,
     partial=True,
     needs=("service",),
-    hint=(
-        "the next boot would not start corosync: `systemctl enable corosync`, or correct what the "
-        "message names"
-    ),
+    hint="the next boot would not start corosync",
     more=(
         "`systemctl cat corosync` shows the unit with its drop-ins; `systemctl is-enabled` must "
         "print enabled for corosync, or for a service that requires it"
@@ -605,4 +568,5 @@ def test_starts_at_boot(lab: Lab) -> None:
         "",
         expected="the next boot starts corosync.service",
         command="systemctl is-enabled corosync; systemctl cat corosync",
+        says=lambda node, problem: _findings.at_boot(node.name, "corosync", problem),
     )

@@ -6,8 +6,10 @@ from halab.cluster import causes, effective, pacemaker, trial
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
 from halab.grading.expect import (
+    Finding,
     all_equal,
     hinted,
+    listed,
     require,
     require_on_every_node,
     require_soon,
@@ -17,6 +19,7 @@ from halab.lab.node import Node
 
 from ..common.diagnosis import pacemaker_error, quoting
 from ..common.facts import boot_problem, service_state
+from . import _findings
 
 #: The cluster may wait so many milliseconds before it acts (Pacemaker Explained, transition-delay).
 LONGEST_DELAY = 5000
@@ -47,15 +50,8 @@ def _dc(node: Node) -> str:
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "pacemaker was not started on that node, or it ended; it needs a running corosync: "
-        "`systemctl status corosync pacemaker` shows both"
-    ),
-    more=(
-        "`systemctl start corosync pacemaker`; `journalctl -u pacemaker -n 30` says why it ended; "
-        "if the service stays `deactivating`, it waits for a resource to stop (`crm_mon -1rf` on "
-        "another node), or up to five minutes for nodes that were restarted at the same time"
-    ),
+    hint="read in pacemaker's journal why it ended, and start it again",
+    more="`journalctl -u pacemaker -n 30`, then `systemctl start corosync pacemaker`",
     read="pacemakerd(8)",
 )
 def test_service(lab: Lab) -> None:
@@ -68,21 +64,15 @@ def test_service(lab: Lab) -> None:
         expected="the service is active",
         command="systemctl is-active pacemaker",
         must_answer=True,
+        says=_findings.service,
     )
 
 
 @pytest.mark.check(
     points=3,
     needs=("service",),
-    hint=(
-        "if `observed` quotes a journal, begin with that error; otherwise `crm_mon -1` shows which "
-        "node is in standby, in maintenance or offline; after a start, wait for dc-deadtime first"
-    ),
-    more=(
-        "`crm node online NAME` ends standby, and `crm node ready NAME` ends maintenance; "
-        "`crm_node --force --remove NAME` removes a node that does not exist; for a node that is "
-        "offline, read `journalctl -u corosync -u pacemaker -p err` there"
-    ),
+    hint="after a start, wait for `dc-deadtime` and the election, and check again",
+    more="read `journalctl -u corosync -u pacemaker -p err` on the node that is offline",
     read="crm_mon(8)",
 )
 def test_online(lab: Lab) -> None:
@@ -104,6 +94,7 @@ def test_online(lab: Lab) -> None:
             within="election",
             expected=f"online, no standby, no maintenance: {', '.join(want)}",
             command="crm_mon -1",
+            says=lambda node, _: _findings.not_ready(node, _status(node)),
         )
 
 
@@ -111,8 +102,8 @@ def test_online(lab: Lab) -> None:
     points=2,
     needs=("online",),
     hint=(
-        "if the DC has no quorum, see chapter 02; if there is no common DC yet: a first start "
-        "waits for dc-deadtime, then the election takes seconds, two minutes at most"
+        "check again soon: a first start waits for `dc-deadtime`, and the election then takes "
+        "two minutes at most"
     ),
     more=(
         "if `crm_mon` on one node disagrees with all others, pacemaker may hang on that node: "
@@ -130,20 +121,15 @@ def test_dc(lab: Lab) -> None:
             within="election",
             expected="every node names the same DC, with quorum",
             command="crm_mon -1 --output-as=xml",
+            says=_findings.dc,
         )
 
 
 @pytest.mark.check(
     points=2,
     needs=("online",),
-    hint=(
-        "the configuration still has the errors under `observed`: if `crm` refuses a command, it "
-        "saves nothing, and its first line names the wrong option or value"
-    ),
-    more=(
-        "if fencing is on without a fence device: `crm configure property stonith-enabled=false`, "
-        "until there is one; correct a misspelt name with `crm configure edit`"
-    ),
+    hint=("correct the setting that this error names; a command that `crm` refuses saves nothing"),
+    more="`crm configure edit` in a node's terminal opens the whole configuration",
     read="crm_verify(8)",
 )
 def test_verified(lab: Lab, cib: Element) -> None:
@@ -161,21 +147,24 @@ def test_verified(lab: Lab, cib: Element) -> None:
         return [f"crm_verify ended with {answer.status}"]
 
     require_on_every_node(
-        lab, errors, [], expected="crm_verify finds no error", command="crm_verify -L -V"
+        lab,
+        errors,
+        [],
+        expected="crm_verify finds no error",
+        command="crm_verify -L -V",
+        says=lambda node, found: _findings.invalid(node, found, cib),
     )
     unknown = effective.unknown_names(lab.nodes[0], cib)
-    with hinted(
-        lambda: (
-            "pacemaker ignores a name that it does not know: correct or delete it with "
-            "`crm configure edit`"
-        )
-    ):
-        require(
-            not unknown,
-            expected="pacemaker knows every cluster option and every default",
-            observed=unknown,
-            command="crm configure show type:property type:rsc_defaults",
-        )
+    require(
+        not unknown,
+        expected="pacemaker knows every cluster option and every default",
+        observed=unknown,
+        command="crm configure show type:property type:rsc_defaults",
+        says=lambda: Finding(
+            f"Pacemaker ignores the unknown {_findings.options(unknown)}.",
+            "correct or delete it with `crm configure edit` in a node's terminal",
+        ),
+    )
 
 
 @pytest.mark.check(
@@ -199,12 +188,13 @@ def test_no_quorum_policy(lab: Lab, cib: Element) -> None:
         return trial.kept_without_quorum(node, cib, running)
 
     seen = kept(cib)
-    with hinted(lambda: causes.advice(cib, lambda other: not kept(other))):
+    with hinted(lambda: _findings.with_step(causes.advice(cib, lambda other: not kept(other)))):
         require(
             not seen,
             expected="without quorum, pacemaker's scheduler stops every resource",
             observed=f"it would not stop {', '.join(seen)}",
             command="crm configure show; crm_simulate --live-check --run --quorum false",
+            says=lambda: f"A partition without quorum would not stop {listed(seen)}.",
         )
 
 
@@ -234,12 +224,13 @@ def test_unhindered(lab: Lab, cib: Element) -> None:
     def better(cib: Element) -> bool:
         return seen[0] not in hindrances(cib)
 
-    with hinted(lambda: causes.advice(cib, better)):
+    with hinted(lambda: _findings.hindrance(lab, causes.advice(cib, better))):
         require(
             not seen,
             expected="the cluster starts a new resource on any node, and stops a deleted one",
             observed=seen,
-            command="crm configure show type:property type:node; crm_mon -1A",
+            command="crm configure show type:property type:rsc_defaults type:node; crm_mon -1A",
+            says=lambda: f"With the cluster's current settings, {seen[0]}.",
         )
 
 
@@ -264,35 +255,21 @@ def test_same_cib(lab: Lab) -> None:
         saved = lab.each(lambda node: pacemaker.digest(node, saved=True))
         return found | {f"{name}'s disk": digest for name, digest in saved.items()}
 
-    def unsaved() -> str:
-        """A hint for a node that does not save what it has."""
-        found = digests()
-        for name in [node.name for node in lab]:
-            if found[name] != found[f"{name}'s disk"]:
-                return (
-                    f"{name} does not save the configuration: `journalctl -u pacemaker | grep -i "
-                    "disk` there says why; /var/lib/pacemaker/cib belongs to hacluster:haclient"
-                )
-        return ""
-
-    with hinted(unsaved):
-        require_soon(
-            digests,
-            all_equal,
-            within="membership",
-            expected="the same configuration on every node",
-            command="cibadmin --query --scope configuration | sha256sum",
-        )
+    require_soon(
+        digests,
+        all_equal,
+        within="membership",
+        expected="the same configuration on every node",
+        command="cibadmin --query --scope configuration | sha256sum",
+        says=lambda found: _findings.other_cib(lab, found),
+    )
 
 
 @pytest.mark.check(
     points=1,
     partial=True,
     needs=("service",),
-    hint=(
-        "the next boot would not start pacemaker: `systemctl enable pacemaker`, or correct what "
-        "the message names"
-    ),
+    hint="the next boot would not start pacemaker",
     more=(
         "`systemctl cat pacemaker` shows the unit with its drop-ins; `systemctl is-enabled "
         "pacemaker` must print enabled"
@@ -307,4 +284,5 @@ def test_starts_at_boot(lab: Lab) -> None:
         "",
         expected="the next boot starts pacemaker.service",
         command="systemctl is-enabled pacemaker; systemctl cat pacemaker",
+        says=lambda node, problem: _findings.at_boot(node.name, "pacemaker", problem),
     )

@@ -1,0 +1,281 @@
+"""What the checks of chapter 01 say after a failure."""
+
+import re
+from contextlib import suppress
+from ipaddress import IPv4Interface
+
+from halab.cluster import pacemaker
+from halab.core.errors import HalabError
+from halab.grading.expect import Finding, listed
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+INTERFACES = "/etc/network/interfaces"
+
+
+def link(faults: dict[str, str], bridge: str) -> Finding | str:
+    """Explain the first fault of the bridge or of a cable."""
+    name, fault = next(iter(faults.items()))
+    if name == bridge and fault == "switched off":
+        return Finding(
+            f"On the host, the bridge {bridge} is down.",
+            "switch it on with `ip link set`",
+            f"`ip link set {bridge} up` on the host",
+        )
+    if name == bridge:
+        return f"The host has no bridge named {bridge}."
+    if fault == "no such interface":
+        return Finding(
+            f"The host has no interface {name}, which would be the cable of that node.",
+            "power the node off and on, so that it gets a new cable",
+            f'`lab.node("{name}").power_off()`, then `lab.node("{name}").start()`',
+        )
+    return f"On the host, the cable of {name} is {fault}."
+
+
+def host_address(found: list[str], want: str) -> Finding:
+    """Explain the host's addresses in the nodes' network."""
+    extra = listed(one for one in found if one != want)
+    if want in found:
+        return Finding(
+            f"The host has {extra}, but its only address in this network must be {want}.",
+            "remove the extra address from the host with `ip addr del`",
+        )
+    return Finding(
+        f"The host has {extra if found else 'no address in this network'}, but it needs {want}.",
+        ("remove that address with `ip addr del`, and " if found else "")
+        + "run the first cell below the heading The bridge again",
+    )
+
+
+def not_running(name: str, state: str) -> Finding:
+    """Explain a node's state."""
+    if state == "absent":
+        return Finding(
+            f"{name} does not exist yet.",
+            "run the cells of chapter 01 that make its disk, define it and start it",
+        )
+    method = "resume" if state == "paused" else "start"
+    return Finding(f"{name} is {state}.", f'run `lab.node("{name}").{method}()` in a cell')
+
+
+def address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
+    """Explain the first node's addresses. Without its own, SSH cannot read its files."""
+    name, seen = next(iter(wrong.items()))
+    own = f"{lab.node(name).address}/{lab.settings.subnet.prefixlen}"
+    want = f"{own} on eth0"
+    console = f"in a `%%console {name}` cell"
+    if not seen:
+        return Finding(
+            f"{name} has no address in the lab's network, but it needs {want}.",
+            f"read {INTERFACES} {console}: eth0 needs an `auto` line, the method `static`, and "
+            f"{own} in numbers, not a placeholder such as `ADDRESS`; then reboot the node",
+            f"`journalctl -b -u networking --no-pager` {console} shows what the boot refused",
+            f"cat {INTERFACES}; ip -4 addr",
+        )
+    if f"{want}, which is down" in seen:
+        return Finding(
+            f"On {name}, eth0 has the right address, but it is down.",
+            f"switch eth0 on {console}, or reboot the node, which also restores its default route",
+            f"`ip addr flush dev eth0; ifdown eth0; ifup eth0` {console}",
+        )
+    if want not in seen:
+        return Finding(
+            f"{name} has {listed(seen)}, but it needs {want}.",
+            f"make sure that {INTERFACES} gives eth0 exactly {own}, and reboot the node",
+        )
+    extra = next(one for one in seen if one != want)
+    sentence = f"{name} has {extra} besides its own address, {own}."
+    if resource := _resource_with(lab.node(name), extra.partition("/")[0]):
+        return Finding(
+            sentence,
+            f"the resource {resource} adds it: correct its parameter `ip`, because the virtual IP "
+            f"is {lab.virtual_ip}",
+            command=f"crm configure show {resource}",
+        )
+    return Finding(
+        sentence, f"remove it with `ip addr del`, and make sure that {INTERFACES} does not have it"
+    )
+
+
+def _resource_with(node: Node, ip: str) -> str:
+    with suppress(HalabError):
+        for resource in pacemaker.cib(node).iter("primitive"):
+            if resource.find(f".//nvpair[@name='ip'][@value='{ip}']") is not None:
+                return resource.get("id", "")
+    return ""
+
+
+def at_boot(name: str, configured: str, own: str, gateway: str, *, networkd: bool) -> Finding:
+    """Explain `INTERFACE via GATEWAY[, but …]`, which a node's files give eth0."""
+    file, command = INTERFACES, f"cat {INTERFACES}; ifquery eth0"
+    if networkd:
+        file, command = "the file in /etc/systemd/network", "cat /etc/systemd/network/*.network"
+    values, _, manual = configured.partition(", but ")
+    interface, _, via = values.partition(" via ")
+    written = interface.partition("/")[0]
+    if written == "no address":
+        fault = "gives eth0 no static address that `ifquery` can read"
+        hint = f"give eth0 the method `static`, and the option `address` with {own}"
+    elif interface != own:
+        fault = f"gives eth0 `{interface}`, but the node needs {own}"
+        hint = f"write {own} as the address"
+        try:
+            IPv4Interface(written)
+        except ValueError:
+            fault = f"gives eth0 the address `{written}`, which is not an IPv4 address"
+    elif via != gateway:
+        fault = "gives eth0 " + (via if via == "no gateway" else f"the wrong gateway, `{via}`")
+        hint = f"set the option `{'Gateway' if networkd else 'gateway'}` to the host, {gateway}"
+    elif "hotplug" in manual:
+        fault = "marks eth0 `allow-hotplug`, which needs udev, but this node has no udev"
+        hint = "replace `allow-hotplug` with `auto`"
+    else:
+        fault = "does not mark eth0 `auto`, so the next boot leaves it down"
+        hint = "add an `auto` line for eth0"
+    return Finding(f"On {name}, {file} {fault}.", f"{hint}, and reboot the node", command=command)
+
+
+def hostname(node: Node, _: object) -> Finding:
+    """Explain a wrong name in /etc/hostname, or else in the running kernel."""
+    now, *in_file = node.check_output("uname -n; cat /etc/hostname").split()
+    if in_file == [node.name]:
+        return Finding(
+            f"{node.name} still calls itself `{now}`, although /etc/hostname is right.",
+            "reboot the node, so that it reads the file",
+        )
+    has = f"`{' '.join(in_file)}`" if in_file else "nothing"
+    return Finding(
+        f"On {node.name}, /etc/hostname has {has} instead of the node's name.",
+        f"write only `{node.name}` into that file, which the node reads at every boot",
+    )
+
+
+def hosts(node: str, seen: dict[str, list[str]], want: dict[str, list[str]]) -> Finding:
+    """Explain the first wrong entry of /etc/hosts, and name the others."""
+    name, *others = [one for one in want if seen.get(one) != want[one]]
+    found, (right,) = seen.get(name, []), want[name]
+    wrong = listed(one for one in found if one != right)
+    if not found:
+        fault = f"has no valid line for {name}"
+        hint = f"add a line with its address, {right}, first and its name second"
+    elif right in found:
+        fault = f"gives {name} the address {wrong} as well as the right one, {right}"
+        hint = f"delete the entry that gives it {wrong}"
+    else:
+        fault = f"gives {name} the address {wrong}, but it has {right}"
+        hint = "correct the address in that line"
+    if others:
+        also = listed(f"{one} ({want[one][0]})" for one in others)
+        hint += f"; the file is also wrong about {also}"
+    return Finding(f"On {node}, /etc/hosts {fault}.", hint, command="cat /etc/hosts")
+
+
+def no_ping(node: Node, silent: list[str]) -> Finding:
+    """Explain why these nodes do not answer a node's ping."""
+    sentence = f"{node.name} gets no answer when it pings {listed(silent)}."
+    other, option = node.lab.node(silent[0]), "net.ipv4.icmp_echo_ignore_all"
+    hint = ""
+    with suppress(HalabError):
+        if other.run("sysctl -n %s", option).stdout.strip() == "1":
+            hint = f"{other.name} ignores pings because `{option}` is 1: set it to 0 with `sysctl`"
+        else:
+            hint = _filter(other) or _filter(node)
+    return Finding(sentence, hint, command=f"ping -c 1 {other.name}")
+
+
+def _filter(node: Node) -> str:
+    """A hint that quotes a node's first rule that discards packets, if it has one."""
+    rules = node.run("nft list ruleset").stdout or node.lab.engine.packet_filter(node.identity)
+    for rule in _lines(rules, "drop|reject"):
+        return (
+            f"the packet filter of {node.name} has the rule `{rule}`: find it with `nft list "
+            "ruleset`, and let these packets through"
+        )
+    return ""
+
+
+def _lines(text: str, words: str) -> list[str]:
+    return [line.strip() for line in text.splitlines() if re.search(rf"\b({words})\b", line)]
+
+
+def no_way_out(node: Node, answer: str) -> Finding:
+    """Follow a request: the node's route, the host's uplink, and its NAT rules."""
+    lab, gateway = node.lab, str(node.lab.settings.host_address)
+    lost = f"{node.name} gets no answer from outside"
+    if answer != "no answer":
+        lost = f"{node.name} gets the wrong answer from outside"
+    route = node.run("ip -4 route show default").stdout.split()
+    if gateway not in route:
+        has = f"the route `{' '.join(route)}`" if route else "no default route"
+        return Finding(
+            f"{lost}, because it has {has}.",
+            f"make the host, {gateway}, its default gateway",
+            f"`ip route replace default via {gateway}` on {node.name} lasts until the next boot",
+            "ip route",
+        )
+    uplink = lab.network.links.get("eth0")
+    if uplink and not uplink.up:
+        return Finding(
+            f"{lost}, because the host's eth0 is down.", "switch it on with `ip link set`"
+        )
+    ruleset = lab.host.run("nft list ruleset").stdout
+    rules = _lines(ruleset, "masquerade|snat")
+    if not rules:
+        return Finding(
+            f"{lost}, because the host has no NAT rule.",
+            "on the host, add a rule to the chain `postrouting` that translates the source address "
+            "of packets that leave through eth0",
+            "`nft add rule ip halab postrouting oifname eth0 masquerade` on the host",
+            "nft list ruleset",
+        )
+    quoted = listed(f"`{rule}`" for rule in rules + _lines(ruleset, "drop|reject"))
+    return Finding(f"{lost}; the host's rules say {quoted}.", _filter(node), "", "nft list ruleset")
+
+
+def translated(lab: Lab, found: dict[str, str]) -> str:
+    """Say which source address the packets between the nodes get."""
+    name, source = next(iter(found.items()))
+    rules = _lines(lab.host.run("nft list ruleset").stdout, "masquerade|snat")
+    rule = f"rule `{rules[0]}`" if len(rules) == 1 else "NAT"
+    return f"The host's {rule} gives packets from {name} to other nodes the source {source}."
+
+
+def resolver(node: Node, want: str) -> Finding:
+    """Explain a failed lookup from /etc/resolv.conf."""
+    command = "cat /etc/resolv.conf"
+    text = node.run(command).stdout
+    servers = re.findall(r"(?m)^nameserver[ \t]+(\S+)", text)
+    where = f"On {node.name}, /etc/resolv.conf"
+    hint = f"make {want} the only name server in that file"
+    if set(servers) == {want}:
+        return Finding(
+            f"{where} names the right server, {want}, but the lookup of www.example.org fails.",
+            _filter(node) or "check that UDP packets from this node reach port 53 of that server",
+        )
+    if want in servers:
+        fault = f"names {listed(one for one in servers if one != want)} besides the server {want}"
+    elif servers:
+        fault = f"names {listed(f'`{one}`' for one in servers)}, but the name server is {want}"
+    else:
+        lines = re.findall(r"(?m)^[^#;\n].*", text)
+        fault = "has no valid `nameserver` line" + (f"; it says `{lines[0]}`" if lines else "")
+        hint = f"write a line that begins with the word `nameserver`, followed by {want}"
+    return Finding(f"{where} {fault}.", hint, command=command)
+
+
+def repository(node: Node, update: str) -> Finding | str:
+    """Explain why apt does not offer the lab's packages. `update` is the command that failed."""
+    host = node.lab.settings.host_address
+    sources = "grep -rhsv '^#' /etc/apt/sources.list /etc/apt/sources.list.d"
+    if not re.search(rf"//{host}\b", node.run(sources).stdout):
+        return Finding(
+            f"On {node.name}, apt's sources do not name the lab's repository, http://{host}/.",
+            command="cat /etc/apt/sources.list",
+        )
+    for error in re.findall(r"(?m)^E: (.*)", node.run(update).stderr):
+        return Finding(
+            f"On {node.name}, `apt-get update` fails with `{error}`.",
+            "correct what this error names; apt reads /etc/apt/sources.list and sources.list.d",
+        )
+    return f"On {node.name}, apt finds no package corosync in the lab's repository."

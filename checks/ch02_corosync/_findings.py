@@ -1,0 +1,433 @@
+"""What the checks of chapter 02 say after a failure."""
+
+import re
+from collections import Counter
+from itertools import zip_longest
+
+from halab.cluster import corosync
+from halab.grading.expect import Finding, listed
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.corosync_conf import on_disk
+from . import packets
+from .chapter_02 import trouble
+
+FILE = "/etc/corosync/corosync.conf"
+RELOAD = "in corosync.conf on every node, then reload corosync"
+RESTART = "in corosync.conf on every node, then restart corosync on each"
+HOW_TO_RELOAD = "`corosync-cfgtool -R` makes all nodes read their file again, but copies nothing"
+#: What `corosync.start_problem` answers when there is no problem.
+WOULD_START = "but it would start"
+#: The advice while the student has to find the fault of the exercise "lonely".
+SEARCH = (
+    "read the end of corosync's journal on that node and on another one, and compare their files "
+    "in /etc/corosync"
+)
+
+
+def odd_one(answers: dict[str, str]) -> tuple[str, str]:
+    """A node with the rarest answer, and one with the most common answer."""
+    counts = Counter(answers.values())
+    names = sorted(answers, key=lambda name: (-counts[answers[name]], answers[name]))
+    if len(counts) == len(answers):
+        names = list(answers)
+    return names[-1], names[0]
+
+
+def _diagnosing(lab: Lab) -> bool:
+    return lab.nodes[0].run("test -e %s", trouble._mark).ok
+
+
+def _names(lab: Lab, ids: list[int]) -> str:
+    names = {node.number: node.name for node in lab}
+    return listed(names.get(number, f"node {number}") for number in ids)
+
+
+def service(node: Node, answer: str) -> Finding:
+    """Explain `STATE, START PROBLEM`."""
+    state, _, problem = answer.partition(", ")
+    if problem == WOULD_START:
+        return Finding(
+            f"On {node.name}, the service corosync is {state}, although it could start.",
+            "start it with `systemctl` on each node where it does not run",
+            "`systemctl restart corosync`; if it ends again, `journalctl -u corosync` says why",
+            "systemctl status corosync",
+        )
+    if not node.run("test -e %s", FILE).ok:
+        return Finding(
+            f"On {node.name}, corosync cannot start, because {FILE} does not exist.",
+            "copy your file to every node, and then start corosync on each",
+            command="ls -l /etc/corosync",
+        )
+    return Finding(
+        f"On {node.name}, corosync cannot start: `{problem}`.",
+        f"{_remedy(node, problem)}; then restart corosync",
+    )
+
+
+def _start_options(node: Node) -> str:
+    """A hint that quotes the options of corosync's next start, if it has any."""
+    found = node.run("grep -E '^COROSYNC_OPTIONS=.*-' /etc/default/corosync")
+    for line in found.stdout.splitlines():
+        return f"the next start uses `{line}` from /etc/default/corosync: remove that line"
+    return ""
+
+
+def _remedy(node: Node, problem: str) -> str:
+    """What to change about an error that ends corosync."""
+    if missing := re.match(r"Could not open (\S+): No such file", problem):
+        if dict(on_disk(node, "totem")).get("keyfile") == missing[1]:
+            return "`keyfile` in corosync.conf names that file: correct or remove this option"
+        return "encryption needs this key file: give every node a copy of the same key"
+    return _start_options(node) or f"correct this in {FILE}, on every node that has the mistake"
+
+
+def no_next_start(lab: Lab) -> Finding | None:
+    """Explain a running corosync that would not start again."""
+    for name, problem in lab.each(corosync.start_problem).items():
+        if problem != WOULD_START:
+            return Finding(
+                f"On {name}, corosync runs, but its next start would fail: `{problem}`.",
+                _remedy(lab.node(name), problem),
+                command="corosync -t; cat /etc/default/corosync",
+            )
+    return None
+
+
+def not_in_force(node: Node, differences: dict[str, str]) -> Finding:
+    """Explain the first value that the next start would change."""
+    option, *others = differences
+    after, _, now = differences[option].removesuffix(" now").partition(" at the next start, ")
+    if option == corosync.SOCKETS:
+        return Finding(
+            f"On {node.name}, corosync listens at {now}, but its next start would use {after}.",
+            f"check the `name` and the addresses of this node's entry {RESTART}",
+            command=f"ss -unap; cat {FILE}",
+        )
+    file = "corosync.conf or uidgid.d" if option.startswith("uidgid") else "corosync.conf"
+    hint = f"restart corosync to apply what {file} says, or undo the change there"
+    command = f"corosync-cmapctl {option}; cat {FILE}"
+    if option.startswith("uidgid"):
+        command = "corosync-cmapctl uidgid.; grep -r -A 3 uidgid /etc/corosync"
+    if option.removeprefix("quorum.") in corosync.FLAGS.values():
+        hint = "restart corosync on every node, because a reload may not change this rule"
+        command = f"corosync-quorumtool -s; cat {FILE}"
+    elif option == "totem.cluster_name":
+        hint += "; a reload does not change the name"
+    elif after == "nothing" and re.search("provider|crypto|secauth", option):
+        hint = "the cluster needs this option, so put it back into corosync.conf on every node"
+    elif now != "nothing":
+        hint += "; a value set with `corosync-cmapctl -s` is in no file, and does not last"
+    if others:
+        hint += f"; the next start also changes {listed(f'`{one}`' for one in others[:3])}"
+    after, now = ("unset" if value == "nothing" else f"`{value}`" for value in (after, now))
+    return Finding(
+        f"On {node.name}, `{option}` is {now} in the running corosync, but would be {after} after "
+        "its next start.",
+        _start_options(node) or hint,
+        command=command,
+    )
+
+
+def lost_packets(lost: dict[str, list[str]], rules: dict[str, str]) -> Finding:
+    """Name the first port that misses packets, and the rules that discard packets."""
+    port, senders = next(iter(lost.items()))
+    quoted = listed(f"{name} has the rule `{rule}`" for name, rule in rules.items())
+    hint = f"{quoted}: remove it, or accept corosync's UDP port before it" if rules else ""
+    return Finding(f"Packets from {listed(senders)} do not reach corosync at {port}.", hint)
+
+
+def members(lab: Lab) -> Finding:
+    """Say who sees whom, with the cause that the journals or the files show."""
+    views = lab.each(corosync.joined)
+    node = min(lab.nodes, key=lambda one: len(views[one.name]))
+    seen, want = views[node.name], [one.number for one in lab]
+    if all(len(ids) == 1 for ids in views.values()):
+        sentence = "Each node sees only itself."
+    elif len(seen) == 1:
+        sentence = f"{node.name} sees only itself as a member."
+    elif not seen:
+        sentence = f"On {node.name}, corosync runs, but reports no members."
+    elif seen == want:
+        sentence = "The nodes see each other now, but their membership is not stable."
+    elif set(seen) < set(want):
+        sentence = f"{node.name} sees only {_names(lab, seen)} as members."
+    else:
+        return Finding(
+            f"The members have the IDs {listed(seen)}, but the nodes' numbers are {listed(want)}.",
+            f"give each node its number as `nodeid` {RESTART}",
+        )
+    return Finding(sentence, *_separated(lab, node))
+
+
+def _separated(lab: Lab, node: Node) -> tuple[str, str, str]:
+    """The hint, the further advice and the command for nodes that form no common membership."""
+    complaints = lab.each(packets.complaint)
+    errors = " ".join(complaints.values())
+    journal = "journalctl -u corosync -n 20"
+    for address in (lab.settings.host_address, lab.settings.uplink_address):
+        if f"Packet rejected from {address}:" in errors:
+            return (
+                "corosync rejects its neighbours' packets, because they arrive with the host's "
+                f"address, {address}; limit your rule in the exercise `nat` of chapter 01 to "
+                "packets that leave through eth0, and run only that cell again",
+                "`nft flush chain ip halab postrouting; nft add rule ip halab postrouting oifname "
+                "eth0 masquerade; conntrack -F` on the host; the last command makes the kernel "
+                "forget its old translations",
+                "nft list table ip halab  # on the host",
+            )
+    if rejected := re.search(r"Packet rejected from ([\d.]+)", errors):
+        cause = f"corosync rejects packets from {rejected[1]}, which is not in its nodelist"
+        return f"{cause}: correct `ring0_addr` {RESTART}", "", journal
+    undecrypted = re.search("decrypt|Digest does not match", errors)
+    digest = "sha256sum /etc/corosync/authkey"
+    if len(set(lab.each(lambda one: one.run(digest).stdout).values())) > 1:
+        if _diagnosing(lab):
+            return SEARCH, "", journal
+        if undecrypted:
+            hint = (
+                "the nodes have different keys, so they cannot decrypt each other's packets: copy "
+                "one authkey to all nodes, and restart corosync on each"
+            )
+            return hint, "", digest
+    if difference := _difference(lab):
+        hint = f"{difference}: give all nodes the same file, and restart corosync on each"
+        return hint, "", f"cat {FILE}"
+    if undecrypted:
+        hint = (
+            "the nodes cannot decrypt each other's packets, although their files are the same: "
+            "restart corosync on each, because it keeps the key that it has read before"
+        )
+        return hint, "", journal
+    entries = on_disk(node, "nodelist.node")
+    if sum(option == "nodeid" for option, _ in entries) < len(lab.nodes):
+        return f"the nodelist lacks a node: add it {RESTART}", "", f"cat {FILE}"
+    for name, error in complaints.items():
+        if error:
+            return f"begin with this line in the journal of {name}: `{error}`", "", journal
+    return "", "", ""
+
+
+def _difference(lab: Lab) -> str:
+    return first_difference(lab.each(lambda one: one.run("cat %s", corosync.file_read(one)).stdout))
+
+
+def first_difference(texts: dict[str, str]) -> str:
+    """Where one node's corosync.conf departs from that of the others; empty if none does."""
+    odd, usual = odd_one(texts)
+    ours, theirs = texts[odd].splitlines(), texts[usual].splitlines()
+    for number, pair in enumerate(zip_longest(ours, theirs, fillvalue=""), start=1):
+        if pair[0].strip() == pair[1].strip():
+            continue
+        # A key in the file is a secret, and verdicts end up in reports.
+        has, other = (re.sub(r"^key\s*:.*", "key: …", line.strip()) for line in pair)
+        if other and theirs[number:] == ours[number - 1 :]:
+            return f"corosync.conf on {odd} lacks the line `{other}`, which {usual} has"
+        if has and ours[number:] == theirs[number - 1 :]:
+            return f"corosync.conf on {odd} has the line `{has}`, which {usual} lacks"
+        has, other = (f"`{line}`" if line else "nothing" for line in (has, other))
+        return f"corosync.conf has {has} in line {number} on {odd}, but {other} on {usual}"
+    return ""
+
+
+def other_file(lab: Lab, digests: dict[str, str]) -> str:
+    """Say how the nodes' corosync.conf differ."""
+    odd, usual = odd_one(digests)
+    spacing = f"corosync.conf on {odd} differs from that on {usual} in its white space"
+    return f"The file {_difference(lab) or spacing}."
+
+
+def other_key(lab: Lab, digests: dict[str, str]) -> Finding | str:
+    """Say which node has another key."""
+    odd, usual = odd_one(digests)
+    if _diagnosing(lab):
+        return Finding(f"A file that corosync needs differs between {odd} and {usual}.", SEARCH)
+    if len(set(digests.values())) == len(digests):
+        return "Each node has a different key, but all nodes need the same one."
+    return f"The key on {odd} differs from the key on {usual}."
+
+
+def key_mode(node: Node, answer: object) -> Finding | str:
+    """Explain a key that is missing, or its `MODE OWNER`."""
+    path = corosync.key_file(node)
+    if answer == "no such file":
+        return f"On {node.name}, the key {path} does not exist."
+    mode, _, owner = str(answer).partition(" ")
+    return Finding(
+        f"On {node.name}, {path} has mode {mode} and owner {owner}, but only root may read it.",
+        "give it mode 400 with `chmod`" if owner == "root" else "give it to root, with mode 400",
+        f"`chown root {path}; chmod 400 {path}`; `scp -p` keeps the mode of a file",
+    )
+
+
+def quorum(node: Node, _: object) -> Finding | str:
+    """Explain why a full membership has no quorum."""
+    cmap, count = corosync.cmap(node), len(node.lab.nodes)
+    if "runtime.votequorum.this_node_id" not in cmap:
+        return f"On {node.name}, corosync runs without a quorum provider, so it counts no votes."
+    return Finding(
+        f"{node.name} sees all {count} members, but has no quorum, which needs "
+        f"{corosync.needed(node)} votes.",
+        votes(cmap, count),
+        HOW_TO_RELOAD,
+    )
+
+
+def votes(cmap: dict[str, str], count: int) -> str:
+    """A hint about the setting for which `count` nodes do not expect one vote each."""
+    expected = cmap.get("quorum.expected_votes", str(count))
+    if expected != str(count):
+        return f"`expected_votes: {expected}` does not fit {count} nodes: delete it {RELOAD}"
+    for key, value in cmap.items():
+        if key.endswith(".quorum_votes") and value != "1":
+            name = cmap.get(key.replace("quorum_votes", "name"), "a node")
+            return f"{name} has `quorum_votes: {value}`: delete that line {RELOAD}"
+    if (entries := len(corosync.identities(cmap))) > count:
+        return f"the nodelist has {entries} nodes: delete those that do not exist {RELOAD}"
+    return "read `Expected votes` and `Flags`, and compare them with `quorum` in corosync.conf"
+
+
+def majority(node: Node, rules: list[str]) -> Finding:
+    """Explain a special rule of votequorum, or else the votes."""
+    cmap, count = corosync.cmap(node), len(node.lab.nodes)
+    for rule in rules:
+        hint = f"delete `{rule}` {RESTART}"
+        if cmap.get(f"quorum.{rule}", "0") == "0":
+            hint = (
+                "the configuration no longer has it, but a reload does not end this rule: restart "
+                "corosync on every node"
+            )
+        return Finding(
+            f"On {node.name}, the rule `{rule}` is on, which lets less than a majority act.", hint
+        )
+    return Finding(
+        f"On {node.name}, corosync is not set up for {count} votes, one for each node.",
+        votes(cmap, count),
+        HOW_TO_RELOAD,
+    )
+
+
+def no_cipher(node: Node, _: object) -> Finding | str:
+    """Explain why the running corosync does not encrypt."""
+    cmap = corosync.cmap(node)
+    start = f"On {node.name}, corosync does not encrypt, because"
+    if (transport := corosync.transport(cmap)) != "knet":
+        return Finding(
+            f"{start} it uses the transport `{transport}`.",
+            f"only `knet` encrypts: set `transport`, `crypto_cipher` and `crypto_hash` {RESTART}",
+        )
+    file = {f"totem.{option}": value for option, value in on_disk(node, "totem")}
+    if corosync.encrypts(file):
+        return Finding(
+            f"{start} it has not loaded the cipher that its file names.",
+            "reload corosync; if it refuses, `corosync -t` says why",
+            HOW_TO_RELOAD,
+        )
+    for unknown in corosync.unknown_options(cmap | file):
+        if re.search("crypt|cipher|secauth", unknown):
+            option, space, guess = unknown.partition(" ")
+            return f"{start} it ignores the unknown option `{option}`{space}{guess}."
+    if "totem.crypto_cipher" in file:
+        return f"{start} `crypto_cipher` is `none`."
+    return f"{start} the section `totem` has no `crypto_cipher`."
+
+
+def links(node: Node, broken: list[str]) -> Finding | str:
+    """Explain a slow link, or else the first broken one."""
+    cmap = corosync.cmap(node)
+    if "takes" in broken[-1]:
+        timers = [
+            f"`{option}: {value}`"
+            for option, value in on_disk(node, "totem.interface")
+            if option.startswith(("knet_ping", "knet_pong"))
+        ]
+        return Finding(
+            f"On {node.name}, {broken[-1]} after an interruption, which is too long.",
+            f"delete {listed(timers)} {RELOAD}" if timers else f"shorten `token` {RELOAD}",
+            HOW_TO_RELOAD,
+            "corosync-cmapctl | grep knet_p",
+        )
+    number, *link = re.findall(r"\d+", broken[0])
+    other = _names(node.lab, [int(number)])
+    for key, value in cmap.items():
+        if link and key.startswith("nodelist.") and key.endswith(".nodeid") and value == number:
+            option = f"ring{link[0]}_addr"
+            address = cmap.get(key.removesuffix("nodeid") + option, "its address")
+            return Finding(
+                f"{node.name} cannot reach {other} at {address}, over link {link[0]}.",
+                f"make that address reachable, or correct or remove `{option}` {RESTART}",
+            )
+    return f"{node.name} has no link to {other}."
+
+
+def timeouts(name: str, answer: str, longest: float) -> Finding:
+    """Explain which limit the configured token, the effective token or the consensus breaks."""
+    configured, token, consensus = map(int, re.findall(r"\d+", answer))
+    hint = f"set `token` to about $TOKEN milliseconds {RELOAD}"
+    if configured < 300:
+        fault = f"`token` is only {configured} ms, but it must be at least 300 ms"
+    elif token > longest:
+        fault = f"the effective token is {token} ms, but it may be at most {longest:g} ms"
+    else:
+        limit = f"less than 1.2 times the effective token of {token} ms"
+        if consensus > 1.2 * longest:
+            limit = f"but it may be at most {1.2 * longest:g} ms"
+        fault = f"`consensus` is {consensus} ms, {limit}"
+        hint = f"let corosync compute it from the effective token: leave it unset {RELOAD}"
+    return Finding(f"On {name}, {fault}.", hint, HOW_TO_RELOAD)
+
+
+def identity(
+    node: str, seen: dict[int, tuple[str, str]], want: dict[int, tuple[str, str]]
+) -> Finding:
+    """Explain the first wrong entry of the nodelist, and name the others."""
+    number, *others = sorted(one for one in seen | want if seen.get(one) != want.get(one))
+    name, address = seen.get(number, ("", ""))
+    if number not in want:
+        fault, hint = f"has a node {number}, but the lab has no such node", "delete that entry"
+    elif name != want[number][0]:
+        has = f"the name `{name}`" if name else "no name"
+        fault = f"gives node {number} {has}, but that node is {want[number][0]}"
+        hint = "make `name`, `nodeid` and `ring0_addr` of that entry agree"
+    else:
+        fault = f"gives {name} the address `{address}`, but it has {want[number][1]}"
+        hint = "correct its `ring0_addr`"
+    also = f"; the same goes for {listed(f'node {one}' for one in others)}" if others else ""
+    return Finding(f"On {node}, the nodelist {fault}.", f"{hint} {RESTART}{also}")
+
+
+def unknown(node: Node, found: list[str]) -> str:
+    """Name the options and sections that corosync ignores."""
+    names = [
+        f"the section `{one.removeprefix('section ')}`"
+        if one.startswith("section ")
+        else re.sub(r"^\S+", r"the option `\g<0>`", one)
+        for one in found
+    ]
+    return f"On {node.name}, corosync does not know {listed(names)}."
+
+
+def at_boot(name: str, unit: str, problem: str) -> Finding:
+    """Explain an answer of `boot_problem`."""
+    if problem.startswith("nothing starts"):
+        return Finding(
+            f"On {name}, {unit} is not enabled, so the next boot would not start it.",
+            "enable the service with `systemctl`",
+            f"`systemctl enable {unit}` on {name}",
+        )
+    sentence = f"On {name}, {unit} would not be running after the next boot: {problem.rstrip('.')}."
+    if masked := re.search(r"([^\s,]+)(, which)? is masked", problem):
+        command = f"systemctl is-enabled {masked[1]}"
+        return Finding(sentence, f"run `systemctl unmask {masked[1]}` there", command=command)
+    if "conflicts with" in problem:
+        rival = problem.split()[0]
+        return Finding(sentence, f"disable {rival} there", command=f"systemctl cat {rival}")
+    setting = "that setting"
+    if problem.startswith("systemd ends"):
+        sentence, setting = f"On {name}, {problem}.", "`RuntimeMaxSec`"
+    return Finding(
+        sentence,
+        f"remove {setting} from the unit or its drop-in file, then run `systemctl daemon-reload`",
+        command=f"systemctl cat {unit}",
+    )

@@ -1,0 +1,200 @@
+"""What the checks of chapter 03 say after a failure."""
+
+import re
+from statistics import mode
+
+from halab.cluster import corosync, effective, pacemaker
+from halab.cluster.pacemaker import Element, Status
+from halab.grading.expect import Finding, listed
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.diagnosis import pacemaker_error
+from ..common.facts import service_state
+from .chapter_03 import trouble
+
+COROSYNC_FIRST = 'repair corosync first: `halab.check("02-corosync")` says how'
+
+
+def service(node: Node, state: str) -> Finding:
+    """Explain why pacemaker does not run."""
+    start = f"On {node.name}, the service pacemaker is {state}"
+    if state == "deactivating":
+        return Finding(
+            f"{start}, so it has not finished stopping.",
+            "it waits for a resource to stop (`crm_mon -1rf` on another node), or up to five "
+            "minutes for nodes that were restarted at the same time",
+        )
+    if service_state(node, "corosync") != "active":
+        return Finding(
+            f"{start}, and corosync, which it needs, does not run.",
+            f"{COROSYNC_FIRST}; then start pacemaker",
+            command="systemctl status corosync pacemaker",
+        )
+    if corosync.joined(node) and "runtime.votequorum.this_node_id" not in corosync.cmap(node):
+        return Finding(
+            f"{start}, and it cannot run while corosync has no quorum provider.",
+            f"{COROSYNC_FIRST}; then start pacemaker",
+            command="corosync-quorumtool -s",
+        )
+    if state == "inactive":
+        return Finding(
+            f"{start}: it was not started, or it was stopped.",
+            "start it with `systemctl` on every node; enabling it only affects the next boot",
+            "`systemctl start pacemaker`; if it ends again, `journalctl -u pacemaker` says why",
+        )
+    journal = "journalctl -q -b -u pacemaker -p err -o cat -n 3"
+    errors = [f"`{line.strip()}`" for line in node.run(journal).stdout.splitlines()]
+    hint = f"begin with its last errors: {listed(errors)}" if errors else ""
+    return Finding(f"{start}.", hint, command="journalctl -u pacemaker -n 30")
+
+
+def not_ready(node: Node, status: Status | None) -> Finding | None:
+    """Explain why a node does not see exactly the lab's nodes ready."""
+    if status is None:
+        return Finding(f"On {node.name}, pacemaker runs, but does not answer.", _journal(node))
+    names = [one.name for one in node.lab]
+    for name in status.known:
+        if name not in names:
+            return Finding(
+                f"Pacemaker knows a node {name}, but the lab has no such node.",
+                "remove it with `crm_node --remove`, and make sure that corosync.conf lacks it",
+                f"`crm_node --force --remove {name}`",
+            )
+    for name in status.standby:
+        return Finding(
+            f"{name} is in standby, so it runs no resources.",
+            "end the standby with `crm node online`",
+            f"`crm node online {name}`",
+        )
+    for name in status.maintenance:
+        return Finding(
+            f"{name} is in maintenance, so pacemaker starts and stops nothing there.",
+            "end the maintenance with `crm node ready`",
+            f"`crm node ready {name}`",
+        )
+    offline = [one for one in node.lab if one.name not in status.online]
+    if not offline:
+        return None
+    start = f"{node.name} does not see {listed(one.name for one in offline)} online"
+    if offline[0].number not in corosync.joined(node):
+        return Finding(f"{start}, because corosync's membership is incomplete.", COROSYNC_FIRST)
+    return Finding(f"{start}.", _journal(offline[0]))
+
+
+def _journal(node: Node) -> str:
+    error = pacemaker_error(node)
+    return f"begin with this line in the journal of {node.name}: `{error}`" if error else ""
+
+
+def _odd_one(answers: dict[str, str]) -> tuple[str, str]:
+    """A node that departs from the most common answer, and one that gives it."""
+    names = sorted(answers, key=lambda name: answers[name] != mode(answers.values()))
+    return names[-1], names[0]
+
+
+def dc(seen: dict[str, str]) -> Finding | str:
+    """Explain whom each node takes for the DC."""
+    for name, answer in seen.items():
+        if answer.endswith("without quorum"):
+            return Finding(
+                f"{name} sees a DC, but its partition has no quorum.",
+                COROSYNC_FIRST,
+                command="corosync-quorumtool -s",
+            )
+    if waiting := [name for name, answer in seen.items() if answer == "no DC"]:
+        return f"Pacemaker reports no DC on {listed(waiting)}."
+    odd, usual = _odd_one(seen)
+    return Finding(
+        f"On {odd}, `crm_mon` names `{seen[odd]}` as the DC, but on {usual} `{seen[usual]}`.",
+        f"if that lasts, restart pacemaker on {odd}",
+    )
+
+
+def invalid(node: Node, errors: list[str], cib: Element) -> Finding | str:
+    """Explain the errors of crm_verify."""
+    if not any("Resource start-up disabled" in error for error in errors):
+        return f"On {node.name}, `crm_verify` rejects the configuration: `{errors[0]}`."
+    hint = "switch fencing off with the property `stonith-enabled`, until there is a device"
+    if names := effective.unknown_names(node, cib):
+        hint = f"pacemaker ignores the unknown {options(names)}: delete that, and {hint}"
+    return Finding(
+        "Fencing is on, but the cluster has no fence device, so it would start no resource.",
+        hint,
+        "`crm configure property stonith-enabled=false`",
+    )
+
+
+def options(names: list[str]) -> str:
+    """Unknown names as code, each with its suggestion."""
+    quoted = listed(re.sub(r"^\S+", r"`\g<0>`", name) for name in names)
+    return f"{'options' if names[1:] else 'option'} {quoted}"
+
+
+def with_step(advice: str) -> str:
+    """Add the next step to the line in which `causes.advice` names a single setting."""
+    return advice.replace(" is the cause\n", " is the cause: remove it\n")
+
+
+def hindrance(lab: Lab, advice: str) -> str:
+    """The advice, unless it would solve the diagnosis "forgotten"."""
+    if "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble._mark).ok:
+        return (
+            "your colleague's change is still there, and it affects the whole cluster: read all of "
+            "`crm_mon -1`, and find the property that is new in `crm configure show`"
+        )
+    return with_step(advice)
+
+
+def other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
+    """Explain a CIB that differs between nodes, or from the one on a node's disk."""
+    running = {node.name: digests[node.name] for node in lab}
+    if len(set(running.values())) > 1:
+        odd, usual = _odd_one(running)
+        return f"On {odd}, `cibadmin` shows a configuration that differs from that on {usual}."
+    node = next(one for one in lab if digests[f"{one.name}'s disk"] != running[one.name])
+    folder = pacemaker.SAVED.rpartition("/")[0]
+    sentence = f"{node.name} does not save the current configuration on its disk."
+    owner = node.run("stat -c %%U:%%G %s", folder).stdout.strip()
+    if owner != "hacluster:haclient":
+        return Finding(
+            sentence,
+            f"{folder} belongs to {owner}: give it to hacluster:haclient, and restart pacemaker",
+            command=f"ls -ld {folder}",
+        )
+    return Finding(
+        sentence,
+        f"read its journal, and check the mode and the free space of {folder}",
+        command="journalctl -u pacemaker | grep -i disk",
+    )
+
+
+def at_boot(name: str, unit: str, problem: str) -> Finding:
+    """Explain an answer of `boot_problem`."""
+    if problem.startswith("nothing starts"):
+        return Finding(
+            f"On {name}, {unit} is not enabled, so the next boot would not start it.",
+            "enable the service with `systemctl`",
+            f"`systemctl enable {unit}` on {name}",
+        )
+    if problem.startswith("PCMK_"):
+        return Finding(
+            f"On {name}, `{problem}` keeps the node from running resources after its next boot.",
+            f"remove that setting from /etc/default/{unit}, or from the unit",
+            command="grep -rs PCMK_node_start_state /etc/default /etc/systemd/system",
+        )
+    sentence = f"On {name}, {unit} would not be running after the next boot: {problem.rstrip('.')}."
+    if masked := re.search(r"([^\s,]+)(, which)? is masked", problem):
+        command = f"systemctl is-enabled {masked[1]}"
+        return Finding(sentence, f"run `systemctl unmask {masked[1]}` there", command=command)
+    if "conflicts with" in problem:
+        rival = problem.split()[0]
+        return Finding(sentence, f"disable {rival} there", command=f"systemctl cat {rival}")
+    setting = "that setting"
+    if problem.startswith("systemd ends"):
+        sentence, setting = f"On {name}, {problem}.", "`RuntimeMaxSec`"
+    return Finding(
+        sentence,
+        f"remove {setting} from the unit or its drop-in file, then run `systemctl daemon-reload`",
+        command=f"systemctl cat {unit}",
+    )

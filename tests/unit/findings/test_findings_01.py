@@ -1,0 +1,33 @@
+"""What the checks of chapter 01 say after a failure."""
+
+import pytest
+
+from halab._checks.ch01_environment import _findings
+
+
+@pytest.mark.parametrize(
+    ("seen", "said"),
+    [
+        (["10.0.0.3"], "gives b the address 10.0.0.3, but it has 10.0.0.2."),
+        (["10.0.0.2", "127.0.1.1"], "127.0.1.1 as well as"),
+        ([], "no valid line for b"),
+    ],
+)
+def test_the_wrong_entry_of_hosts_is_named(seen, said):
+    want = {"a": ["10.0.0.1"], "b": ["10.0.0.2"]}
+    assert said in _findings.hosts("a", want | {"b": seen}, want).sentence
+
+
+@pytest.mark.parametrize(
+    ("configured", "said"),
+    [
+        ("ADDRESS/255.255.255.0 via 10.0.0.1", "`ADDRESS`, which is not an IPv4 address"),
+        ("no address/no netmask via no gateway", "no static address"),
+        ("10.0.0.2/16 via 10.0.0.1", "needs 10.0.0.2/24"),
+        ("10.0.0.2/24 via no gateway", "no gateway"),
+        ("10.0.0.2/24 via 10.0.0.1, but eth0 is not marked auto", "`auto`"),
+    ],
+)
+def test_the_wrong_part_of_interfaces_is_named(configured, said):
+    found = _findings.at_boot("a", configured, "10.0.0.2/24", "10.0.0.1", networkd=False)
+    assert said in found.sentence
