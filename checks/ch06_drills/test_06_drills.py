@@ -11,7 +11,7 @@ from halab.core import _steps
 from halab.core.process import Process
 from halab.core.timeouts import full_waits
 from halab.drills import until
-from halab.grading.expect import describe, require, require_on_every_node
+from halab.grading.expect import describe, listed, require, require_on_every_node
 from halab.lab import predictions
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -29,7 +29,7 @@ from ..common.invariants import (  # noqa: F401
 )
 from ..common.outages import load_average
 from ..common.pair import require_recovery
-from . import injected, ledger, token_timeout
+from . import _findings, injected, ledger, token_timeout
 from .injected import Cut, Injected, Move
 
 #: The checks that must have passed before a check injects a fault: the cluster is healthy.
@@ -140,10 +140,7 @@ def killed(lab: Lab) -> Injected:
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "a monitor is missing, runs too rarely, or has too long a timeout: `crm configure show "
-        "WebSite ClusterIP` shows both monitors; a number without a unit means seconds"
-    ),
+    hint="both resources need a frequent monitor whose failure leads to a recovery",
     more=(
         "`crm configure set WebSite.monitor.interval 5s`; set `timeout` in the same way, and both "
         "for ClusterIP"
@@ -172,6 +169,7 @@ def test_watched(lab: Lab) -> None:
             f"{timeout / 1000:g} s at most"
         ),
         command="crm configure show WebSite ClusterIP",
+        says=lambda _, seen: _findings.monitor(seen, INTERVAL, timeout),
     )
     # A drill tries Apache's monitor, but none tries that of the address.
     first = lab.nodes[0]
@@ -183,13 +181,10 @@ def test_watched(lab: Lab) -> None:
     points=2,
     needs=(*HEALTHY, "watched"),
     hint=(
-        "Apache was not restarted in time: the monitor's `on-fail` says what a failure leads to, "
-        "and the resource must be managed"
+        "kill Apache yourself, and watch in `crm_mon` which step is late: the monitor, the "
+        "stop or the start"
     ),
-    more=(
-        "take `on-fail` out of `op monitor` of WebSite, or set `on-fail=restart`; then kill Apache "
-        "yourself and watch `crm_mon`"
-    ),
+    more="a busy computer makes every gap longer, so close other programs and check again",
     read="Pacemaker Explained, resource operations",
 )
 def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
@@ -201,20 +196,15 @@ def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
         expected=f"a page again within {interval:g} s (monitor) + the start + {slack:g} s",
         observed=_gap(lab, killed.gap),
         command="kill -KILL $(pidof apache2); crm_mon -1rf",
+        says=lambda: _findings.not_restarted(lab.nodes[0], cib, killed, _gap(lab, killed.gap)),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=(*HEALTHY, "watched"),
-    hint=(
-        "a default is missing, misspelt or too short: `migration-threshold` says after how many "
-        "failures a resource moves, and `failure-timeout` when pacemaker forgets them"
-    ),
-    more=(
-        "`crm configure rsc_defaults migration-threshold=2 failure-timeout=10min`; the resource's "
-        "own value overrides the default: `crm resource meta WebSite show migration-threshold`"
-    ),
+    hint="look at `migration-threshold` and `failure-timeout` in `rsc_defaults`",
+    more="`crm configure rsc_defaults migration-threshold=2 failure-timeout=10min`",
     read="Pacemaker Explained, meta-attributes",
 )
 def test_threshold(lab: Lab, cib: Element) -> None:
@@ -240,6 +230,7 @@ def test_threshold(lab: Lab, cib: Element) -> None:
         expected=describe(want),
         observed=seen,
         command=f"crm_simulate --live-check --simulate --op-inject {failure}",
+        says=lambda: _findings.threshold(lab.nodes[0], cib, *seen.values()),
     )
     value = effective.meta(lab.nodes[0], "WebSite", "failure-timeout")
     forgotten = pacemaker.milliseconds(value) / 1000
@@ -252,19 +243,14 @@ def test_threshold(lab: Lab, cib: Element) -> None:
         ),
         observed=f"{forgotten:g} s" if forgotten else "none",
         command="crm configure show type:rsc_defaults type:op_defaults",
+        says=lambda: _findings.failure_timeout(cib, value, longest),
     )
 
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "token + consensus is too short or too long: `corosync-cmapctl | grep "
-        "runtime.config.totem` shows both, in milliseconds"
-    ),
-    more=(
-        "set `token` on every node, then `corosync-cfgtool -R`; with three nodes the sum is "
-        "2.2 times (token + 650 ms): `token: 1000` gives 3.63 s"
-    ),
+    hint="change `token` in corosync.conf on every node, and reload corosync",
+    more="`corosync-cfgtool -R` reloads the file on all nodes",
     read="corosync.conf(5), token and token_coefficient",
 )
 def test_token(lab: Lab) -> None:
@@ -281,6 +267,7 @@ def test_token(lab: Lab) -> None:
         "",
         expected=f"token + consensus in force between {low:g} and {high:g} s",
         command="corosync-cmapctl | grep runtime.config.totem",
+        says=lambda node, seen: _findings.token(node, seen, low, high),
     )
 
 
@@ -288,8 +275,8 @@ def test_token(lab: Lab) -> None:
     points=2,
     needs=HEALTHY,
     hint=(
-        "the token is too short: the chapter's curve shows that half of token + consensus is "
-        "forgiven"
+        "token + consensus must be at least twice the pause; raise `token` in corosync.conf "
+        "on every node, and reload corosync"
     ),
     more="set a longer token; `corosync-cfgtool -R` puts it in force on all nodes",
     read="corosync.conf(5), token and consensus",
@@ -309,16 +296,14 @@ def test_pause_forgiven(lab: Lab) -> None:
         expected=f"a member that is silent for {pause:g} s stays a member",
         observed="it left the membership and joined again",
         command="grep 'Members left' /var/log/corosync/corosync.log",
+        says=lambda: f"A pause of corosync for {pause:g} s cost {spare.name} its membership.",
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=HEALTHY,
-    hint=(
-        "a gap is token + consensus and the starts, and a busy computer stretches it; if no other "
-        "node ever serves the page, look at the constraints and at failed starts"
-    ),
+    hint="a gap consists of token + consensus, the decision and the starts",
     more=(
         "`crm_simulate --live-check --simulate --node-down NODE` shows what would start where; "
         "`crm configure show type:location`"
@@ -341,6 +326,12 @@ def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
         ),
         observed=f"no page for {median.gap:.1f} s; token + consensus are {median.detection:.1f} s",
         command="halab drill power-cut",
+        says=lambda: _findings.late_page(
+            lab,
+            next(cut for cut in cuts if cut.measured is median),
+            _limit(lab, median),
+            (CEILING - WORK) * slowness,
+        ),
     )
 
 
@@ -348,8 +339,8 @@ def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
     points=2,
     needs=HEALTHY,
     hint=(
-        "two nodes held the address: `observed` says when; only the cluster may add it, and its "
-        "stop must remove it"
+        "only the cluster may add the address; look on these nodes for a script or a service "
+        "that adds it too, and remove that"
     ),
     more=(
         "run `ip -4 addr` on that node after a reboot; look for scripts in /etc/rc.local, in your "
@@ -357,7 +348,7 @@ def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
     ),
     read="RFC 5227",
 )
-def test_one_holder_throughout(cuts: list[Cut], moves: list[Move]) -> None:
+def test_one_holder_throughout(lab: Lab, cuts: list[Cut], moves: list[Move]) -> None:
     """During power cuts and moves, the address is never on two nodes"""
     wrong = set()
     for cut in cuts:
@@ -375,23 +366,21 @@ def test_one_holder_throughout(cuts: list[Cut], moves: list[Move]) -> None:
         expected="one holder at most, at any time",
         observed=sorted(wrong),
         command="halab drill power-cut",
+        says=lambda: _findings.two_holders(lab, cuts, moves),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=HEALTHY,
-    hint=(
-        "this node could not take over: begin with the error under observed; if it names none, "
-        "a constraint keeps the service away, or the computer was too busy"
-    ),
+    hint="move the service to that node yourself, and see what fails",
     more=(
         "`crm resource move WebSite NODE` makes it serve now, and `crm_mon -1rf` says what failed; "
         "`crm resource clear WebSite` afterwards"
     ),
     read="chapter 05",
 )
-def test_survivor_serves(cuts: list[Cut], moves: list[Move]) -> None:
+def test_survivor_serves(lab: Lab, cuts: list[Cut], moves: list[Move]) -> None:
     """Every node serves when its turn comes, and no page comes from an unexpected node"""
     wrong = {}
     for cut in cuts:
@@ -408,23 +397,21 @@ def test_survivor_serves(cuts: list[Cut], moves: list[Move]) -> None:
         expected="the page from each node, before and after its own power cut",
         observed=wrong,
         command="halab drill power-cut",
+        says=lambda: _findings.no_takeover(lab, cuts, moves),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=HEALTHY,
-    hint=(
-        "this node does not return to the cluster by itself after a power cut: what is named under "
-        "observed keeps it away"
-    ),
+    hint="read on that node why corosync or pacemaker did not start at boot",
     more=(
         "`systemctl status corosync pacemaker` on that node after a reboot; `systemctl cat` shows "
         "drop-ins, and /etc/default/pacemaker may say how a node starts"
     ),
     read="systemctl(1)",
 )
-def test_comes_back(cuts: list[Cut]) -> None:
+def test_comes_back(lab: Lab, cuts: list[Cut]) -> None:
     """Every node comes back by itself after a power cut, and can run resources"""
     absent = [f"{cut.measured.victim} {cut.absent}" for cut in cuts if cut.absent]
     require(
@@ -432,6 +419,11 @@ def test_comes_back(cuts: list[Cut]) -> None:
         expected="each node is ready again after its power is back",
         observed="; ".join(absent),
         command="systemctl status corosync pacemaker; crm_mon -1",
+        says=lambda: next(
+            _findings.absent(lab.node(cut.measured.victim), cut.absent)
+            for cut in cuts
+            if cut.absent
+        ),
     )
 
 
@@ -445,7 +437,7 @@ def test_comes_back(cuts: list[Cut]) -> None:
     more="delete the location constraint; `crm configure rsc_defaults resource-stickiness=100`",
     read="Pacemaker Explained, meta-attributes",
 )
-def test_stays(cuts: list[Cut]) -> None:
+def test_stays(lab: Lab, cuts: list[Cut]) -> None:
     """When the node is back, the service stays where it moved"""
 
     def moved_again(cut: Cut) -> bool:
@@ -458,31 +450,35 @@ def test_stays(cuts: list[Cut]) -> None:
         expected="the address stays where it moved when the node is back",
         observed="it moved again, which is a second outage",
         command="halab drill power-cut; crm configure show type:location",
+        says=lambda: _findings.moved_again(lab.nodes[0], next(filter(moved_again, cuts))),
     )
 
 
 @pytest.mark.check(
     points=1,
     needs=HEALTHY,
-    hint="an operation failed during the drill; a power cut alone is no failure of a resource",
+    hint="`journalctl --unit pacemaker` on that node has the agent's error; repair its cause",
     more=(
         "`crm_mon -1rf` after a power cut of your own names the operation; `halab drill power-cut` "
         "cuts the power and restores it; on a slow machine, a monitor needs a longer timeout"
     ),
     read="crm_mon(8)",
 )
-def test_nothing_failed(cuts: list[Cut]) -> None:
+def test_nothing_failed(lab: Lab, cuts: list[Cut]) -> None:
     """No operation fails while the service moves or while the node comes back"""
     failures = sorted({failure for cut in cuts for failure in cut.measured.failures})
-    require(not failures, expected="no failed operation", observed=failures, command="crm_mon -1rf")
+    require(
+        not failures,
+        expected="no failed operation",
+        observed=failures,
+        command="journalctl --unit pacemaker --priority warning",
+        says=lambda: _findings.failed(lab, cuts, failures[0]),
+    )
 
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "the gap is the token and the consensus in force, in seconds and not in milliseconds, plus "
-        "the seconds that pacemaker needs to decide and to start the resources"
-    ),
+    hint="set `expected`, run the prediction's cell, and then run the power cut's cell",
     more=(
         "predict token + consensus + 4, in seconds, with `halab.predict(seconds=expected, "
         "…)`, then run the power cut's cell again"
@@ -497,6 +493,7 @@ def test_expected_gap(lab: Lab) -> None:
         expected="a prediction in seconds, and then a power cut",
         observed="none in this lab",
         command="ledger, in the chapter",
+        says=lambda: "This lab has no prediction of the gap that a power cut has tested.",
     )
     margins = [one.margin or 0 for one in tried]
     require(
@@ -504,6 +501,7 @@ def test_expected_gap(lab: Lab) -> None:
         expected="a prediction above token + consensus, by 5 s at most",
         observed=f"by {margins[-1]:.1f} s",
         command="ledger, in the chapter",
+        says=lambda: _findings.prediction(tried[-1], 5 * _slowness(lab)),
     )
 
 
@@ -526,11 +524,8 @@ def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
 @pytest.mark.check(
     points=1,
     level="warning",
-    hint=(
-        "a drill is missing in your ledger: each drill of the chapter asks you to predict first, "
-        "then to inject"
-    ),
-    more="run the cells of the drills that are listed above",
+    hint="run the cells of each missing drill: first the prediction, then the fault",
+    more="a drill counts when its cell with `ledger.note` has run",
     read="the chapter, Your ledger",
 )
 def test_predicted(lab: Lab) -> None:
@@ -542,4 +537,5 @@ def test_predicted(lab: Lab) -> None:
         expected=f"{len(DRILLS)} drills in your ledger",
         observed=f"not yet: {', '.join(missing)}",
         command="ledger, in the chapter",
+        says=lambda: f"Your ledger has no result yet for these drills: {listed(missing)}.",
     )

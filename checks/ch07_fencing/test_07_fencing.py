@@ -6,7 +6,14 @@ import pytest
 
 from halab.cluster import corosync, effective, fencing, pacemaker, stonith, trial_start
 from halab.core.timeouts import full_waits, seconds
-from halab.grading.expect import describe, hinted, require, require_on_every_node, require_soon
+from halab.grading.expect import (
+    Finding,
+    describe,
+    hinted,
+    require,
+    require_on_every_node,
+    require_soon,
+)
 from halab.lab.fence_daemon import STRANGER
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
@@ -23,7 +30,7 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
-from . import fence_drill
+from . import _findings, fence_drill
 from .fence_drill import Drill
 
 #: Asks for a node's status with a key that nobody else has.
@@ -84,8 +91,8 @@ def drills(lab: Lab) -> tuple[Drill, ...]:
     points=1,
     partial=True,
     hint=(
-        "that node lacks the fence agent; every node needs it, because any node may have to fence "
-        "another"
+        "install its package on every node; the package has another name than the agent, and "
+        "`apt-cache search fence` lists the candidates"
     ),
     more="`apt-get install fence-virt`; then `stonith_admin --list-installed` must name fence_xvm",
     read="fence_xvm(8)",
@@ -98,6 +105,7 @@ def test_agent(lab: Lab) -> None:
         True,
         expected="fence_xvm among the installed agents",
         command="stonith_admin --list-installed",
+        says=lambda node, _: f"On {node.name}, the fence agent `fence_xvm` is not installed.",
     )
 
 
@@ -105,10 +113,7 @@ def test_agent(lab: Lab) -> None:
     points=2,
     partial=True,
     needs=("agent",),
-    hint=(
-        "if the device does not answer, check that it runs, and that it has the same key as "
-        "/etc/cluster/fence_xvm.key on that node; if it lists other machines, look at its `groups`"
-    ),
+    hint="the device must run, and have the same key as every node",
     more=(
         "`sha256sum /etc/cluster/fence_xvm.key` on all nodes, then `FenceDevice(lab).start(key)` "
         "with that same key"
@@ -135,6 +140,7 @@ def test_key(lab: Lab) -> None:
         within="daemon",
         expected=f"the machines {', '.join(want)}",
         command="fence_xvm -o list",
+        says=_findings.no_list,
     )
 
 
@@ -156,20 +162,20 @@ def test_key_is_secret(lab: Lab) -> None:
         True,
         expected="mode 600, owner root",
         command="ls -l /etc/cluster/fence_xvm.key",
+        says=_findings.open_key,
     )
-    advice = (
-        "whoever guesses the key can switch off every node\n"
-        "make a new key from /dev/urandom, copy it to every node, and start the device with it"
+    require_on_every_node(
+        lab,
+        _hard_to_guess,
+        True,
+        within="now",
+        expected=f"a key of {KEY_SIZE} random bytes",
+        command="wc -c /etc/cluster/fence_xvm.key; od /etc/cluster/fence_xvm.key | head",
+        says=lambda node, seen: Finding(
+            f"On {node.name}, the key has only {seen}, but it needs {KEY_SIZE} random bytes.",
+            "make a new key from /dev/urandom, copy it to every node, and start the device with it",
+        ),
     )
-    with hinted(lambda: advice):
-        require_on_every_node(
-            lab,
-            _hard_to_guess,
-            True,
-            within="now",
-            expected=f"a key of {KEY_SIZE} random bytes",
-            command="wc -c /etc/cluster/fence_xvm.key; od /etc/cluster/fence_xvm.key | head",
-        )
 
 
 def _hard_to_guess(node: Node) -> bool | str:
@@ -183,15 +189,8 @@ def _hard_to_guess(node: Node) -> bool | str:
 
 @pytest.mark.check(
     points=3,
-    hint=(
-        "no device can fence the listed nodes: there is none, it is stopped or kept away by a "
-        "constraint, or its pcmk_host_map or pcmk_host_list leaves them out"
-    ),
-    more=(
-        "`crm configure primitive Fencing stonith:fence_xvm params pcmk_host_map=… op monitor "
-        "interval=60s`, or `crm configure edit Fencing` if it exists; then `stonith_admin --list "
-        "NAME` must name it for every node"
-    ),
+    hint="the device must be started, and its `pcmk_host_map` must name every node",
+    more="`stonith_admin --list NAME` must name a device for every node",
     read="pacemaker-fenced(7), pcmk_host_map",
 )
 def test_device(lab: Lab) -> None:
@@ -207,6 +206,7 @@ def test_device(lab: Lab) -> None:
         [],
         expected="a device for each other node; nodes without a device: none",
         command="stonith_admin --list NAME",
+        says=_findings.no_device,
     )
 
 
@@ -214,8 +214,8 @@ def test_device(lab: Lab) -> None:
     points=1,
     needs=("device",),
     hint=(
-        "no monitor asks the device whether it works, so nobody would notice a broken device "
-        "before it is needed"
+        "add a `monitor` operation with an `interval`, so that the cluster notices a broken "
+        "device before it needs it"
     ),
     more="`crm configure edit Fencing`, and add `op monitor interval=60s`",
     read="Pacemaker Explained, fencing",
@@ -223,7 +223,8 @@ def test_device(lab: Lab) -> None:
 def test_watched(lab: Lab) -> None:
     """Every fence device is monitored"""
     unwatched = {}
-    for name, device in stonith.devices(lab.nodes[0]).items():
+    devices = stonith.devices(lab.nodes[0])
+    for name, device in devices.items():
         if not device.watched:
             unwatched[name] = "no monitor"
         elif device.runs("monitor") not in ASKING:
@@ -233,19 +234,23 @@ def test_watched(lab: Lab) -> None:
         expected="a recurring monitor for every device, which asks the device",
         observed=unwatched,
         command="crm configure show type:primitive",
+        says=lambda: _findings.unwatched(devices[next(iter(unwatched))]),
     )
-    advice = (
-        "the device could be broken for that long before anybody notices\n"
-        "`crm configure edit Fencing`, and change the monitor's interval"
+    seldom = _seldom_watched(lab.nodes[0])
+    require(
+        not seldom,
+        expected=f"a monitor every {INTERVAL // 1000} s, or more often",
+        observed=seldom,
+        command="crm configure show type:primitive",
+        says=lambda: next(
+            Finding(
+                f"The monitor of {name} runs only {every}, not every {INTERVAL // 1000} s.",
+                "shorten its `interval`, so that the cluster soon notices a broken device",
+                f"`crm configure set {name}.monitor.interval {INTERVAL // 1000}s`",
+            )
+            for name, every in seldom.items()
+        ),
     )
-    with hinted(lambda: advice):
-        seldom = _seldom_watched(lab.nodes[0])
-        require(
-            not seldom,
-            expected=f"a monitor every {INTERVAL // 1000} s, or more often",
-            observed=seldom,
-            command="crm configure show type:primitive",
-        )
 
 
 def _seldom_watched(node: Node) -> dict[str, str]:
@@ -263,31 +268,28 @@ def _seldom_watched(node: Node) -> dict[str, str]:
 @pytest.mark.check(
     points=2,
     needs=("device", "key"),
-    hint=(
-        "pcmk_host_map or port names a wrong machine: compare its `NODE:MACHINE;NODE:MACHINE` "
-        "with `fence_xvm -o list`"
-    ),
-    more=(
-        "`crm resource param Fencing set pcmk_host_map …`; with a wrong map a healthy node is "
-        "powered off and the sick one counts as dead"
-    ),
-    read="pacemaker-fenced(7), pcmk_host_map",
+    hint="try the agent by hand, and compare what you typed with what the cluster asks for",
+    more="compare the parameters of the device with the output of `fence_xvm -o list`",
+    read="pacemaker-fenced(7)",
 )
 def test_own_machine(lab: Lab) -> None:
     """To fence a node, a device switches off that node's own machine"""
     devices = stonith.devices(lab.nodes[0])
     wrong = {}
+    mistaken: list[tuple[stonith.Device, str]] = []
     for node in lab:
         able = {name for asker in lab for name in stonith.devices_for(asker, node.name)}
         for name in sorted(able & set(devices)):
             machine = devices[name].port(node.name)
             if machine not in (node.name, node.identity.uuid):
                 wrong[f"{name}, for {node.name}"] = machine
+                mistaken.append((devices[name], node.name))
     require(
         not wrong,
         expected="each node's own machine, by its name or UUID",
         observed=wrong,
         command="crm configure show Fencing; fence_xvm -o list",
+        says=lambda: _findings.wrong_machine(lab, *mistaken[0]),
     )
 
 
@@ -296,10 +298,7 @@ def test_own_machine(lab: Lab) -> None:
     partial=True,
     needs=("own_machine",),
     hint="the agent does not reach the device from that node with the parameters of the resource",
-    more=(
-        "`fence_xvm -o status -H NAME` on that node, with its key_file, must say ON; to remove a "
-        "device that only the fencer still has: `stonith_admin --deregister DEVICE` there"
-    ),
+    more="`fence_xvm -o status -H NAME` on that node, with its key_file, must say ON",
     read="fence_xvm(8)",
 )
 def test_status(lab: Lab) -> None:
@@ -327,21 +326,15 @@ def test_status(lab: Lab) -> None:
         within="daemon",
         expected="on, for each other node",
         command="fence_xvm -o status -H NAME",
+        says=_findings.no_status,
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=("device",),
-    hint=(
-        "fencing is off: chapter 03 switched it off, because there was no fence device then; `crm "
-        "configure show type:property` shows the property"
-    ),
-    more=(
-        "`crm configure property stonith-enabled=true`; if two sets of properties disagree, "
-        "`cib-bootstrap-options` wins; from pacemaker 3.0.2 on, `fencing-enabled` overrides this "
-        "name"
-    ),
+    hint="chapter 03 switched fencing off with a cluster property; switch it on again",
+    more="`crm configure property stonith-enabled=true`",
     read="Pacemaker Explained, cluster options",
 )
 def test_enabled(lab: Lab) -> None:
@@ -352,16 +345,14 @@ def test_enabled(lab: Lab) -> None:
         True,
         expected="fenced when it stops answering",
         command="crm_simulate --live-check --run --quorum true --node-fail NAME",
+        says=lambda node, _: _findings.fencing_off(node),
     )
 
 
 @pytest.mark.check(
     points=1,
     needs=("device",),
-    hint=(
-        "dc-deadtime is too short or startup-fencing is off; with fencing, dc-deadtime is also how "
-        "long a node may boot later than the others"
-    ),
+    hint="look at the properties `dc-deadtime` and `startup-fencing`",
     more="`crm configure property dc-deadtime=20s`; `startup-fencing` must be true, or not set",
     read="Pacemaker Explained, cluster options",
 )
@@ -388,6 +379,7 @@ def test_cold_start(lab: Lab) -> None:
             f"dc-deadtime of {GRACE} or more (or wait_for_all), startup-fencing not switched off"
         ),
         command="crm configure show type:property",
+        says=lambda _, seen: _findings.cold_start(seen, GRACE),
     )
 
 
@@ -418,12 +410,10 @@ def stranger(lab: Lab) -> Iterator[str]:
     points=2,
     needs=("key",),
     hint=(
-        "without `groups` in the device's fence_virt.conf its callers may fence any machine; "
-        "`groups` names those that they may fence"
+        "fence_virt.conf needs `groups` with only the nodes' machines as `uuid`; "
+        "`device.stop()` and then `device.start()` restore the chapter's configuration"
     ),
-    more=(
-        "`device.config` is the right one; `device.stop()`, then `device.start()` writes it again"
-    ),
+    more="`print(device.config)` shows the right configuration",
     read="fence_virt.conf(5), GROUPS",
 )
 def test_no_other_machine(lab: Lab, stranger: str) -> None:
@@ -449,6 +439,7 @@ def test_no_other_machine(lab: Lab, stranger: str) -> None:
         within="daemon",
         expected=f"{node.name} may ask for its own status",
         command=f"fence_xvm -o status -H {node.name}",
+        says=lambda _: _findings.refused(node.name),
     )
     found = allowed()
     state = lab.hypervisor.state(stranger)
@@ -457,6 +448,7 @@ def test_no_other_machine(lab: Lab, stranger: str) -> None:
         expected="each refused: status, off, on, reboot, list",
         observed=f"allowed: {describe(found)}; the machine is {state}",
         command="fence_xvm -o off -H NAME",
+        says=lambda: f"The device gives {node.name} access to `{stranger}`, which is not a node.",
     )
 
 
@@ -501,17 +493,15 @@ def test_no_other_caller(lab: Lab) -> None:
         within="daemon",
         expected=describe(want),
         command="fence_xvm -o status -H NAME -k KEY",
+        says=lambda seen: _findings.callers(node.name, seen),
     )
 
 
 @pytest.mark.check(
     points=1,
     needs=("key",),
-    hint=(
-        "the daemon runs as root or may do too much: a daemon that takes orders from the network "
-        "should have few privileges"
-    ),
-    more="`device.stop()`, then `device.start()` replaces a daemon that was started by hand",
+    hint="`device.stop()` and then `device.start()` run the daemon with the right privileges",
+    more="do not start `fence_virtd` by hand: it must reach libvirt through halab's proxy",
     read="halab.host.power_proxy; setpriv(1)",
 )
 def test_power_only(lab: Lab, stranger: str) -> None:
@@ -529,6 +519,7 @@ def test_power_only(lab: Lab, stranger: str) -> None:
         expected=describe(want),
         observed=powers,
         command="ps -o user,args -C fence_virtd; virsh -c URI …, as that user",
+        says=lambda: _findings.daemon(powers),
     )
 
 
@@ -538,18 +529,14 @@ def test_power_only(lab: Lab, stranger: str) -> None:
 @pytest.mark.check(
     points=3,
     needs=READY,
-    hint=(
-        "the fencer's words in brackets name the cause. `returned 0` although the machine ran on: "
-        "the agent does nothing. `Timed out`: stonith-timeout. `Delaying`: pcmk_delay_base. "
-        "`Couldn't find anyone`: the topology names a device that nobody can use"
-    ),
+    hint="read on the other nodes what the fencer tried: `journalctl -t pacemaker-fenced`",
     more=(
         "`crm configure show` has the device, its parameters and the topology; `stonith_admin "
         "--reboot NAME` tries again, and `virsh list` shows whether the machine restarts"
     ),
     read="Pacemaker Explained, fencing",
 )
-def test_fences(drills: tuple[Drill, ...]) -> None:
+def test_fences(lab: Lab, drills: tuple[Drill, ...]) -> None:
     """Each node that hung was fenced: the history reports it, and its machine really restarted"""
     unfenced = {drill.victim: drill.unfenced for drill in drills if drill.unfenced}
     require(
@@ -557,6 +544,7 @@ def test_fences(drills: tuple[Drill, ...]) -> None:
         expected="each node that hung is fenced, in the history and as seen from outside",
         observed=unfenced,
         command="stonith_admin --history '*' --verbose; virsh list --all",
+        says=lambda: _findings.unfenced(lab.nodes[0], next(one for one in drills if one.unfenced)),
     )
 
 
@@ -573,7 +561,7 @@ def test_fences(drills: tuple[Drill, ...]) -> None:
     ),
     read="Pacemaker Explained, fencing",
 )
-def test_fenced_first(drills: tuple[Drill, ...]) -> None:
+def test_fenced_first(lab: Lab, drills: tuple[Drill, ...]) -> None:
     """A fenced machine was off before another node held its address"""
     wrong = {}
     for drill in drills:
@@ -588,6 +576,9 @@ def test_fenced_first(drills: tuple[Drill, ...]) -> None:
         expected="off first, then held elsewhere",
         observed=wrong,
         command="stonith_admin --history '*' --verbose; crm_mon -1",
+        says=lambda: _findings.moved_early(
+            lab.nodes[0], next(one for one in drills if one.victim in wrong)
+        ),
     )
 
 
@@ -595,13 +586,13 @@ def test_fenced_first(drills: tuple[Drill, ...]) -> None:
     points=3,
     needs=READY,
     hint=(
-        "the address was started while its old holder still ran: the fence agent reports success "
-        "although the machine runs on"
+        "only the cluster may add the address, and only after its old holder is off; test the "
+        "device, and look for a script that adds the address"
     ),
     more="`crm configure show type:primitive` names the agent; `stonith_admin --reboot` tries it",
     read="Pacemaker Explained, fencing",
 )
-def test_never_two(drills: tuple[Drill, ...]) -> None:
+def test_never_two(lab: Lab, drills: tuple[Drill, ...]) -> None:
     """At no moment of the drills did two nodes hold the address"""
     names = {name for drill in drills for double in drill.doubles for name in double.nodes}
     require(
@@ -609,23 +600,20 @@ def test_never_two(drills: tuple[Drill, ...]) -> None:
         expected="one holder or none at any time",
         observed=f"held at the same time by {describe(sorted(names))}",
         command="ip -4 addr, on every node",
+        says=lambda: _findings.two_holders(
+            lab.nodes[0], next(one for one in drills if one.doubles)
+        ),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=READY,
-    hint=(
-        "a second node was fenced: without quorum a partition fences no node outside, unless "
-        "`no-quorum-policy` allows it"
-    ),
-    more=(
-        "`crm configure property no-quorum-policy=stop`; a second node that restarted was fenced "
-        "by the node that was cut off"
-    ),
+    hint="a node that is cut off must lose quorum; check the votes with `corosync-quorumtool`",
+    more="the fencing history names the node that asked for each fencing",
     read="Pacemaker Explained, no-quorum-policy",
 )
-def test_minority_fences_nobody(drills: tuple[Drill, ...]) -> None:
+def test_minority_fences_nobody(lab: Lab, drills: tuple[Drill, ...]) -> None:
     """The partition without quorum fenced no node"""
     wrong = {}
     for drill in drills:
@@ -640,17 +628,14 @@ def test_minority_fences_nobody(drills: tuple[Drill, ...]) -> None:
         expected="only the node that was cut off is fenced, and not by itself",
         observed=wrong,
         command="stonith_admin --history '*' --verbose",
+        says=lambda: _findings.minority(lab.nodes[0], wrong),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=("fences",),
-    hint=(
-        "back too early: corosync must start at boot only after token + consensus and some more "
-        "seconds. Not back: `observed` names the missing step, and `journalctl -t "
-        "pacemaker-fenced` on the other nodes shows what the device did"
-    ),
+    hint="read on that node why corosync or pacemaker did not start at boot",
     more=(
         "a unit with `Before=corosync.service` that sleeps, enabled on every node; corosync and "
         "pacemaker enabled too"
@@ -677,17 +662,18 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
             ),
             observed=wrong,
             command="systemctl is-enabled corosync pacemaker corosync-delay",
+            says=lambda: _findings.no_return(
+                lab, next(one for one in drills if one.victim in wrong), (token + consensus) / 1000
+            ),
         )
     slow = [drill.victim for drill in drills if _waits_too_long(lab.node(drill.victim), drill.late)]
-    with hinted(
-        lambda: "`systemd-analyze critical-chain corosync.service` shows what it waits for"
-    ):
-        require(
-            not slow,
-            expected="a delay at boot of less than a minute",
-            observed=f"corosync started more than a minute after the machine: {describe(slow)}",
-            command="systemd-analyze blame",
-        )
+    require(
+        not slow,
+        expected="a delay at boot of less than a minute",
+        observed=f"corosync started more than a minute after the machine: {describe(slow)}",
+        command="systemd-analyze blame",
+        says=lambda: _findings.slow_return(lab.node(slow[0])),
+    )
 
 
 def _waits_too_long(node: Node, late: float | None) -> bool:
@@ -713,4 +699,5 @@ def _kept_off(lab: Lab) -> str:
             found[f"`pcmk_reboot_action=off` of {name}"] = remedy
     if not found:
         return ""
-    return f"a fenced machine stays off with {' and '.join(found)}\n{' and '.join(found.values())}"
+    hint = f"a fenced machine stays off with {' and '.join(found)}; let the cluster reboot it"
+    return f"{hint}\n{' and '.join(found.values())}"

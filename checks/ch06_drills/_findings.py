@@ -1,0 +1,352 @@
+"""What the checks of chapter 06 say after a failure. All questions to a node only read."""
+
+import re
+
+from halab.cluster import corosync, effective, pacemaker
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import Finding, listed
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from halab.lab.predictions import Registered
+
+from .injected import Cut, Injected, Move
+
+LOCATIONS = "crm configure show type:location"
+DEFAULTS = "crm configure show WebSite type:rsc_defaults type:property"
+TIMEOUTS = "corosync-cmapctl -g runtime.config.totem.token runtime.config.totem.consensus"
+RELOAD = "`token` in corosync.conf on every node, and reload corosync"
+BUSY = "a busy computer makes every gap longer, so close other programs and check again"
+
+
+# -- the configuration -----------------------------------------------------------------------------
+
+
+def monitor(wrong: dict[str, object], interval: int, timeout: int) -> Finding:
+    """Explain the answers of `facts.watched`, by resource. The limits are in ms."""
+    name, seen = next((name, str(seen)) for name, seen in wrong.items())
+    names = [one for one in wrong if wrong[one] == seen]
+    has = f"{listed(names)} {'have' if names[1:] else 'has'} {seen}"
+    if seen == "no such resource":
+        return Finding(
+            f"The cluster has no resource called {name}.",
+            "define it again, as in chapters 04 and 05",
+            command="crm configure show type:primitive",
+        )
+    if "may take" in seen:
+        return Finding(
+            f"{has}, but the timeout must be {timeout / 1000:g} s at most.",
+            "give the monitor a shorter `timeout`; without its own, it uses that of `op_defaults`",
+            f"`crm configure set {name}.monitor.timeout 20s`, or longer on a slow machine",
+            f"crm configure show {' '.join(names)} type:op_defaults",
+        )
+    if "delay" in seen:
+        return Finding(f"{has}.", "remove `start-delay` from the monitor")
+    if "only every" in seen:
+        return Finding(
+            f"{has}, but it must run at least every {interval / 1000:g} s.",
+            "shorten the monitor's `interval`; a number without a unit means seconds",
+            f"`crm configure set {name}.monitor.interval 5s`",
+        )
+    return Finding(
+        f"{has}.",
+        "add an enabled `monitor` operation with an `interval` and a `timeout`",
+        f"`crm configure monitor {name} 5s:20s`",
+    )
+
+
+def on_fail(cib: Element, resource: str, operation: str) -> str:
+    """A hint for an operation with an `on-fail` other than `restart`; empty without one."""
+    path = f".//primitive[@id='{resource}']/operations/op[@name='{operation}']"
+    own = [op.get("on-fail") for op in cib.iterfind(f"{path}[@on-fail]")]
+    own += [pair.get("value") for pair in cib.iterfind(f"{path}//nvpair[@name='on-fail']")]
+    default = [pair.get("value") for pair in cib.iterfind(".//op_defaults//*[@name='on-fail']")]
+    place = f"the {operation} of {resource}" if own else "`op_defaults`"
+    for value in own or default:
+        if value != "restart":
+            return f"{place} has `on-fail={value}`, which replaces the usual recovery; remove it"
+    return ""
+
+
+def _no_recovery(node: Node, cib: Element, sentence: str) -> Finding | None:
+    """The setting that keeps the cluster from restarting Apache, if there is one."""
+    if hint := on_fail(cib, "WebSite", "monitor"):
+        return Finding(sentence, hint, command="crm configure show WebSite type:op_defaults")
+    for name, usual in (("is-managed", True), ("maintenance", False)):
+        value = effective.meta(node, "WebSite", name)
+        if value and pacemaker.truth(value) != usual:
+            hint = f"the cluster leaves WebSite alone because of `{name}={value}`; remove that"
+            return Finding(sentence, hint, command=DEFAULTS)
+    return None
+
+
+def _constrained(node: Node, sentence: str) -> Finding | None:
+    """Quote the location constraints of the service, if it has any."""
+    lines = re.sub(r" \\\n\s*", " ", node.run(LOCATIONS).stdout).splitlines()
+    cib = pacemaker.cib(node)
+    ids = {one for name in ("WebSite", "ClusterIP") for one in effective.locations(node, cib, name)}
+    quoted = [f"`{line}`" for line in lines if ids.intersection(line.split()[1:2])]
+    if not quoted:
+        return None
+    return Finding(
+        sentence,
+        f"delete the constraints that prefer or ban a node; the service has {listed(quoted)}",
+        "`crm configure delete ID` deletes a constraint; its id follows the word `location`",
+        LOCATIONS,
+    )
+
+
+def where_to_set(cib: Element, name: str, value: str) -> str:
+    """A hint for a meta attribute of WebSite whose effective value is wrong, or empty."""
+    pair = f"nvpair[@name='{name}']"
+    if cib.find(f".//primitive[@id='WebSite']/meta_attributes/{pair}") is not None:
+        return (
+            f"the resource's own `{name}={value}` overrides any default; delete it from WebSite, "
+            "and set the task's value in `rsc_defaults`"
+        )
+    if value:
+        return f"the effective value is `{name}={value}`; set the task's value in `rsc_defaults`"
+    for path, place in (
+        ("crm_config", "as a cluster property"),
+        ("op_defaults", "in `op_defaults`"),
+        ("instance_attributes", "as a parameter"),
+    ):
+        if cib.find(f".//{path}//{pair}") is not None:
+            return f"`{name}` has no effect {place}; delete it there, and set it in `rsc_defaults`"
+    names = [f"`{one.get('name')}`" for one in cib.iterfind(".//rsc_defaults//nvpair")]
+    has = f"has only {listed(names)}" if names else "is empty"
+    return f"set `{name}` in `rsc_defaults`, which {has}"
+
+
+def threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
+    """Explain what the scheduler would do with Apache after its first and its second failure."""
+    if first != "restarted in place":
+        sentence = f"After one failure, Apache would be {first}, but it must restart in place."
+    else:
+        sentence = f"After two failures, Apache would be {second}, but it must move."
+    if found := _no_recovery(node, cib, sentence):
+        return found
+    value = effective.meta(node, "WebSite", "migration-threshold")
+    if value != "2":
+        return Finding(
+            sentence,
+            where_to_set(cib, "migration-threshold", value),
+            "`crm configure rsc_defaults migration-threshold=2`",
+            DEFAULTS,
+        )
+    hint = "`migration-threshold` is right, so read the constraints and the other options"
+    return _constrained(node, sentence) or Finding(sentence, hint, command="crm configure show")
+
+
+def failure_timeout(cib: Element, value: str, longest: float) -> Finding:
+    """Explain a wrong `failure-timeout`; `longest` is the longest timeout of an operation, in s."""
+    seconds = pacemaker.milliseconds(value) / 1000
+    forgets = f"The cluster forgets a failure of WebSite after {seconds:g} s"
+    if not seconds:
+        sentence = "WebSite has no effective `failure-timeout`, so its failures count for ever."
+    elif seconds <= longest:
+        sentence = f"{forgets}, which is too soon: a single operation may take {longest:g} s."
+    else:
+        sentence = f"{forgets}, which is more than a day."
+    return Finding(
+        sentence,
+        where_to_set(cib, "failure-timeout", value),
+        "`crm configure rsc_defaults failure-timeout=10min`; a number without a unit means seconds",
+        f"{DEFAULTS} type:op_defaults",
+    )
+
+
+def _token_in_file(node: Node) -> str:
+    text = node.run("cat %s", corosync.file_read(node)).stdout
+    return "".join(re.findall(r"(?m)^\s*token\s*:\s*(\S+)", text)[-1:])
+
+
+def token(node: Node, seen: str, low: float, high: float) -> Finding:
+    """Explain why token + consensus, which is `seen`, lies outside these limits (s)."""
+    cmap = corosync.cmap(node)
+    short = sum(corosync.timeouts(cmap)) / 1000 < low
+    limit = f"below the minimum of {low:g} s" if short else f"above the limit of {high:g} s"
+    sentence = f"On {node.name}, token + consensus is {seen}, which is {limit}."
+    files = {one.name: _token_in_file(one) for one in node.lab}
+    own = files[node.name]
+    command = f"grep -E 'token|consensus' {corosync.file_read(node)}; {TIMEOUTS}"
+    if len(set(files.values())) > 1:
+        values = listed(f"{value or 'missing'} on {name}" for name, value in files.items())
+        hint = f"`token` in corosync.conf is {values}; copy the right file to all, and reload"
+        return Finding(sentence, hint, "`scp` the file, then `corosync-cfgtool -R`", command)
+    if own and own != cmap.get("totem.token"):
+        hint = f"the file says `token: {own}`, but corosync has not loaded that; reload corosync"
+        return Finding(sentence, hint, "`corosync-cfgtool -R`; read its errors", command)
+    effective_token, consensus = corosync.timeouts(cmap)
+    says = f"`token: {own}`" if own else "the default"
+    hint = (
+        f"with {says}, the effective token is {effective_token} ms, and consensus adds "
+        f"{consensus} ms; {'raise' if short else 'lower'} {RELOAD}"
+    )
+    more = (
+        "by default, the sum for three nodes is 2.2 times (token + 650 ms), so `token: 1000` "
+        "gives 3.63 s; `corosync-cfgtool -R` reloads"
+    )
+    return Finding(sentence, hint, more, command)
+
+
+# -- the drills ------------------------------------------------------------------------------------
+
+
+def not_restarted(node: Node, cib: Element, killed: Injected, gap: str) -> Finding | str:
+    """Explain a late page after Apache was killed; `gap` says how late."""
+    sentence = f"After the check killed Apache on {killed.victim}, clients got {gap}."
+    if found := _no_recovery(node, cib, sentence):
+        return found
+    if failed := [f"`{one}`" for one in killed.failures if "_monitor_" not in one]:
+        hint = f"the recovery failed with {listed(failed)}; read the agent's error on that node"
+        return Finding(sentence, hint, command="journalctl --unit pacemaker --priority err")
+    return sentence
+
+
+def late_page(lab: Lab, cut: Cut, limit: float, longest_detection: float) -> Finding:
+    """Explain a gap above `limit` after a power cut. Times are in seconds."""
+    one = cut.measured
+    if cut.unserved:
+        sentence = f"After {one.victim} lost its power, {cut.successor} did not serve the page."
+        return unserved(lab, sentence, cut.unserved)
+    sentence = (
+        f"After {one.victim} lost its power, the page was gone for {one.gap:.1f} s, "
+        f"but the limit is {limit:.1f} s."
+    )
+    if one.detection > longest_detection:
+        hint = f"token + consensus alone take {one.detection:.1f} s; lower {RELOAD}"
+        return Finding(sentence, hint, command=TIMEOUTS)
+    parts = f"token + consensus took {one.detection:.1f} s, and the starts {one.start:.1f} s"
+    return Finding(sentence, f"{parts}; {BUSY}")
+
+
+def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
+    """The next step for a reason that `spares.why_unserved` gave."""
+    if reason.startswith("the cluster did not start"):
+        return _constrained(lab.nodes[0], sentence) or Finding(
+            sentence,
+            f"{reason}, although nothing failed there; read that node's scores",
+            command="crm_simulate --live-check --show-scores",
+        )
+    if reason.startswith("it holds the address"):
+        return Finding(
+            sentence,
+            "it had the address and ran Apache, but clients got no page with its name; check "
+            "its index.html, and the firewall and routing rules on that node",
+            "`crm resource move WebSite NODE` lets you try it; then `crm resource clear WebSite`",
+            "head /var/www/html/index.html; ip rule",
+        )
+    if "Address already in use" in reason:
+        hint = "another program had Apache's port on that node; stop that program, and disable it"
+        return Finding(sentence, hint, command="ss -ltnp")
+    step = "raise that operation's `timeout`" if "did not complete" in reason else "repair that"
+    hint = f"that node reported `{reason}`; {step}, and check again"
+    return Finding(sentence, hint, command="journalctl --unit pacemaker --priority warning")
+
+
+def no_takeover(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
+    """Explain the first node that did not serve in its turn."""
+    for cut in cuts:
+        when = f"While {cut.measured.victim} had no power"
+        if cut.unserved:
+            return unserved(lab, f"{when}, {cut.successor} did not serve the page.", cut.unserved)
+        if strangers := sorted(cut.servers - {cut.measured.victim, cut.successor}):
+            return Finding(
+                f"{when}, pages came from {listed(strangers)}, but {cut.successor} had to serve.",
+                "only the cluster may start Apache and add the address; find what else does there",
+                command="pgrep -a apache2; ip -4 addr",
+            )
+    move = next(move for move in moves if move.unserved)
+    sentence = f"After a reboot, {move.node} did not serve the page when its turn came."
+    return unserved(lab, sentence, move.unserved)
+
+
+def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
+    """Explain the first time at which several nodes held the address."""
+    times = []
+    for cut in cuts:
+        victim = cut.measured.victim
+        for double in cut.measured.doubles:
+            if victim in double.nodes and double.start >= cut.powered_on:
+                return _added_at_boot(lab.node(victim))
+            times.append((f"After {victim} lost its power", double.nodes))
+    for move in moves:
+        times += [(f"When the service moved to {move.node}", one.nodes) for one in move.doubles]
+    when, nodes = times[0]
+    sentence = f"{when}, {listed(nodes)} held the virtual IP at the same time."
+    if hint := on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop"):
+        hint += ", and give the stop a `timeout` in which it can remove the address"
+        return Finding(sentence, hint, command="crm configure show ClusterIP type:op_defaults")
+    return Finding(sentence)
+
+
+def _added_at_boot(node: Node) -> Finding:
+    pattern = f"{node.lab.virtual_ip}|ip (-4 )?a(ddr|ddress)? add"
+    places = "/etc/rc.local /etc/network /etc/systemd /etc/cron* /var/spool/cron /usr/local/*bin"
+    files = sorted(node.run(f"grep -rlIE %s {places}", pattern).stdout.splitlines())
+    where = listed(files) if files else "its own units, /etc/rc.local and /etc/network"
+    return Finding(
+        f"When {node.name} booted, it added the virtual IP, although another node held it.",
+        f"only the cluster may add the address; remove what adds it at boot, and look in {where}",
+        command=f"cat {' '.join(files)}" if files else "systemctl list-unit-files --state=enabled",
+    )
+
+
+def absent(node: Node, reason: str) -> Finding:
+    """The next step for a reason that `spares.why_absent` gave."""
+    sentence = f"After a power cut, {node.name} {reason.rstrip('.')}."
+    if reason.startswith("came back"):
+        command = "grep -rH '^[^#]*PCMK_node_start_state' /etc/default /etc/systemd/system"
+        if lines := node.run(command).stdout.splitlines():
+            return Finding(sentence, f"remove this line on that node: `{lines[0]}`", "", command)
+        return Finding(sentence, "find what sets this state at boot on that node, and remove it")
+    if state := re.search(r"(\w+)\.service is (masked|disabled)", reason):
+        verb = "unmask" if state[2] == "masked" else "enable"
+        hint = f"run `systemctl {verb} {state[1]}` on that node, so that it can start at boot"
+        return Finding(sentence, hint, command=f"systemctl is-enabled {state[1]}")
+    if waits := re.search(r"(\w+)\.service waits", reason):
+        hint = "remove that wait from the unit or its drop-in on that node"
+        return Finding(sentence, hint, command=f"systemctl cat {waits[1]}")
+    return Finding(sentence)
+
+
+def moved_again(node: Node, cut: Cut) -> Finding:
+    """Explain why the service did not stay on the successor."""
+    sentence = (
+        f"When {cut.measured.victim} was back, the service did not stay on {cut.successor}, "
+        "so clients had a second outage."
+    )
+    value = effective.meta(node, "ClusterIP", "resource-stickiness")
+    return _constrained(node, sentence) or Finding(
+        sentence,
+        f"`resource-stickiness` is {value or 'not set'} for ClusterIP; a higher one keeps it there",
+        "`crm configure rsc_defaults resource-stickiness=100`",
+        "crm configure show ClusterIP WebSite type:rsc_defaults",
+    )
+
+
+def failed(lab: Lab, cuts: list[Cut], failure: str) -> Finding | str:
+    """Explain an operation that failed during the power cuts."""
+    sentence = f"During the power cuts, an operation failed: `{failure}`."
+    for cut in cuts:
+        if cut.unserved and cut.successor in failure:
+            return unserved(lab, sentence, cut.unserved)
+    return sentence
+
+
+def prediction(one: Registered, most: float) -> Finding:
+    """Explain a predicted gap that is not above token + consensus by at most `most` seconds."""
+    seconds, detection = one.seconds or 0, one.detection or 0
+    hint = "add token, consensus, and the task's time for the decision and the starts"
+    if seconds <= detection:
+        difference = f"but token + consensus alone take {detection:.1f} s"
+    else:
+        difference = f"which exceeds token + consensus ({detection:.1f} s) by more than {most:g} s"
+    if seconds > 100 * detection:
+        hint = "corosync prints milliseconds, so convert its values to seconds"
+    return Finding(
+        f"You predicted a gap of {seconds:.1f} s, {difference}.",
+        f"{hint}; then run the cells of the prediction and of the power cut again",
+        "`expected` is (token + consensus) / 1000 + 4",
+        TIMEOUTS,
+    )

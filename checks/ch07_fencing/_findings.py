@@ -1,0 +1,459 @@
+"""What the checks of chapter 07 say after a failure. All questions to a node only read."""
+
+import re
+from pathlib import PurePosixPath
+
+from halab.cluster import effective, pacemaker, stonith
+from halab.grading.expect import Finding, listed
+from halab.lab.fence_device import FenceDevice
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from .chapter_07 import trouble
+from .fence_drill import Drill
+
+PROPERTIES = "crm configure show type:property"
+PRIMITIVES = "crm configure show type:primitive"
+RESTART = "`device.stop()` and then `device.start()` restore the chapter's configuration"
+SLEEPERS = "grep -rl '^[^#]*sleep' /etc/systemd/system /usr/lib/systemd/system/corosync.service"
+UNIT = (
+    "systemctl show "
+    "--property=LoadState,Type,Before,WantedBy,RequiredBy,ExecStartPre,ExecStart,ExecStartPost %s"
+)
+
+
+def _options(node: Node) -> dict[str, str]:
+    return effective.options(node, pacemaker.cib(node))
+
+
+def _quoted(values: dict[str, str], pattern: str) -> list[str]:
+    """The settings whose names match, as code."""
+    return [f"`{key}={values[key]}`" for key in sorted(values) if re.fullmatch(pattern, key)]
+
+
+# -- the key ---------------------------------------------------------------------------------------
+
+
+def _no_key(node: Node, key: str) -> Finding:
+    return Finding(
+        f"On {node.name}, the key {key} is missing.",
+        "every node needs the same key under this name; create the folder, and copy the key there",
+        command=f"ls -l {key}",
+    )
+
+
+def no_list(node: Node, seen: list[str]) -> Finding:
+    """Explain what `fence_xvm -o list` gave in place of the lab's machines."""
+    key, first = stonith.key_file(node), node.lab.nodes[0]
+    own, firsts = (one.run("sha256sum %s", key).stdout for one in (node, first))
+    start = f'`device.start(first.get("{key}"))`'
+    if not own:
+        return _no_key(node, key)
+    if not FenceDevice(node.lab).running:
+        return Finding("The fence device does not run on the host.", f"start it with {start}")
+    if not any(" " in line for line in seen):
+        return Finding(
+            f"The device must list exactly the lab's nodes, but {node.name} gets {listed(seen)}.",
+            f"`groups` in fence_virt.conf says which machines a caller sees; {RESTART}",
+        )
+    if firsts and own != firsts:
+        return Finding(
+            f"The device does not answer {node.name}, whose key differs from that of {first.name}.",
+            f"all nodes and the device need the same key; copy {key} from {first.name} to the rest",
+            f"copy it with `scp -p`, then run {start}",
+            f"sha256sum {key}",
+        )
+    return Finding(
+        f"The device runs, but on {node.name}, `fence_xvm -o list` fails with `{seen[0]}`.",
+        f"the device answers only the key with which it started; give it this one with {start}",
+        "if that does not help, look for a firewall rule that drops the traffic to port 1229",
+    )
+
+
+def open_key(node: Node, seen: bool | str) -> Finding:
+    """Explain the answer of `facts.only_root_reads`."""
+    key = stonith.key_file(node)
+    if seen == "no such file":
+        return _no_key(node, key)
+    mode, _, owner = str(seen).partition(" ")
+    what, has, needs, tool = ("mode", mode, "600", "chmod")
+    if owner != "root":
+        what, has, needs, tool = ("owner", owner, "root", "chown")
+    return Finding(
+        f"On {node.name}, {key} has the {what} {has}, but only root may read it.",
+        f"anyone who has the key can switch off every node, so change its {what} to {needs}",
+        f"`{tool} {needs} {key}` on every node",
+        f"ls -lL {key}",
+    )
+
+
+# -- the resource ----------------------------------------------------------------------------------
+
+
+def no_device(node: Node, targets: list[str]) -> Finding:
+    """Explain why this node's fencer has no device for the targets."""
+    devices = stonith.devices(node)
+    if not devices:
+        return Finding(
+            "The cluster's configuration has no fence device.",
+            "define a primitive with the agent `stonith:fence_xvm`, a host map and a monitor",
+            '`crm configure primitive Fencing stonith:fence_xvm params pcmk_host_map="…" '
+            "op monitor interval=60s`",
+            PRIMITIVES,
+        )
+    sentence = f"On {node.name}, the fencer has no device that can fence {listed(targets)}."
+    cib = pacemaker.cib(node)
+    able = [one for one in devices.values() if any(covers(one, name) for name in targets)]
+    for device in able:
+        name, show = device.name, f"crm configure show {device.name}"
+        if effective.meta(node, name, "target-role").lower() == "stopped":
+            hint = f"no node can use {name} while it has `target-role=Stopped`; start it"
+            return Finding(sentence, hint, f"`crm resource start {name}`", show)
+        if device.agent not in stonith.agents(node):
+            hint = f"the agent `{device.agent}` of {name} is not installed there; use `fence_xvm`"
+            return Finding(sentence, hint, command=f"{show}; stonith_admin --list-installed")
+        if ids := [f"`{one}`" for one in effective.locations(node, cib, name)]:
+            hint = (
+                "a node cannot use a device that is banned from it; "
+                f"delete the bans among the location constraints of {name}: {listed(ids)}"
+            )
+            return Finding(sentence, hint, command="crm configure show type:location")
+    has = "; ".join(
+        f"{name} has {listed(_quoted(one.params, 'pcmk_host.*') or ['no `pcmk_host_map`'])}"
+        for name, one in devices.items()
+    )
+    return Finding(
+        sentence,
+        f"the host map or list must name every node, and {has}",
+        "the map is `NODE:MACHINE;NODE:MACHINE`, in quotes, because `;` ends a shell command",
+        f"crm configure show {' '.join(devices)}; stonith_admin --list {targets[0]}",
+    )
+
+
+def covers(device: stonith.Device, node: str) -> bool:
+    """Whether the device's map or list names this node, or the device has neither."""
+    text = " ".join(device.params.get(key, "") for key in ("pcmk_host_map", "pcmk_host_list"))
+    names = re.findall(r"[^\s,;]+", re.sub(r"[:=][^\s;]*", "", text.lower()))
+    return not names or node.lower() in names
+
+
+def unwatched(device: stonith.Device) -> Finding | str:
+    """Explain a device that no monitor asks."""
+    if not device.watched:
+        return f"The fence device {device.name} has no recurring monitor."
+    return Finding(
+        f"The monitor of {device.name} never asks the device, because of "
+        f"`pcmk_monitor_action={device.runs('monitor')}`.",
+        "delete that parameter, so that the monitor notices a broken device",
+        f"`crm resource param {device.name} delete pcmk_monitor_action`",
+    )
+
+
+def wrong_machine(lab: Lab, device: stonith.Device, node: str) -> Finding:
+    """Explain a wrong machine. During the chapter's diagnosis, name only the symptom."""
+    if lab.nodes[0].run("test -e %s", trouble._mark).ok:
+        return Finding(
+            f"If the cluster fenced {node} now, its machine would still keep running.",
+            "try the agent by hand, and compare what you typed with what the cluster asks for",
+            "compare the parameters of the device with the output of `fence_xvm -o list`",
+            f"fence_xvm -o status -H {node}; crm configure show {device.name}",
+        )
+    machine = device.port(node)
+    hint = "correct `pcmk_host_map`: each `NODE:MACHINE` pairs a node with its own machine"
+    more = f"`crm resource param {device.name} set pcmk_host_map …`, with `{node}:{node}` in it"
+    if device.argument in device.params:
+        hint = (
+            f"`{device.argument}={machine}` names one machine for all targets; "
+            "delete it, and name each node's machine in `pcmk_host_map`"
+        )
+        more = f"`crm resource param {device.name} delete {device.argument}`"
+    elif ":" in machine:
+        hint = "separate the pairs of `pcmk_host_map` with `;`, and put the map in quotes"
+    return Finding(
+        f"To fence {node}, the device {device.name} would switch off `{machine}`, "
+        f"but that node's machine is `{node}`.",
+        hint,
+        more,
+        f"crm configure show {device.name}; fence_xvm -o list",
+    )
+
+
+def no_status(node: Node, wrong: dict[str, str]) -> Finding:
+    """Explain the first wrong answer; the keys are `DEVICE for NODE`."""
+    asked, answer = next(iter(wrong.items()))
+    name, _, target = asked.partition(" for ")
+    device = stonith.devices(node).get(name)
+    if device is None:
+        return Finding(
+            f"On {node.name}, the fencer would use the device {name}, which is not configured.",
+            f"remove it on that node with `stonith_admin --deregister {name}`",
+            command="stonith_admin --list-registered",
+        )
+    key = device.params.get("key_file")
+    if key and not node.run("test -e %s", key).ok:
+        return Finding(
+            f"The device {name} has `key_file={key}`, but {node.name} lacks that file.",
+            "copy the key to every node under this name, or correct `key_file`",
+            command=f"ls -l {key}",
+        )
+    sentence = f"On {node.name}, the device {name} reports `{answer}` for {target}, not `on`."
+    params = _quoted(device.params, "(?!pcmk_|.*passw).*") or ["no parameters"]
+    hint = (
+        f"`fence_xvm -o list` works by hand, but the resource runs `{device.agent}` with "
+        f"{listed(params)}; remove or correct what differs"
+    )
+    return Finding(sentence, hint, command=f"crm configure show {name}")
+
+
+def fencing_off(node: Node) -> Finding:
+    """Explain why the scheduler would not fence this node."""
+    options = _options(node)
+    sentence = f"The cluster would not fence {node.name} if it stopped answering"
+    name = "fencing-enabled" if "fencing-enabled" in options else "stonith-enabled"
+    if pacemaker.truth(options.get(name, "true")):
+        has = listed(_quoted(options, "(stonith|fencing|maintenance|no-quorum)-.*"))
+        hint = f"look at the properties that bear on fencing: {has}"
+        return Finding(f"{sentence}.", hint, command=PROPERTIES)
+    sentence += f", because `{name}` is `{options[name]}`."
+    sets = pacemaker.cib(node).findall(f".//crm_config/*/nvpair[@name='{name}']/..")
+    hint = "you have a fence device now, so switch this cluster property on"
+    if sets[1:]:
+        ids = listed(f"`{one.get('id')}`" for one in sets)
+        hint = f"the sets {ids} each have it; switch it on in `cib-bootstrap-options`, which wins"
+    return Finding(sentence, hint, f"`crm configure property {name}=true`", PROPERTIES)
+
+
+def cold_start(wrong: dict[str, str], grace: str) -> Finding:
+    """Explain each wrong property."""
+    facts, steps, values = [], [], []
+    if "dc-deadtime" in wrong:
+        facts.append(f"`dc-deadtime={wrong['dc-deadtime']}` gives a slow node too little time")
+        steps.append(f"raise the property `dc-deadtime`, the time to join, to {grace}")
+        values.append(f"dc-deadtime={grace}")
+    if "startup-fencing" in wrong:
+        facts.append(f"`startup-fencing={wrong['startup-fencing']}` leaves a missing node unfenced")
+        steps.append("switch the property `startup-fencing` on again")
+        values.append("startup-fencing=true")
+    return Finding(
+        f"After a cold start, {', and '.join(facts)}.",
+        ", and ".join(steps),
+        f"`crm configure property {' '.join(values)}`",
+    )
+
+
+# -- what the key allows ---------------------------------------------------------------------------
+
+
+def refused(node: str) -> Finding:
+    """Explain a device that does not serve a node with the right key."""
+    return Finding(
+        f"The device does not tell {node} its own power status, although that node has the key.",
+        f"`groups` in fence_virt.conf must name each node's address and machine; {RESTART}",
+    )
+
+
+def callers(node: str, seen: dict[str, str]) -> Finding:
+    """Explain the first caller that the device treats wrongly."""
+    if seen["a node with the key"] != "answered":
+        return refused(node)
+    if seen["a node with another key"] != "no answer":
+        return Finding(
+            f"The device replies to {node} even when that node uses a wrong key.",
+            f"neither `auth` nor `hash` may be `none` in fence_virt.conf; {RESTART}",
+            command=f"fence_xvm -o status -H {node} -k /etc/corosync/authkey -t 3",
+        )
+    if seen["no node, with the key"] == "answered":
+        return Finding(
+            "The device obeys a machine that has the key but is not a node.",
+            f"fence_virt.conf needs `groups` with only the nodes' addresses as `ip`; {RESTART}",
+        )
+    return Finding(
+        "A machine that is not a node got no answer, but the device must send it a refusal.",
+        "look for a firewall rule that drops its packets on the host",
+        command="nft list ruleset",
+    )
+
+
+def daemon(powers: dict[str, bool]) -> str:
+    """Say what the device's daemon may do, and should not."""
+    if powers.get("it is root"):
+        return "On the host, `fence_virtd` runs as root, but it must be an unprivileged user."
+    if extra := [name for name in powers if powers[name] and name != "look at a node"]:
+        return f"On the host, `fence_virtd` may {listed(extra)}, but it should only switch nodes."
+    return "On the host, `fence_virtd` cannot read the state of a node from libvirt."
+
+
+# -- the live drills -------------------------------------------------------------------------------
+
+
+def _used(node: Node, drill: Drill) -> stonith.Device | None:
+    """The device that the fencers named last."""
+    names = re.findall(r" using ([\w.-]+)", "\n".join(drill.attempts))
+    return stonith.devices(node).get(names[-1]) if names else None
+
+
+def false_success(node: Node, drill: Drill, sentence: str) -> Finding:
+    """Name the device that reported success while the machine ran, if the journal has one."""
+    device = _used(node, drill)
+    if device is None or " returned 0" not in drill.attempts[-1]:
+        return Finding(sentence)
+    show = f"crm configure show {device.name}"
+    for action in ("reboot", "off"):
+        if f"'{action}'" in drill.attempts[-1] and device.runs(action) not in ("reboot", "off"):
+            setting = f"`pcmk_{action}_action={device.runs(action)}`"
+            hint = f"with {setting}, the device {device.name} cuts no power; delete that parameter"
+            return Finding(sentence, hint, command=show)
+    if device.agent == "fence_xvm":
+        return Finding(sentence, command=show)
+    hint = (
+        f"the agent `{device.agent}` of the device {device.name} reported success while the "
+        "machine still ran; replace that device with one that uses `fence_xvm`"
+    )
+    return Finding(sentence, hint, command=f"{show} type:fencing_topology")
+
+
+def unfenced(node: Node, drill: Drill) -> Finding:
+    """Explain a node that was not fenced, from the fencers' last words."""
+    name = drill.victim
+    if drill.unfenced.startswith("reported"):
+        sentence = f"The cluster reports that it fenced {name}, but the machine kept running."
+        return false_success(node, drill, sentence)
+    sentence = f"When {name} hung, the cluster did not fence it in time."
+    if name in drill.restarted:
+        sentence = f"The machine of {name} went off, but the cluster got no report of success."
+    if not drill.attempts:
+        return Finding(sentence, command="journalctl -t pacemaker-fenced")
+    last, device = drill.attempts[-1], _used(node, drill)
+    params = device.params if device else {}
+    step, command = "read the agent's error in the journal", "journalctl -t pacemaker-fenced"
+    if last.startswith("Couldn't find"):
+        step = "let `fencing_topology` name only devices that exist and run, or delete it"
+        command = f"{PRIMITIVES} type:fencing_topology"
+    elif last.startswith("Delaying"):
+        delays = _quoted(_options(node) | params, "pcmk_delay_.*|priority-fencing-delay")
+        step = f"shorten or delete {listed(delays or ['that delay'])}"
+        command = f"{PRIMITIVES} type:property"
+    elif "timed out" in last.lower():
+        pattern = "(stonith-|fencing-|pcmk_reboot_|pcmk_off_)timeout"
+        if limits := _quoted(_options(node) | params, pattern):
+            step, command = f"raise or delete {listed(limits)}", f"{PRIMITIVES} type:property"
+    return Finding(sentence, f'the fencer wrote "{last}"; {step}', command=command)
+
+
+def moved_early(node: Node, drill: Drill) -> Finding:
+    """Explain an address that moved before its holder was off, or never."""
+    if drill.moved is None:
+        return Finding(
+            f"After {drill.victim} was fenced, no other node took over the address.",
+            "look for a constraint or a failed start that keeps ClusterIP off the other nodes",
+            command="crm configure show type:location; crm_mon -1rf",
+        )
+    sentence = f"Another node held the address before the machine of {drill.victim} was off."
+    return false_success(node, drill, sentence)
+
+
+def two_holders(node: Node, drill: Drill) -> Finding:
+    """Explain the first time in this drill at which several nodes held the address."""
+    names = listed(drill.doubles[0].nodes)
+    return false_success(
+        node, drill, f"After {drill.victim} hung, {names} held the address at once."
+    )
+
+
+def minority(node: Node, wrong: dict[str, str]) -> Finding:
+    """Explain the first drill in which the wrong side fenced."""
+    when, what = next(iter(wrong.items()))
+    what = what.replace("fenced as well:", "fencing hit the majority:")
+    sentence = f"When{when.removeprefix('when')}, {what}."
+    policy = _options(node).get("no-quorum-policy", "stop")
+    if policy not in ("ignore", "suicide", "fence"):
+        return Finding(sentence)
+    hint = f"`no-quorum-policy={policy}` lets a node without quorum fence; set it back to `stop`"
+    return Finding(sentence, hint, "`crm configure property no-quorum-policy=stop`", PROPERTIES)
+
+
+def not_back(name: str, missing: str) -> Finding:
+    """Explain `Drill.missing`."""
+    if "powered on again" in missing:
+        sentence = f"After {name} was fenced, its machine stayed off."
+        hint = "read on the other nodes what the device did: `journalctl -t pacemaker-fenced`"
+        return Finding(sentence, hint, command=f"{PRIMITIVES} type:property")
+    sentence = f"After {name} was fenced, it did not rejoin the cluster: {missing.rstrip('.')}."
+    if missing.startswith("not seen: "):
+        step = missing.removeprefix("not seen: ")
+        sentence = f'After {name} was fenced, the step "{step}" did not happen.'
+    if state := re.match(r"(\w+)\.service is (masked|disabled)", missing):
+        verb = "unmask" if state[2] == "masked" else "enable"
+        hint = f"run `systemctl {verb} {state[1]}` on that node, so that it can start at boot"
+        return Finding(sentence, hint, command=f"systemctl is-enabled {state[1]}")
+    if missing.endswith(" is enabled") or " waits for " in missing:
+        hint = "find what the unit waits for at boot; your delay must end in less than a minute"
+        return Finding(sentence, hint, command=f"systemctl list-jobs; {SLEEPERS}")
+    return Finding(sentence, command="systemctl status corosync pacemaker")
+
+
+def _sleepers(node: Node) -> dict[str, dict[str, str]]:
+    """Unit -> its properties, for each service whose file or drop-in has a `sleep`."""
+    found: dict[str, dict[str, str]] = {}
+    for path in map(PurePosixPath, sorted(node.run(SLEEPERS).stdout.splitlines())):
+        unit = path.parent.stem if path.parent.suffix == ".d" else path.name
+        if unit.endswith(".service") and unit not in found:
+            shown = found.setdefault(unit, {})
+            for line in node.run(UNIT, unit).stdout.splitlines():
+                key, _, value = line.partition("=")
+                shown[key] = shown.get(key, "") + value
+    return found
+
+
+def _sleep(shown: dict[str, str]) -> str:
+    found = re.search(r"sleep [0-9][\w.]*", " ".join(shown.values()))
+    return f"`{found[0] if found else 'sleep'}`"
+
+
+def why_no_delay(unit: str, shown: dict[str, str]) -> str:
+    """A hint for a unit that sleeps, and yet lets corosync start too soon (systemd.service(5))."""
+    if shown.get("LoadState") != "loaded":
+        return f"systemd cannot load {unit}; correct the error in `systemctl status {unit}`"
+    if not any("sleep" in value for key, value in shown.items() if key.startswith("Exec")):
+        return f"systemd ignores the sleep in {unit}; a drop-in needs `[Service]` and `.conf`"
+    if unit == "corosync.service":
+        if "sleep" in shown.get("ExecStartPost", ""):
+            return "`ExecStartPost` sleeps only after corosync has started; use `ExecStartPre`"
+    elif unit == "pacemaker.service":
+        return "your sleep delays pacemaker, which starts later; delay corosync instead"
+    elif not shown.get("WantedBy") and not shown.get("RequiredBy"):
+        return f"nothing starts {unit} at boot; enable it, which needs `WantedBy` in `[Install]`"
+    elif "corosync.service" not in shown.get("Before", "").split():
+        return f"corosync does not wait for {unit}; add `Before=corosync.service` to its `[Unit]`"
+    elif shown.get("Type") != "oneshot" and "sleep" in shown.get("ExecStart", ""):
+        kind = f"`Type={shown.get('Type')}`"
+        return f"with {kind}, systemd does not wait until {unit} has slept; use `Type=oneshot`"
+    return f"{_sleep(shown)} in {unit} is too short; sleep longer than token + consensus"
+
+
+def no_return(lab: Lab, drill: Drill, detection: float) -> Finding:
+    """Explain a fenced node that stayed away, or was back within `detection` seconds."""
+    if drill.missing or drill.late is None:
+        return not_back(drill.victim, drill.missing or "corosync did not run again")
+    sentence = (
+        f"After {drill.victim} was fenced, its corosync started {drill.late:.1f} s into the boot, "
+        f"but the others need {detection:.1f} s to notice its loss."
+    )
+    for unit, shown in _sleepers(lab.node(drill.victim)).items():
+        command = f"systemctl cat {unit}; systemctl is-enabled {unit}"
+        return Finding(sentence, why_no_delay(unit, shown), command=command)
+    return Finding(
+        sentence,
+        "no `.service` in its /etc/systemd/system sleeps; add one that corosync waits for at boot",
+        "enable a unit with `Type=oneshot`, `Before=corosync.service` and a sleep on every node",
+        "systemd-analyze critical-chain corosync.service",
+    )
+
+
+def slow_return(node: Node) -> Finding:
+    """Explain a delay at boot of more than a minute."""
+    sleeps = [f"{_sleep(shown)} in {unit}" for unit, shown in _sleepers(node).items()]
+    return Finding(
+        f"On {node.name}, corosync waits for more than a minute at boot.",
+        f"shorten {listed(sleeps or ['the delay'])} to a second or two above token + consensus",
+    )

@@ -1,0 +1,45 @@
+"""Chapter 07: each cause gets its own advice, and the diagnosis keeps its secret."""
+
+from unittest.mock import MagicMock
+
+import pytest
+
+from halab._checks.ch07_fencing import _findings
+from halab.cluster.stonith import Device
+
+UNIT = {
+    "LoadState": "loaded",
+    "Type": "oneshot",
+    "Before": "shutdown.target corosync.service",
+    "WantedBy": "multi-user.target",
+    "ExecStart": "{ path=/bin/sleep ; argv[]=/bin/sleep 1 ; ignore_errors=no }",
+}
+DEVICE = Device("Fencing", "fence_xvm", {"pcmk_host_map": "N1=n3;n2:typo"}, True)
+
+
+@pytest.mark.parametrize(
+    ("unit", "changed", "advice"),
+    [
+        ("wait", {}, "`sleep 1` in wait.service is too short"),
+        ("wait", {"Type": "simple"}, "use `Type=oneshot`"),
+        ("wait", {"WantedBy": ""}, "enable it"),
+        ("wait", {"Before": ""}, "add `Before="),
+        ("wait", {"LoadState": "bad-setting"}, "cannot load"),
+        ("corosync", {"ExecStart": ""}, "ignores the sleep"),
+        ("corosync", {"ExecStartPost": "sleep 7"}, "use `ExecStartPre`"),
+    ],
+)
+def test_each_useless_delay_has_its_advice(unit, changed, advice):
+    assert advice in _findings.why_no_delay(f"{unit}.service", UNIT | changed)
+
+
+def test_a_machine_in_the_map_is_not_taken_for_a_node():
+    assert [name for name in ("n1", "n2", "n3") if _findings.covers(DEVICE, name)] == ["n1", "n2"]
+
+
+@pytest.mark.parametrize("diagnosis", [True, False])
+def test_the_wrong_machine_is_named_except_in_the_diagnosis(diagnosis):
+    lab = MagicMock()
+    lab.nodes[0].run().ok = diagnosis
+    text = str(_findings.wrong_machine(lab, DEVICE, "n2"))
+    assert ("typo" in text, "pcmk_host_map" in text) == (not diagnosis, not diagnosis)
