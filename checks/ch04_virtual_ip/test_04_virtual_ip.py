@@ -5,9 +5,10 @@ import re
 import pytest
 
 from halab.access.addresses import Sight
-from halab.cluster import causes, effective, pacemaker, scheduler
+from halab.cluster import effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import (
+    Finding,
     hinted,
     holder_names,
     holders,
@@ -30,12 +31,14 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
 )
 from ..common.recovery import require_recovery
+from . import _findings
 
 #: Unlike `crm configure primitive`, this also replaces a resource, and keeps its constraints.
 DEFINE = (
     "echo primitive ClusterIP ocf:heartbeat:IPaddr2 params ip=$VIP cidr_netmask=24 "
     "op monitor interval=30s | crm configure load update -"
 )
+_REDEFINE = f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`"
 #: What adds an address: ip-address(8) with its short forms, ifconfig(8), and keepalived.conf(5).
 ADDS_ADDRESS = (
     r"\bip\s+(-f(amily)?\s+\S+\s+|-\S+\s+)*a(d|dd|ddr|ddress)?\s+(a|add|r|replace|c|change)\s"
@@ -55,11 +58,8 @@ RESTS_ON = {
 
 @pytest.mark.check(
     points=2,
-    hint=(
-        "compare agent, ip, watched and managed with what is expected; the agent's own error is in "
-        "brackets, where `findif` means a wrong `nic` or `cidr_netmask`"
-    ),
-    more=f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`",
+    hint="compare the agent, the parameters and the monitor of ClusterIP with the task",
+    more=_REDEFINE,
     read="ocf_heartbeat_IPaddr2(7)",
 )
 def test_resource(lab: Lab) -> None:
@@ -70,10 +70,7 @@ def test_resource(lab: Lab) -> None:
 
 @pytest.mark.check(
     points=3,
-    hint=(
-        "if no node holds it, `crm_mon -1rf` says why; if several nodes hold it, `crm_mon -1` on "
-        "each of them shows whether the cluster started it there"
-    ),
+    hint="`crm_mon -1rf` on each node shows where the cluster has started the address",
     more=(
         "`crm_mon -1` names the node that may have it; on other nodes `ip addr del` it, with the "
         "prefix and device that `ip -4 addr` shows"
@@ -95,12 +92,14 @@ def test_one_holder(lab: Lab) -> None:
             within="resource",
             expected=f"one node holds {lab.virtual_ip}",
             command=command,
+            says=lambda sights: _findings.holders(lab, sights),
         )
         require_steady(
             lambda: holders(lab),
             one,
             expected=f"one node holds {lab.virtual_ip}, all the time",
             command=command,
+            says=lambda sights: _findings.holders(lab, sights),
         )
 
 
@@ -132,16 +131,14 @@ def test_holder_is_the_clusters(lab: Lab) -> None:
         within="resource",
         expected="every node names the holder",
         command="crm_mon -1 and ip -4 addr",
+        says=_findings.reported,
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=("one_holder",),
-    hint=(
-        "if a card other than the holder's answers, another machine claims this address; if none "
-        "answers, look at the holder's cable and interface"
-    ),
+    hint="only the holder's network card may answer for the address",
     more=(
         "`arping -r -c 2 -i $BRIDGE $VIP` on the host prints the cards that answer; find their "
         "machines with `ip neigh`"
@@ -164,17 +161,15 @@ def test_arp(lab: Lab) -> None:
         within="resource",
         expected="one hardware address, the holder's",
         command=f"arping -I {lab.settings.bridge} {lab.virtual_ip}",
+        says=lambda seen: _findings.arp(lab, *seen.values()),
     )
 
 
 @pytest.mark.check(
     points=1,
     needs=("one_holder",),
-    hint=(
-        "`cidr_netmask` must be the network's, and `nic` is best left out; if someone added the "
-        "address a second time by hand, `ip addr del` it"
-    ),
-    more=f"`crm --wait resource stop ClusterIP`, then `{DEFINE}`",
+    hint="`cidr_netmask` must be the network's, and `nic` is best left out",
+    more=_REDEFINE,
     read="ocf_heartbeat_IPaddr2(7)",
 )
 def test_well_placed(lab: Lab) -> None:
@@ -194,16 +189,14 @@ def test_well_placed(lab: Lab) -> None:
         within="resource",
         expected=f"{lab.virtual_ip}/{prefix} on eth0",
         command=f"ip -4 addr | grep {lab.virtual_ip}",
+        says=lambda seen: _findings.placed(lab.virtual_ip, seen, prefix, _REDEFINE),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=("resource",),
-    hint=(
-        "the `resource-stickiness` in force is less than 50: it is not set, or misspelt, its rule "
-        "no longer applies, or a set of defaults with a higher score replaces it"
-    ),
+    hint="the effective `resource-stickiness` of ClusterIP is less than 50: raise it",
     more=(
         "`crm configure rsc_defaults resource-stickiness=100`; `crm_resource --resource ClusterIP "
         "--meta --get-parameter resource-stickiness` prints the value in force"
@@ -227,28 +220,20 @@ def test_stickiness(lab: Lab, cib: Element) -> None:
                     return operation.node
         return ""
 
-    def advice() -> str:
-        if not pacemaker.status(node).resources.get("ClusterIP"):
-            return "ClusterIP does not run, so it has no node to stay on\nlet it start first"
-        return causes.advice(cib, lambda other: not moves(other))
-
     seen = moves(cib)
-    with hinted(advice):
-        require(
-            not seen,
-            expected="ClusterIP stays, even if a location score of 50 prefers another node",
-            observed=f"pacemaker's scheduler would move it to {seen}",
-            command="crm configure show type:rsc_defaults; crm configure show ClusterIP",
-        )
+    require(
+        not seen,
+        expected="ClusterIP stays, even if a location score of 50 prefers another node",
+        observed=f"pacemaker's scheduler would move it to {seen}",
+        command="crm configure show type:rsc_defaults; crm configure show ClusterIP",
+        says=lambda: _findings.not_sticky(node, cib),
+    )
 
 
 @pytest.mark.check(
     points=1,
     hint="the node itself adds the address at boot: only the cluster may add it",
-    more=(
-        "remove the address from what is named under observed; `ifquery --list` names the "
-        "interfaces that come up at boot, and `systemctl cat UNIT` shows a unit"
-    ),
+    more="`ifquery --list` names the interfaces of a boot, and `systemctl cat UNIT` shows a unit",
     read="interfaces(5), ifquery(8), systemd.unit(5)",
 )
 def test_not_at_boot(lab: Lab) -> None:
@@ -260,6 +245,7 @@ def test_not_at_boot(lab: Lab) -> None:
         [],
         expected=f"nothing that starts at boot adds {lab.virtual_ip}",
         command=f"grep -rF {lab.virtual_ip} /etc /usr/local /root",
+        says=_findings.at_boot,
     )
 
 
@@ -296,6 +282,9 @@ def _require_one_instance(lab: Lab, cib: Element) -> None:
             expected=f"the cluster starts {lab.virtual_ip} only once, also after a failover",
             observed=f"it can start {len(starts)} instances: {', '.join(sorted(starts))}",
             command="crm configure show",
+            says=lambda: (
+                f"The cluster could start {lab.virtual_ip} on {len(starts)} nodes at once."
+            ),
         )
 
 
@@ -306,33 +295,32 @@ def _require_clean_stop(lab: Lab, cib: Element) -> None:
         parameters = effective.resources(node, cib, node.name)["ClusterIP"].params
         return [f"it stays on {device}" for device in agents.left_after_stop(node, parameters)]
 
-    hint = (
-        "the agent reports a stop but leaves the address, so a failover would give it two holders\n"
-        f"if ClusterIP has lvs_support: `rm /run/resource-agents/{lab.virtual_ip}` on that node; "
-        "otherwise compare its IPaddr2 with that of another node"
-    )
-    with hinted(lambda: hint):
-        require_on_every_node(
-            lab,
-            left,
-            [],
-            within="now",
-            expected="after a trial start and stop of ClusterIP, the address is gone",
-            command="crm configure show ClusterIP",
+    def explain(node: Node, seen: list[str]) -> Finding:
+        sentence = (
+            f"When {node.name} stops the address, {seen[0]}, so a failover would leave two holders."
         )
+        note = f"/run/resource-agents/{lab.virtual_ip}"
+        if "lvs_support" in effective.resources(node, cib, node.name)["ClusterIP"].params:
+            hint = f"with `lvs_support`, the agent restores what {note} notes: remove that file"
+            return Finding(sentence, hint, command=f"cat {note}, on {node.name}")
+        return Finding(sentence, "compare the agent IPaddr2 there with that of another node")
+
+    require_on_every_node(
+        lab,
+        left,
+        [],
+        within="now",
+        expected="after a trial start and stop of ClusterIP, the address is gone",
+        command="crm configure show ClusterIP",
+        says=explain,
+    )
 
 
 @pytest.mark.check(
     points=1,
     needs=("resource",),
-    hint=(
-        "the constraint under `observed` still ties the address to a node; `crm resource clear` "
-        "removes only one that `crm resource move` created"
-    ),
-    more=(
-        "`crm configure delete NAME` removes a constraint that you wrote; `crm resource clear "
-        "ClusterIP` removes one that `crm resource move` created"
-    ),
+    hint="remove each location constraint that ties the address to a node",
+    more="`crm configure delete NAME` removes a constraint",
     read="crm_resource(8), --clear",
 )
 def test_no_leftovers(lab: Lab, cib: Element) -> None:
@@ -346,4 +334,5 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
         expected="no location constraint on ClusterIP",
         observed=ties,
         command="crm configure show type:location",
+        says=lambda: _findings.tied(ties),
     )

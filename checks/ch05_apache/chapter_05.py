@@ -42,9 +42,13 @@ def before_try(lab: Lab, exercise: str) -> None:
     if exercise != "website":
         return
     edit = rf"grep -qE '^\s*Listen\s+{lab.virtual_ip}:80\s*$' {PORTS} && {_only(PUBLIC)}"
-    running = tuple(node for node in lab if node.answers)
-    if any(lab.each(lambda node: node.run(edit).ok, running).values()):
+    if any(lab.each(lambda node: node.run(edit).ok, _running(lab)).values()):
         print(f"Apache may now start on a node without the address, so {PORTS} says `{PUBLIC}`.")
+
+
+def _running(lab: Lab) -> tuple[Node, ...]:
+    """The nodes that have power and answer."""
+    return tuple(node for node in lab if node.state == "running" and node.answers)
 
 
 def _only(line: str) -> str:
@@ -89,7 +93,23 @@ def _open_port(lab: Lab) -> bool:
     """
     only_ours = f"test \"$(grep -RhE '{LISTENS}' {PORTS} /etc/apache2/*-enabled)\" = '{LOCAL}'"
     command = f"{only_ours} && sed -i 's/^{LOCAL}$/{PUBLIC}/' {PORTS}"
-    return any(lab.each(lambda node: node.run(command).ok).values())
+    return any(lab.each(lambda node: node.run(command).ok, _running(lab)).values())
+
+
+def _overlap(places: list[str]) -> bool:
+    """Whether Apache could not listen at all of these, such as `80` and `127.0.0.1:80`.
+
+    On Debian, `[::]:80` takes IPv4 too. Apache then skips `0.0.0.0:80`, but no other IPv4 address
+    (`open_listeners` in its server/listen.c).
+    """
+    distinct = set(places)
+    if len(distinct) < len(places):
+        return True
+    if distinct == {"0.0.0.0:80", "[::]:80"}:
+        return False
+    if distinct & {"80", "*:80", "[::]:80"}:
+        return len(places) > 1
+    return "0.0.0.0:80" in places and sum(not place.startswith("[") for place in places) > 1
 
 
 def _part_overlapping(lab: Lab) -> bool:
@@ -97,18 +117,17 @@ def _part_overlapping(lab: Lab) -> bool:
 
     def mend(node: Node) -> bool:
         lines = node.run("grep -E %s %s", LISTENS, PORTS).stdout.splitlines()
-        places = [line.split()[1] for line in lines]
-        everywhere = {"80", "*:80", "0.0.0.0:80"} & set(places)
-        if len(set(places)) == len(places) and not (everywhere and len(places) > 1):
+        if not _overlap([line.split()[1] for line in lines]):
             return False
         node.check_output(_only(PUBLIC))
         node.run(END_START, "WebSite")  # the agent would wait until its timeout
         return True
 
-    if not any(lab.each(mend).values()):
+    running = _running(lab)
+    if not any(lab.each(mend, running).values()):
         return False
-    until.idle(lab.nodes[0])
-    lab.nodes[0].run("crm_resource --cleanup --resource WebSite")
+    until.idle(running[0])
+    running[0].run("crm_resource --cleanup --resource WebSite")
     return True
 
 

@@ -15,9 +15,9 @@ from halab.cluster.errors import Unobserved
 from halab.cluster.pacemaker import Element
 from halab.core import _course
 from halab.grading.expect import (
-    describe,
-    hinted,
+    Finding,
     holder_names,
+    listed,
     require,
     require_on_every_node,
     require_soon,
@@ -25,7 +25,8 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import apache_trial
+from ..common import _symptoms, apache_trial
+from ..common._definitions import blamed
 from ..common.facts import STARTS_APACHE, require_managed, service_state, starts_at_boot
 from ..common.invariants import (  # noqa: F401
     test_agreement,
@@ -37,6 +38,7 @@ from ..common.invariants import (  # noqa: F401
     test_runs_with_the_address,
 )
 from ..common.recovery import failure_of, require_recovery
+from . import _findings
 
 #: Unlike `crm configure primitive`, this also replaces a resource, and keeps its constraints.
 DEFINE = (
@@ -58,11 +60,7 @@ RESTS_ON = {
 
 @pytest.mark.check(
     points=2,
-    hint=(
-        "compare watched and managed with what is expected; if only managed is wrong, `crm_mon "
-        "-1rf` shows whether a stop failed: then correct its `timeout`, and run `crm resource "
-        "cleanup`"
-    ),
+    hint="compare the agent and the monitor of WebSite with the task",
     more=f"`{DEFINE}` replaces the definition",
     read="ocf_heartbeat_apache(7)",
 )
@@ -73,16 +71,8 @@ def test_resource(lab: Lab) -> None:
 
 @pytest.mark.check(
     points=2,
-    hint=(
-        "every node needs Apache, but only the cluster may start it: `observed` says what is wrong "
-        "on which node"
-    ),
-    more=(
-        "on that node, `systemctl disable --now UNIT` for each unit under `observed`, such as "
-        "apache2, or remove the line from the script; `systemctl list-dependencies --reverse "
-        "apache2` names other units that want it; if Apache is missing, `apt-get install apache2` "
-        "first"
-    ),
+    hint="every node needs Apache, but only the cluster may start it",
+    more="`systemctl disable --now apache2` on every node",
     read="systemctl(1)",
 )
 def test_systemd_lets_go(lab: Lab) -> None:
@@ -104,6 +94,7 @@ def test_systemd_lets_go(lab: Lab) -> None:
         [],
         expected="nothing but the cluster starts Apache",
         command="systemctl status apache2; systemctl list-dependencies --reverse apache2",
+        says=_findings.rival,
     )
 
 
@@ -120,10 +111,7 @@ def _runs_the_unit(node: Node) -> bool:
 @pytest.mark.check(
     points=2,
     needs=("runs_with_the_address",),
-    hint=(
-        "if the page names another node, look at index.html on the holder; if there is no page, "
-        "`curl -i http://$VIP/` on the host shows what a client gets"
-    ),
+    hint="`curl -i http://$VIP/` on the host shows what a client gets",
     more=(
         "try `curl http://127.0.0.1/` on the holder: if only that works, look at Listen in "
         "/etc/apache2/ports.conf"
@@ -145,6 +133,7 @@ def test_page(lab: Lab) -> None:
         within="http",
         expected="the holder's page",
         command=f"curl http://{lab.virtual_ip}/",
+        says=lambda seen: _findings.page(lab, seen["the page names"]),
     )
 
 
@@ -207,10 +196,7 @@ def _told(what_if: WhatIf, placement: Placement) -> str:
         "the colocation is missing or wrong: WebSite comes first, the score is INFINITY, and no "
         "other colocation may contradict it"
     ),
-    more=(
-        "first delete a wrong one with `crm configure delete ID`; then `crm configure colocation "
-        "website-with-ip INFINITY: WebSite ClusterIP`"
-    ),
+    more=_findings.COLOCATE,
     read="Pacemaker Explained, colocation",
 )
 def test_colocation(lab: Lab, cib: Element) -> None:
@@ -239,16 +225,22 @@ def test_colocation(lab: Lab, cib: Element) -> None:
     def better(cib: Element) -> bool:
         return all(placed(what_if, cib) == what_if.want for what_if, _ in wrong)
 
-    with hinted(lambda: causes.advice(cib, better)):
-        require(
-            not wrong,
-            expected=(
-                "Apache on the node of the address and nowhere else; the address runs without "
-                "Apache too"
-            ),
-            observed=_told(*wrong[0]) if wrong else "",
-            command="crm configure show type:colocation",
-        )
+    def explain() -> Finding:
+        what_if, placement = wrong[0]
+        address, apache = (f"on {node}" if node else "nowhere" for node in placement)
+        sentence = f"The cluster would run ClusterIP {address} and WebSite {apache} {what_if.case}."
+        return _findings.colocation(cib) or blamed(sentence, causes.advice(cib, better))
+
+    require(
+        not wrong,
+        expected=(
+            "Apache on the node of the address and nowhere else; the address runs without "
+            "Apache too"
+        ),
+        observed=_told(*wrong[0]) if wrong else "",
+        command="crm configure show type:colocation",
+        says=explain,
+    )
 
 
 @pytest.mark.check(
@@ -258,10 +250,7 @@ def test_colocation(lab: Lab, cib: Element) -> None:
         "the order is missing or wrong: the address comes first and the kind is Mandatory; see "
         "`crm configure show type:order`"
     ),
-    more=(
-        "first delete a wrong one with `crm configure delete ID`; then `crm configure order "
-        "apache-after-ip Mandatory: ClusterIP WebSite`"
-    ),
+    more=_findings.ORDER,
     read="Pacemaker Explained, ordering",
 )
 def test_order(lab: Lab, cib: Element) -> None:
@@ -277,18 +266,24 @@ def test_order(lab: Lab, cib: Element) -> None:
     def recovery(cib: Element) -> scheduler.Transition:
         return scheduler.simulate(lab.nodes[0], cib, *failure)
 
+    def explain() -> Finding:
+        return _findings.order(cib) or blamed(
+            "If the address failed, the cluster would not stop Apache, restart the address, and "
+            "only then start Apache.",
+            causes.advice(cib, lambda other: recovery(other).in_order(*steps)),
+        )
+
     seen = recovery(cib)
     complete = len(seen.operations) >= len(steps)
-    with hinted(lambda: causes.advice(cib, lambda other: recovery(other).in_order(*steps))):
-        require(
-            seen.in_order(*steps),
-            expected=f"one after the other: {', '.join(f'{task} {name}' for name, task in steps)}",
-            observed=f"{seen}, in another order" if complete else str(seen),
-            command=(
-                "crm configure show type:order; crm_simulate --live-check --run "
-                f"{' '.join(failure)}"
-            ),
-        )
+    require(
+        seen.in_order(*steps),
+        expected=f"one after the other: {', '.join(f'{task} {name}' for name, task in steps)}",
+        observed=f"{seen}, in another order" if complete else str(seen),
+        command=(
+            f"crm configure show type:order; crm_simulate --live-check --run {' '.join(failure)}"
+        ),
+        says=explain,
+    )
 
 
 @pytest.mark.check(
@@ -334,13 +329,14 @@ def test_operation_defaults(lab: Lab) -> None:
         True,
         expected="op_defaults timeout of 240 s or more, one hour at most",
         command="crm configure show type:op_defaults",
+        says=lambda node, seen: _findings.timeout(pacemaker.cib(node), seen),
     )
 
 
 @pytest.mark.check(
     points=2,
     needs=("resource",),
-    hint="the constraint under `observed` decides where Apache runs",
+    hint="a location constraint decides where Apache runs",
     more="`crm configure delete ID` removes it",
     read="crm_resource(8), --clear",
 )
@@ -353,23 +349,29 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
     if not ties and len(own) > 1 and _outweigh_stickiness(lab, cib, own):
         ties = own
 
-    def origin() -> str:
-        remedy = f"`crm configure delete {' '.join(from_cli + ties)}`"
+    def origin() -> Finding:
+        names = listed(f"`{name}`" for name in ties or from_cli)
         if ties:
-            return f"{describe(ties)} would move Apache despite its stickiness\n{remedy}"
+            return Finding(
+                f"The location score of {names} would move Apache despite its stickiness.",
+                f"delete {names}, so that the cluster decides where Apache runs",
+                f"`crm configure delete {' '.join(from_cli + ties)}`",
+            )
         resources = sorted({constraints[name].get("rsc", "WebSite") for name in from_cli})
-        return (
-            f"`move` or `ban` left {describe(from_cli)}; it is no failure, so `crm resource "
-            "cleanup` does not remove it\n"
-        ) + " and ".join(f"`crm resource clear {name}`" for name in resources)
-
-    with hinted(origin):
-        require(
-            not from_cli and not ties,
-            expected="no cli-prefer or cli-ban, and no location that outweighs Apache's stickiness",
-            observed=sorted(from_cli + ties),
-            command="crm configure show type:location",
+        return Finding(
+            f"A `move` or `ban` has left {names}, so the cluster cannot choose the node freely.",
+            f"clear such constraints from {listed(resources)}; they are no failures, so "
+            "`crm resource cleanup` does not remove them",
+            " and ".join(f"`crm resource clear {name}`" for name in resources),
         )
+
+    require(
+        not from_cli and not ties,
+        expected="no cli-prefer or cli-ban, and no location that outweighs Apache's stickiness",
+        observed=sorted(from_cli + ties),
+        command="crm configure show type:location",
+        says=origin,
+    )
 
 
 def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
@@ -392,11 +394,7 @@ def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
 @pytest.mark.check(
     points=1,
     needs=("resource",),
-    hint=(
-        "ClusterIP or WebSite failed or was stopped, or a resource is left from your own tests: "
-        "`crm_mon -1rf` shows which; if it says `not installed`, check that the file in "
-        "`configfile` exists"
-    ),
+    hint="`crm_mon -1rf` shows what has failed, what is stopped, and what is left over",
     more=(
         "`crm resource cleanup` or `crm resource start NAME`; for a leftover `crm --wait resource "
         "stop NAME`, `crm configure delete NAME`"
@@ -412,8 +410,9 @@ def test_tidy(lab: Lab) -> None:
         status = pacemaker.status(node)
         failed_starts = [failure for failure in status.failures if "_start_" in failure]
         stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
+        starting = _symptoms.starting(node)
         return {
-            name: "runs" if where else stopped
+            name: "is still starting" if name in starting else "runs" if where else stopped
             for name, where in status.resources.items()
             if name not in status.devices and name not in later
         }
@@ -425,4 +424,5 @@ def test_tidy(lab: Lab) -> None:
         within="resource",
         expected="ClusterIP and WebSite, running",
         command="crm_mon -1r",
+        says=_findings.untidy,
     )

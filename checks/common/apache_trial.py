@@ -9,15 +9,15 @@ from halab.access.http import drops
 from halab.cluster import effective, pacemaker
 from halab.core.errors import HalabError
 from halab.grading.expect import (
+    Finding,
     describe,
-    hinted,
     holder_names,
     require_on_every_node,
 )
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from . import agents
+from . import _apache, agents
 
 #: What precedes an error of the agent: its time and level, and Apache's remark about ServerName.
 BEFORE_ERROR = re.compile(r"^.*?(ERROR: |ocf-exit-reason:)|AH00558: .*? suppress this message ")
@@ -50,12 +50,19 @@ def test_pages_differ(lab: Lab) -> None:
         names = sorted(set(re.findall(rf"{lab.settings.node_name}\d+", page)))
         return "" if names == [node.name] else f"it names {describe(names)}"
 
+    def explain(node: Node, seen: str) -> Finding:
+        names = "names no node" if seen == "it names none" else seen.removeprefix("it ")
+        return _apache.no_page(
+            node, f"The page of {node.name} {names}, but must name only {node.name}."
+        )
+
     require_on_every_node(
         lab,
         wrong,
         "",
         expected="the page names its own node, and no other",
         command="cat /var/www/html/index.html",
+        says=explain,
     )
 
 
@@ -77,7 +84,6 @@ def test_every_node_could_serve(lab: Lab) -> None:
     """Every node could serve: a test Apache, isolated on that node, answers at the virtual IP"""
     held = holder_names(lab)
     parameters = _parameters(lab)
-    unanswered: set[str] = set()
 
     def obstacle(node: Node) -> str:
         """The first thing that would keep the node from serving; empty if there is none."""
@@ -91,30 +97,16 @@ def test_every_node_could_serve(lab: Lab) -> None:
         if status:
             return "" if status == "200" else f"status {status}"
         said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
-        if "status page" in said:
-            unanswered.add(node.name)
-        return f"the agent's start fails: {said}" if answer.status == agents.NOT_STARTED else said
+        return _apache.START_FAILS + said if answer.status == agents.NOT_STARTED else said
 
-    def status_page() -> str:
-        """A hint for an Apache that starts, and that the agent would stop again."""
-        if not unanswered:
-            return ""
-        name = min(unanswered)
-        url = parameters[name].get("statusurl", "the default")
-        return (
-            f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}\n"
-            "Apache must answer there as well as at the virtual IP: with `Listen 80` in "
-            "/etc/apache2/ports.conf, it listens at every address"
-        )
-
-    with hinted(status_page):
-        require_on_every_node(
-            lab,
-            obstacle,
-            "",
-            expected=f"status 200 at {lab.virtual_ip}, port 80",
-            command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
-        )
+    require_on_every_node(
+        lab,
+        obstacle,
+        "",
+        expected=f"status 200 at {lab.virtual_ip}, port 80",
+        command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
+        says=lambda node, seen: _apache.cannot_serve(node, parameters[node.name], seen),
+    )
 
 
 def _parameters(lab: Lab) -> dict[str, dict[str, str]]:

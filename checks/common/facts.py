@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
-from halab.cluster import causes, effective, pacemaker, scheduler, trial_start
-from halab.cluster.pacemaker import Element
+from halab.cluster import effective, pacemaker, trial_start
 from halab.core.errors import StudentError, with_closest
-from halab.grading.expect import describe, hinted, require_on_every_node
+from halab.grading.expect import Finding, describe, hinted, require_on_every_node
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from . import _definitions
 from .diagnosis import cloned
 
 #: The program that a node runs to find what it does at boot.
@@ -128,52 +128,40 @@ def require_managed(
             "managed": resource not in pacemaker.status(node).unmanaged,
         }
 
-    def unmanaged() -> str:
-        """The setting that keeps the cluster from stopping the resource, if one does."""
-        node = lab.nodes[0]
-
-        def stops(cib: Element) -> bool:
-            transition = scheduler.simulate(node, scheduler.stopped(cib, resource))
-            return resource in [op.resource for op in transition.operations if op.task == "stop"]
-
-        if resource not in pacemaker.status(node).unmanaged:
-            return ""
+    def explain(node: Node, seen: dict[str, object] | str) -> Finding:
         cib = pacemaker.cib(node)
-        return "" if stops(cib) else causes.advice(cib, stops)
+        known = effective.resources(node, cib, node.name)
+        if isinstance(seen, str) or resource not in known:
+            return _definitions.missing(resource, want["agent"], known, define)
+        own = known[resource]
+        for name, value in {**seen, "agent": own.agent}.items():
+            if name not in ("watched", "managed") and value != want[name]:
+                has = f"the {name} `{value}`" if value else f"no `{name}`"
+                hint = f"correct the {name} in the definition of {resource}"
+                if cib.findall(f".//primitive[@id='{resource}']/instance_attributes/rule"):
+                    hint += ", where a rule chooses among its parameters"
+                return Finding(
+                    f"On {node.name}, {resource} has {has}, but the task asks for `{want[name]}`.",
+                    hint,
+                    f"`crm --wait resource stop {resource}`, then `{define}`",
+                )
+        if seen["agent"] != own.agent:
+            return _definitions.refused(node, resource, own, _refusal(node, own))
+        if seen["watched"] is not True:
+            return _definitions.unwatched(cib, resource, str(seen["watched"]))
+        return _definitions.unmanaged(node, resource)
 
     want = {**want, "watched": True, "managed": True}
-    with hinted(lambda: _misdefined(lab, resource, want["agent"], define) or unmanaged()):
+    # IPaddr2 takes a clone for load sharing, and then fails even to stop.
+    with hinted(lambda: cloned(lab, resource) if resource == "ClusterIP" else ""):
         require_on_every_node(
             lab,
             found,
             want,
             expected=describe(want),
             command=f"crm configure show {resource}; crm_mon -1",
+            says=explain,
         )
-
-
-def _misdefined(lab: Lab, resource: str, agent: object, define: str) -> str:
-    """A hint for a resource that is missing, or has another name or another agent."""
-    node = lab.nodes[0]
-    known = effective.resources(node, pacemaker.cib(node), node.name)
-    if resource in known:
-        if known[resource].agent == agent:
-            # IPaddr2 takes a clone for load sharing, and then fails even to stop.
-            return cloned(lab, resource) if resource == "ClusterIP" else ""
-        return (
-            f"{resource} has the agent {known[resource].agent}, but the task asks for {agent}\n"
-            f"`crm --wait resource stop {resource}`, then `{define}`"
-        )
-    if f"{resource}:0" in known:
-        return f"{resource} is in a unique clone, but the task asks for a single resource"
-    for name, other in known.items():
-        if name.lower() == resource.lower() or other.agent == agent:
-            return (
-                f"the resource is called {name}: rename it to {resource}, spelt exactly like this\n"
-                f"`crm --wait resource stop {name}`, then `crm configure rename {name} {resource}` "
-                f"and `crm resource start {resource}`"
-            )
-    return f"there is no resource {resource}; if `crm` refused it, its output says why\n`{define}`"
 
 
 def _refusal(node: Node, resource: effective.Resource) -> str:

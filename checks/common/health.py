@@ -1,14 +1,14 @@
 """What the chapters from 10 on demand of a healthy cluster."""
 
 from collections.abc import Callable, Iterable
-from functools import partial
+from typing import Any
 
 from halab.cluster import fencing, pacemaker
-from halab.grading.expect import hinted, require, require_on_every_node, require_soon
+from halab.grading.expect import Finding, Mismatch, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from . import invariants
+from . import _definitions, _symptoms, invariants
 from .lab_views import only
 from .marker import check
 
@@ -25,15 +25,33 @@ def require_healthy(*members: Node) -> None:
             return f"failed: {'; '.join(status.failures)}"
         return f"unmanaged: {', '.join(status.unmanaged)}" if status.unmanaged else ""
 
+    def explain(_: str) -> Finding | None:
+        node = members[0]
+        status = pacemaker.status(node)
+        if status.ready != names:
+            return _symptoms.not_ready(node, status, names)
+        if status.failures:
+            return _symptoms.failed(node, status.failures)
+        return _definitions.unmanaged(node, status.unmanaged[0]) if status.unmanaged else None
+
     expected = f"{', '.join(names)} are ready, and no failure is listed"
     require_soon(
-        complaint, lambda text: not text, within="resource", expected=expected, command="crm_mon -1"
+        complaint,
+        lambda text: not text,
+        within="resource",
+        expected=expected,
+        command="crm_mon -1",
+        says=explain,
     )
     require(
         fencing.enabled(members[0]),
         expected="fencing is on",
         observed="the cluster would not fence a lost node",
         command="crm configure show type:property",
+        says=lambda: Finding(
+            "Fencing is off, so the cluster would not fence a lost node.",
+            "switch it on again with the cluster property `stonith-enabled`",
+        ),
     )
 
 
@@ -43,8 +61,14 @@ def require_no_problem(
     expected: str,
     command: str,
     within: str = "fact",
+    *,
+    says: Callable[[Node, Any], Finding | str | None] | None = None,
 ) -> None:
-    """Ask these nodes, until none of them has such a problem."""
+    """Ask these nodes, until none of them has such a problem. `says` explains the first one."""
+
+    def plainly(node: Node, seen: object) -> str | None:
+        return f"On {node.name}, {seen.rstrip('.')}." if isinstance(seen, str) else None
+
     require_on_every_node(
         only(*nodes),
         lambda node: problem(node) or "",
@@ -52,6 +76,7 @@ def require_no_problem(
         within=within,
         expected=expected,
         command=command,
+        says=says or plainly,
     )
 
 
@@ -68,8 +93,12 @@ def require_invariants(lab: Lab, *members: Node) -> None:
 def require_invariant(test: Callable[[Lab], None], lab: Lab) -> None:
     """Run a check of `invariants` as a part of another check, with its own hints."""
     words = vars(test)["pytestmark"][0].kwargs
-    with hinted(partial("{hint}\n{more}".format_map, words)):
+    try:
         test(lab)
+    except Mismatch as mismatch:
+        if not mismatch.unobserved and not mismatch.hint:
+            mismatch.hint = "{hint}\n{more}".format_map(words)
+        raise
 
 
 #: The marker of the check that calls `require_healthy`.

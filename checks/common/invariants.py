@@ -23,7 +23,9 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from . import _symptoms
 from .diagnosis import cloned, pacemaker_error, quoting
+from .facts import same_address
 
 #: Where the cluster's daemons leave core files: pacemakerd and corosync change into the first two
 #: folders, systemd-coredump(8) uses the third.
@@ -71,22 +73,20 @@ def test_one_holder_each(lab: Lab) -> None:
             if len(machines) > 1 and IPv4Address(address) in lab.settings.subnet
         }
 
-    with hinted(lambda: cloned(lab, "ClusterIP")):
+    with hinted(lambda: same_address(lab)):
         require_soon(
             doubles,
             lambda found: not found,
             within="resource",
             expected="each address on one machine only",
             command="ip -4 addr, on every node",
+            says=lambda found: _symptoms.held_twice(lab, min(found), found[min(found)]),
         )
 
 
 @pytest.mark.check(
     points=3,
-    hint=(
-        "if Apache runs nowhere, `crm_mon -1rf` says why; if it shows WebSite on another node than "
-        "ClusterIP, a colocation is missing or wrong"
-    ),
+    hint="`crm_mon -1rf` shows where the cluster runs WebSite and ClusterIP, and what has failed",
     more=(
         "if `crm_mon` does not know an Apache, someone started it without the cluster: `systemctl "
         "disable --now apache2`, `pkill -x apache2`"
@@ -124,15 +124,13 @@ def test_runs_with_the_address(lab: Lab) -> None:
                 "Apache on one node, the one that holds the address, and HTTP on no other node"
             ),
             command="pgrep -a apache2; ip -4 addr; ss -tln, on every node",
+            says=lambda seen: _symptoms.misplaced(lab, *seen.values()),
         )
 
 
 @pytest.mark.check(
     points=2,
-    hint=(
-        "a node is switched off, or it disagrees with the others: compare `corosync-quorumtool -s` "
-        "and `crm_mon -1` on all nodes"
-    ),
+    hint="compare `corosync-quorumtool -s` and `crm_mon -1` on all nodes",
     more=(
         "`systemctl restart corosync pacemaker` on the node that disagrees; then compare its "
         "corosync.conf with the others'"
@@ -153,15 +151,13 @@ def test_agreement(lab: Lab) -> None:
         within="membership",
         expected="the same members, quorum and configuration on every node",
         command="corosync-quorumtool -s; cibadmin --query --scope configuration | sha256sum",
+        says=lambda views: _symptoms.disagreement(lab, views),
     )
 
 
 @pytest.mark.check(
     points=1,
-    hint=(
-        "if `observed` quotes a journal, begin with that error; otherwise `crm_mon -1` shows which "
-        "node is in standby, in maintenance or offline"
-    ),
+    hint="`crm_mon -1` shows which node is not ready, and that node's journal says why",
     more=(
         "`crm node online NAME` or `crm node ready NAME`; if a node is offline, see chapters 02 "
         "and 03"
@@ -171,7 +167,7 @@ def test_agreement(lab: Lab) -> None:
 def test_all_ready(lab: Lab) -> None:
     """Every node can run resources: none is in standby, in maintenance or offline"""
     names = tuple(node.name for node in lab)
-    with quoting(lab, pacemaker_error):
+    with quoting(lab, pacemaker_error), hinted(lambda: _symptoms.first_down(lab)):
         require_on_every_node(
             lab,
             lambda node: pacemaker.status(node).ready,
@@ -180,6 +176,7 @@ def test_all_ready(lab: Lab) -> None:
             expected=f"ready: {', '.join(names)}",
             command="crm_mon -1",
             must_answer=True,
+            says=lambda node, _: _symptoms.not_ready(node, pacemaker.status(node), names),
         )
 
 
@@ -191,27 +188,22 @@ def test_all_ready(lab: Lab) -> None:
 )
 def test_no_failures(lab: Lab) -> None:
     """No failed operation is recorded"""
-
-    def count_alone() -> str:
-        """A fail count is left whose failure is no longer listed: `cleanup` passes it over."""
-        failures = pacemaker.status(lab.nodes[0]).failures
-        if not failures or "fail count" not in failures[0]:
-            return ""
-        return f"a fail count is left over: `crm resource refresh {failures[0].split()[0]}`"
-
-    with hinted(count_alone):
-        require_on_every_node(
-            lab,
-            lambda node: pacemaker.status(node).failures,
-            (),
-            expected="no failed operation",
-            command="crm_mon -1rf",
-        )
+    require_on_every_node(
+        lab,
+        lambda node: pacemaker.status(node).failures,
+        (),
+        expected="no failed operation",
+        command="crm_mon -1rf",
+        says=_symptoms.failed,
+    )
 
 
 @pytest.mark.check(
     points=1,
-    hint="a resource was deleted from the configuration while it ran",
+    hint=(
+        "it was deleted from the configuration while it ran; the cluster stops such an orphan "
+        "only if the property `stop-orphan-resources` is true"
+    ),
     more="`crm configure property stop-orphan-resources=true`, then `crm resource cleanup NAME`",
     read="Pacemaker Explained, orphaned resources",
 )
@@ -223,12 +215,13 @@ def test_no_orphans(lab: Lab) -> None:
         (),
         expected="no orphaned resource",
         command="crm_mon -1rf",
+        says=lambda _, names: f"{names[0]} still runs, but the configuration no longer has it.",
     )
 
 
 @pytest.mark.check(
     points=1,
-    hint="a daemon of the cluster crashed and was restarted: its log says when",
+    hint="read in that node's journal why it crashed, and then move the core file away",
     more="look at the file with `ls -l`, keep a copy for a bug report, then remove it",
     read="core(5)",
 )
@@ -244,4 +237,5 @@ def test_no_cores(lab: Lab) -> None:
         within="now",
         expected="no core file",
         command=find,
+        says=lambda node, files: f"On {node.name}, a daemon crashed and left {files[0]}.",
     )

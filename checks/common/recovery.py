@@ -12,9 +12,10 @@ from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.errors import Unobserved
 from halab.cluster.pacemaker import Element
 from halab.core import answers
-from halab.grading.expect import hinted, holder_names, require
+from halab.grading.expect import Finding, holder_names, require
 from halab.lab.lab import Lab
 
+from ._definitions import blamed
 from .diagnosis import cloned
 
 #: A start or stop that may take only so long (ms) fails although it is done. Apache's agent sleeps
@@ -146,13 +147,16 @@ def require_recovery(lab: Lab, cib: Element, resource: str) -> None:
     with ThreadPoolExecutor() as pool:
         right = pool.map(lambda case: case.works(cib), cases)
         wrong = [case for case, works in zip(cases, right, strict=True) if not works]
-    with hinted(lambda: causes.advice(cib, lambda cib: all(case.works(cib) for case in wrong))):
-        require(
-            not wrong,
-            expected=f"pacemaker's scheduler starts {resource} again in each case",
-            observed=f"it does not start it {', '.join(case.when for case in wrong[:3])}",
-            command=wrong[0].command if wrong else "",
-        )
+    require(
+        not wrong,
+        expected=f"pacemaker's scheduler starts {resource} again in each case",
+        observed=f"it does not start it {', '.join(case.when for case in wrong[:3])}",
+        command=wrong[0].command if wrong else "",
+        says=lambda: blamed(
+            f"The cluster would not start {resource} {wrong[0].when}.",
+            causes.advice(cib, lambda cib: all(case.works(cib) for case in wrong)),
+        ),
+    )
     _require_one_place(lab, cib, resource)
 
 
@@ -171,21 +175,30 @@ def _require_one_place(lab: Lab, cib: Element, resource: str) -> None:
 
     # A clone is meant to run on several nodes. Chapter 04 refuses that for the address.
     others = [] if cloned(lab, resource) else started(cib)
-    with hinted(lambda: causes.advice(cib, lambda cib: not started(cib))):
-        require(
-            not others,
-            expected=f"{resource} is not started elsewhere while its old node may still run it",
-            observed=f"after a failed stop on {home}, it starts on {' and '.join(others)}",
-            command=f"crm configure show {resource}",
-        )
+    require(
+        not others,
+        expected=f"{resource} is not started elsewhere while its old node may still run it",
+        observed=f"after a failed stop on {home}, it starts on {' and '.join(others)}",
+        command=f"crm configure show {resource}",
+        says=lambda: blamed(
+            f"If {resource} failed to stop on {home}, the cluster would start it on {others[0]} "
+            "anyway, so it could run twice.",
+            causes.advice(cib, lambda cib: not started(cib)),
+        ),
+    )
     hasty = {}
     for (name, operation), limit in effective.timeouts(node, cib).items():
         if name == resource and operation in ("start", "stop") and limit <= HASTY:
             hasty[operation] = f"{limit} ms"
-    with hinted(lambda: f"`crm configure edit {resource}`: leave `timeout` out, or raise it"):
-        require(
-            not hasty,
-            expected=f"{resource} may take more than {HASTY / 1000:g} s to start and to stop",
-            observed=hasty,
-            command=f"crm configure show {resource}",
-        )
+    require(
+        not hasty,
+        expected=f"{resource} may take more than {HASTY / 1000:g} s to start and to stop",
+        observed=hasty,
+        command=f"crm configure show {resource}",
+        says=lambda: Finding(
+            f"The {min(hasty)} of {resource} times out after only {hasty[min(hasty)]}, so it could "
+            "fail although it works.",
+            "raise the `timeout` of that operation, or leave it out",
+            f"`crm configure edit {resource}` opens the definition",
+        ),
+    )

@@ -7,6 +7,14 @@ from halab.core.errors import StudentError
 from halab.grading.expect import describe
 from halab.lab.lab import Lab
 
+_MARK = "/var/lib/halab-trouble-"
+
+
+def _planted(lab: Lab) -> bool:
+    """Whether a diagnosis is in progress. Then a verdict names the symptom, and not the cause."""
+    first = lab.nodes[0]
+    return first.state == "running" and first.run(f"ls {_MARK}*").ok
+
 
 @dataclass(frozen=True)
 class Trouble:
@@ -50,4 +58,4 @@ class Trouble:
     @property
     def _mark(self) -> str:
         """A file on a node's disk: it outlives the kernel, and ends with a reset."""
-        return f"/var/lib/halab-trouble-{self.name}"
+        return _MARK + self.name

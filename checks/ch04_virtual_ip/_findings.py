@@ -1,0 +1,120 @@
+"""What the verdicts of chapter 04 say."""
+
+from halab.access.addresses import Sight
+from halab.cluster import effective, pacemaker
+from halab.cluster.pacemaker import Element
+from halab.grading.expect import Finding, describe, listed
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import _symptoms
+
+STICKINESS = "resource-stickiness"
+
+
+def holders(lab: Lab, sights: dict[str, Sight]) -> Finding:
+    """No node holds the address, or several do."""
+    held = [name for name, sight in sights.items() if sight is Sight.HELD]
+    if not held:
+        return _symptoms.no_holder(lab)
+    return _symptoms.held_twice(lab, str(lab.virtual_ip), held)
+
+
+def reported(seen: dict[str, object]) -> str:
+    """A node's pacemaker names another holder than the real one."""
+    key = next(key for key in seen if key != "held by")
+    said, real = (describe(seen[one] or "no node") for one in (key, "held by"))
+    return f"`crm_mon` on {key} that ClusterIP runs on {said}, but the address is on {real}."
+
+
+def arp(lab: Lab, answering: list[str], own: list[str]) -> Finding:
+    """No card answers for the address, or another than the holder's does."""
+    names = {node.mac: node.name for node in lab}
+    others = [card for card in answering if card not in own]
+    if not answering:
+        sentence = f"No machine answers ARP requests for {lab.virtual_ip}."
+        holder = listed(names[card] for card in own) if own else "the holder"
+        return Finding(sentence, f"check the cable and the interface of {holder}")
+    if not others:
+        return Finding(f"The cards {listed(answering)} answer for {lab.virtual_ip}.")
+    machine = names.get(others[0], "a machine that is no node")
+    return Finding(
+        f"The card {others[0]} of {machine} answers for {lab.virtual_ip}, but only the holder may.",
+        "remove the address from that machine, or take the machine off the bridge",
+        f"`bridge fdb show | grep {others[0]}` on the host names its port",
+    )
+
+
+def placed(address: object, seen: str, prefix: int, more: str) -> Finding:
+    """The holder has the address twice, on another interface, or with another prefix."""
+    if seen == "nowhere":
+        return Finding(f"No node holds {address} any more.", "`crm_mon -1rf` says why")
+    if " and " in seen:
+        return Finding(
+            f"The holder has {address} more than once: as {seen}.",
+            f"keep only /{prefix} on eth0, and remove the other with `ip addr del`",
+        )
+    sentence = f"The holder has {address}{seen}, but needs it as /{prefix} on eth0."
+    if not seen.startswith(f"/{prefix} "):
+        return Finding(sentence, "set ClusterIP's `cidr_netmask` to the network's prefix", more)
+    if seen.endswith("eth0, which is down"):
+        return Finding(sentence, "bring eth0 up on that node")
+    return Finding(sentence, "leave ClusterIP's `nic` out: the agent finds the interface", more)
+
+
+def not_sticky(node: Node, cib: Element) -> Finding:
+    """A score of 50 would move the address."""
+    if not pacemaker.status(node).resources.get("ClusterIP"):
+        sentence = "ClusterIP does not run, so it has no node to stay on."
+        return Finding(sentence, "let it start first", command="crm_mon -1rf")
+    return stickiness(cib, effective.meta(node, "ClusterIP", STICKINESS))
+
+
+def stickiness(cib: Element, value: str) -> Finding:
+    """Say where the effective stickiness, `value`, comes from."""
+    has = f"a stickiness of {value}" if value else "no stickiness"
+    sentence = f"ClusterIP has {has}, and a score of 50 for another node would move it."
+    pair = f"nvpair[@name='{STICKINESS}']"
+    hint = f"set `{STICKINESS}` in `rsc_defaults` to the task's 100 points"
+    more = f"`crm configure rsc_defaults {STICKINESS}=100`"
+    if cib.findall(f".//primitive[@id='ClusterIP']/meta_attributes/{pair}"):
+        hint = f"ClusterIP's own `{STICKINESS}` overrides the default: remove it"
+        more = f"`crm resource meta ClusterIP delete {STICKINESS}`"
+    elif cib.findall(f".//rsc_defaults/*[rule]/{pair}"):
+        hint = f"`{STICKINESS}` in `rsc_defaults` counts only while its rule holds: remove the rule"
+    elif len(cib.findall(f".//rsc_defaults/*/{pair}")) > 1:
+        hint = f"several sets in `rsc_defaults` have a `{STICKINESS}`: keep only one, with 100"
+    else:
+        for section in ("crm_config", "op_defaults", "rsc_defaults"):
+            for name in pacemaker.nvpairs(cib, section):
+                if "stick" in name.lower() and (section, name) != ("rsc_defaults", STICKINESS):
+                    hint = f"pacemaker ignores `{name}` in `{section}`; {hint}"
+    return Finding(sentence, hint, more, "crm configure show")
+
+
+def at_boot(node: Node, names: list[str]) -> Finding:
+    """Something on this node adds the address at boot."""
+    name = names[0]
+    hint = f"remove the address from {name}, or from the script that it calls"
+    if name.startswith("interface "):
+        hint = f"remove the address from {name}, in /etc/network/interfaces or interfaces.d"
+    elif name.endswith(".service"):
+        hint += f"; `systemctl cat {name}` shows the unit with its drop-ins"
+    address = node.lab.virtual_ip
+    return Finding(
+        f"On {node.name}, {name} adds {address} at boot, but only the cluster may.", hint
+    )
+
+
+def tied(ties: list[str]) -> Finding:
+    """Location constraints are left."""
+    names = listed(f"`{name}`" for name in ties)
+    kind = "constraints" if ties[1:] else "constraint"
+    sentence = (
+        f"ClusterIP still prefers one node to another, because of the location {kind} {names}."
+    )
+    if all(name.startswith("cli-") for name in ties):
+        hint = "clear what `move` or `ban` has left behind"
+        return Finding(sentence, hint, "`crm resource clear ClusterIP`")
+    hint = f"delete {names}; `crm resource clear` removes only what `move` or `ban` has created"
+    return Finding(sentence, hint, f"`crm configure delete {' '.join(ties)}`")

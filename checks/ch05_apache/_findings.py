@@ -1,0 +1,156 @@
+"""What the verdicts of chapter 05 say."""
+
+from contextlib import suppress
+
+from halab.access.http import listens
+from halab.cluster import pacemaker
+from halab.cluster.pacemaker import Element
+from halab.core.errors import HalabError
+from halab.grading.expect import Finding, holder_names
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import _apache, _symptoms
+from ..common.trouble import _planted
+
+REPLACE = "first delete a wrong one with `crm configure delete ID`; then "
+COLOCATE = f"{REPLACE}`crm configure colocation website-with-ip INFINITY: WebSite ClusterIP`"
+ORDER = f"{REPLACE}`crm configure order apache-after-ip Mandatory: ClusterIP WebSite`"
+BOTH = ("ClusterIP", "WebSite")
+
+
+def rival(node: Node, found: list[str]) -> Finding:
+    """Something else than the cluster starts Apache, or Apache is missing."""
+    if "it is not installed" in found:
+        hint = "install the package apache2 there, because any node may have to serve"
+        return Finding(f"Apache is not installed on {node.name}.", hint)
+    more = "`systemctl disable --now apache2` on every node"
+    if found[0].endswith("in systemd"):
+        sentence = f"On {node.name}, systemd runs Apache now, but only the cluster may."
+        return Finding(sentence, "stop the service: `disable` alone affects only the boot", more)
+    name = found[0].removesuffix(" starts it at boot")
+    sentence = f"On {node.name}, {name} starts Apache at boot, but only the cluster may start it."
+    if not name.endswith(".service"):
+        hint = f"remove the line that starts Apache from {name}"
+        return Finding(sentence, hint, command=f"grep -n apache {name}" if "/" in name else "")
+    if name != "apache2.service":
+        hint = f"disable {name}, or remove its line that starts Apache"
+        return Finding(sentence, hint, command=f"systemctl cat {name}")
+    if node.run("systemctl is-enabled apache2").stdout.strip() == "disabled":
+        wanting = node.run("systemctl show -P WantedBy,RequiredBy apache2").stdout.split()
+        who = wanting[0] if wanting else "another unit"
+        return Finding(sentence, f"it is disabled, but {who} pulls it in: remove that dependency")
+    return Finding(sentence, "disable the service: a stop lasts only until the next boot", more)
+
+
+def page(lab: Lab, named: object) -> Finding:
+    """A client does not get the holder's page."""
+    held, address = holder_names(lab), str(lab.virtual_ip)
+    if not held:
+        return _symptoms.no_holder(lab)
+    if address in lab.network.addresses:
+        held = [*held, "the host"]
+    if len(held) > 1:
+        return _symptoms.held_twice(lab, address, held)
+    node = lab.node(held[0])
+    sentence = f"Apache runs on {node.name}, but a client does not get its page at {address}."
+    if named:
+        sentence = f"The page at {address} names {named}, but {node.name} holds the address."
+    if _planted(lab):
+        return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
+    if listens(lab.virtual_ip, 80):
+        return _apache.no_page(node, sentence)
+    sockets = node.run("ss -Hltn 'sport = :80'").stdout.split()
+    if {"*:80", "0.0.0.0:80", f"{address}:80"} & set(sockets):
+        hint = "Apache listens, but the connection does not reach it: check the firewall rules"
+        return Finding(sentence, hint, command=f"nft list ruleset, on {node.name}")
+    return _apache.not_listening(node, sentence)
+
+
+def _absent(cib: Element, tag: str, sentence: str, hint: str, more: str) -> Finding | None:
+    """A group has the two resources the wrong way round, or no rule of this kind exists."""
+    for group in cib.iter("group"):
+        members = [one.get("id") for one in group if one.get("id") in BOTH]
+        if members == ["WebSite", "ClusterIP"]:
+            return Finding(
+                f"The group `{group.get('id')}` has WebSite first, so the address depends on it.",
+                "swap them: each member of a group depends on the one before it",
+                command="crm configure show type:group",
+            )
+    if cib.findall(f".//{tag}") or cib.findall(".//group"):
+        return None
+    return Finding(sentence, hint, more)
+
+
+def colocation(cib: Element) -> Finding | None:
+    """A mistake that the colocations show by themselves."""
+    rules = {(one.get("rsc"), one.get("with-rsc")): one for one in cib.iter("rsc_colocation")}
+    right, reverse = rules.get(("WebSite", "ClusterIP")), rules.get(BOTH)
+    if reverse is not None:
+        return Finding(
+            f"The colocation `{reverse.get('id')}` places ClusterIP with WebSite, so the address "
+            "depends on Apache.",
+            "swap the two: the resource that you name first depends on the second"
+            if right is None
+            else f"delete it, and keep `{right.get('id')}`",
+            COLOCATE,
+        )
+    if right is not None and right.get("score", "").lstrip("+") not in ("INFINITY", "1000000"):
+        return Finding(
+            f"The colocation `{right.get('id')}` has the score {right.get('score')}, so Apache may "
+            "run on a node without the address.",
+            "give it the score that means must: other scores can outweigh any smaller one",
+            COLOCATE,
+        )
+    sentence = "No colocation ties WebSite to ClusterIP, so Apache may run without the address."
+    hint = "add a colocation that places WebSite with ClusterIP, with the score that means must"
+    return _absent(cib, "rsc_colocation", sentence, hint, COLOCATE)
+
+
+def order(cib: Element) -> Finding | None:
+    """A mistake that the orders show by themselves."""
+    for rule in cib.iter("rsc_order"):
+        first, then, name = rule.get("first"), rule.get("then"), rule.get("id")
+        action = rule.get("first-action", "start")
+        if {first, then} != set(BOTH) or rule.get("then-action", action) != action:
+            continue
+        if (first, action) in (("WebSite", "start"), ("ClusterIP", "stop")):
+            return Finding(
+                f"The order `{name}` {action}s {first} before {then}: the wrong way round.",
+                "keep only one order, which starts the address first; the cluster stops in "
+                "reverse by itself",
+                ORDER,
+            )
+    sentence = "No order makes WebSite wait for ClusterIP, so Apache may run without its address."
+    hint = "add an order that starts the address first, of the kind that allows no exception"
+    return _absent(cib, "rsc_order", sentence, hint, ORDER)
+
+
+def timeout(cib: Element, seen: object) -> Finding:
+    """The default timeout is missing, too short or too long."""
+    written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
+    hint = f"correct `timeout={written}` in `op_defaults`; a number without a unit means seconds"
+    if written is None:
+        hint = "`op_defaults` has no `timeout`: set it there, not for one resource or operation"
+    elif cib.findall(".//op_defaults/*[rule]/nvpair[@name='timeout']"):
+        hint = "`timeout` in `op_defaults` counts only while its rule holds: remove the rule"
+    elif len(cib.findall(".//op_defaults/*/nvpair[@name='timeout']")) > 1:
+        hint = "several sets in `op_defaults` have a `timeout`: keep only one"
+    sentence = f"The default timeout of operations is {seen}, but the task asks for 240 s."
+    return Finding(sentence, hint, "`crm configure op_defaults timeout=240s`")
+
+
+def untidy(node: Node, seen: dict[str, str]) -> Finding:
+    """One of the two resources does not run, or there is a third."""
+    for name in BOTH:
+        if seen.get(name) != "runs":
+            with suppress(HalabError):
+                if found := _symptoms.not_running(node, name):
+                    return found
+            return Finding(f"{node.name} reports that {name} {seen.get(name, 'is missing')}.")
+    extra = next(name for name in seen if name not in BOTH)
+    return Finding(
+        f"The cluster has a resource {extra}, which is no part of this chapter.",
+        f"stop {extra}, and then delete it",
+        f"`crm --wait resource stop {extra}`, then `crm configure delete {extra}`",
+    )

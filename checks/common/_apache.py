@@ -1,0 +1,135 @@
+"""What a verdict says about an Apache that cannot start or serve."""
+
+import re
+from collections.abc import Mapping
+
+from halab.core.command import quote
+from halab.grading.expect import Finding, listed
+from halab.lab.node import Node
+
+from .trouble import _planted
+
+MAIN = "/etc/apache2/apache2.conf"
+PAGE = "/var/www/html/index.html"
+START_FAILS = "the agent's start fails: "
+LISTEN = "grep -Ri '^Listen' /etc/apache2/ports.conf /etc/apache2/*-enabled"
+#: Debian's own rules are in apache2.conf and in mods-enabled.
+ACCESS = r"grep -RiE '^\s*(Require|Deny) ' /etc/apache2/conf-enabled /etc/apache2/sites-enabled"
+ROOTS = r"grep -RiE '^\s*DocumentRoot' /etc/apache2/*-enabled"
+SHOW = "crm configure show WebSite"
+
+
+def _lines(node: Node, grep: str) -> str:
+    """What `grep -R` finds, as "`LINE` in FILE"."""
+    found = [line.partition(":") for line in node.run(grep).stdout.splitlines()]
+    return listed(f"`{text.strip()}` in {path}" for path, _, text in found[:4])
+
+
+def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding:
+    """Explain the first error of the agent's start."""
+    name, file = node.name, parameters.get("configfile", MAIN)
+    test = f"{quote('apache2ctl -t -f %s', file)}, on {name}"
+    main = f"`configfile` must name Apache's main configuration file, on Debian {MAIN}"
+    mend = f"`crm resource param WebSite set configfile {MAIN}`, then `crm resource cleanup`"
+    if "Configuration file" in said and "not found" in said:
+        return Finding(
+            f"WebSite has `configfile={file}`, but {name} has no such file.",
+            f"{main}, and every node needs that file: the cluster copies none",
+            mend if file != MAIN else "",
+            f"{SHOW}; {quote('ls -l %s', file)}, on {name}",
+        )
+    if "No MPM loaded" in said and file != MAIN:
+        sentence = f"WebSite has `configfile={file}`, but Apache cannot start from that file alone."
+        return Finding(sentence, main, mend, test)
+    if "status page" in said:
+        url = parameters.get("statusurl", "the default")
+        return Finding(
+            f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
+            "`statusurl` must name /server-status at an address and a port where Apache listens, "
+            f"and {name} has {_lines(node, LISTEN)}",
+            "`statusurl=http://127.0.0.1/server-status` works with `Listen 80` in "
+            "/etc/apache2/ports.conf",
+            f"{SHOW}; {LISTEN}, on {name}",
+        )
+    sentence = f'Apache cannot start on {name}: "{said.strip().rstrip(".")}".'
+    if place := re.findall(r"line \d+ of [^:\s]+", said):
+        return Finding(sentence, f"correct {place[-1]} on {name}", command=test)
+    if "http client" in said:
+        hint = f"install wget on {name}: the agent fetches the status page with it"
+        return Finding(sentence, hint, command=f"type wget curl, on {name}")
+    if "failed to run command" in said:
+        agent = "/usr/lib/ocf/resource.d/heartbeat/apache"
+        return Finding(
+            f"{name} cannot run the agent {agent}.",
+            "restore it there: reinstall the package that `dpkg -S` names for this file",
+            command=f"ls -l {agent}, on {name}",
+        )
+    if re.search("(invalid|bad) (user|group)", said):
+        hint = "`APACHE_RUN_USER` and `APACHE_RUN_GROUP` in /etc/apache2/envvars must exist there"
+        return Finding(sentence, hint, command=f"grep APACHE_RUN /etc/apache2/envvars, on {name}")
+    if "could not bind" in said or "multiple Listeners" in said:
+        hint = f"`Listen` lines must not overlap or name a foreign address: {_lines(node, LISTEN)}"
+        return Finding(sentence, hint, command=f"{LISTEN}, on {name}")
+    hint = f"check WebSite's `configfile`, which is {file}, and the files that it includes"
+    return Finding(sentence, hint, command=test)
+
+
+def cannot_serve(node: Node, parameters: Mapping[str, str], obstacle: str) -> Finding:
+    """Explain an obstacle that `apache_trial` has found."""
+    name = node.name
+    if obstacle.startswith(START_FAILS):
+        return not_started(node, parameters, obstacle.removeprefix(START_FAILS))
+    if _planted(node.lab):
+        return Finding(
+            f"If {name} started Apache now, clients would get no page at the virtual IP.",
+            "follow a request, and repair the cause on every node: each may be the next holder",
+        )
+    if obstacle.startswith("port 80"):
+        return Finding(
+            f"On {name}, {obstacle}, so the cluster could not start Apache there.",
+            "stop that program, and whatever starts it",
+            command=f"ss -ltnp, on {name}",
+        )
+    if obstacle.startswith("it drops"):
+        return Finding(
+            f"{name} drops requests to port 80, so clients could not reach Apache there.",
+            "find the firewall rule that drops them, and remove it",
+            command=f"nft list ruleset, on {name}",
+        )
+    if obstacle.startswith("status"):
+        return no_page(node, f"Apache on {name} would answer with {obstacle}, not with the page.")
+    if "refused" in obstacle:
+        return not_listening(node, f"Apache on {name} would refuse connections to the virtual IP.")
+    return Finding(f'Apache starts on {name}, but a request for its page ends with "{obstacle}".')
+
+
+def not_listening(node: Node, sentence: str) -> Finding:
+    """Quote the lines that say where Apache listens."""
+    return Finding(
+        sentence,
+        f"it must listen on port 80 of that address, and its files say {_lines(node, LISTEN)}",
+        "`Listen 80` covers every address; Apache reads it at `crm resource restart WebSite`",
+        f"{LISTEN}; ss -ltn, on {node.name}",
+    )
+
+
+def no_page(node: Node, sentence: str) -> Finding:
+    """Find out why an Apache that answers does not deliver the page that names its node."""
+    page, there = node.run("cat %s", PAGE), f", on {node.name}"
+    names = set(re.findall(rf"{node.lab.settings.node_name}\d+", page.stdout))
+    if names != {node.name}:
+        return Finding(
+            sentence,
+            f"write {PAGE} on {node.name}, with that node's own name and no other",
+            "it must say `My Test Site - ` and the name that `uname -n` prints there",
+            f"cat {PAGE}{there}",
+        )
+    if not node.run("setpriv --reuid www-data --regid www-data --clear-groups cat %s", PAGE).ok:
+        hint = f"Apache's user, www-data, cannot read {PAGE}: correct the permissions"
+        return Finding(sentence, hint, command=f"namei -l {PAGE}{there}")
+    limits = f"{ACCESS} | grep -v -e 'all granted' -e serve-cgi-bin"
+    if (rules := _lines(node, limits)) != "none":
+        hint = f"every client must get the page, so check {rules}"
+        return Finding(sentence, hint, command=ACCESS + there)
+    hint = f"{PAGE} is right, so check which site answers first: there is {_lines(node, ROOTS)}"
+    return Finding(sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{there}")

@@ -1,0 +1,132 @@
+"""The explanations of chapters 04 and 05, and of the helpers that they share."""
+
+from types import SimpleNamespace
+
+import pytest
+from lxml import etree
+
+from halab._checks.ch04_virtual_ip import _findings as address
+from halab._checks.ch05_apache import _findings as site
+from halab._checks.ch05_apache import chapter_05
+from halab._checks.ch05_apache import test_05_apache as checks
+from halab._checks.common import _apache, _definitions, _symptoms, agents
+from halab.cluster import effective, pacemaker
+from halab.core import timeouts
+from halab.grading.expect import Mismatch
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+STATUS = """<pacemaker-result><summary><current_dc with_quorum="true"/></summary><resources>
+<resource id="ClusterIP" role="Started" active="true"><node name="pacemaker01"/></resource>
+<resource id="WebSite" role="%s" active="true"><node name="pacemaker02"/></resource>
+</resources></pacemaker-result>"""
+
+
+def cib(text):
+    return etree.fromstring(f"<cib><configuration>{text}</configuration></cib>")
+
+
+def answer(monkeypatch, stdout="", ok=False):
+    monkeypatch.setattr(Node, "run", lambda *_, **__: SimpleNamespace(stdout=stdout, ok=ok))
+
+
+@pytest.fixture
+def lab(settings, monkeypatch):
+    monkeypatch.setattr(Node, "state", "running")
+    answer(monkeypatch)
+    return Lab(settings)
+
+
+def test_starting_is_not_running_and_the_verdict_names_configfile(lab, monkeypatch):
+    web = effective.Resource("ocf:heartbeat:apache", {"configfile": "/etc/site.conf"}, 0, ())
+    trial = SimpleNamespace(status=agents.NOT_STARTED, stderr="ERROR: AH00534: No MPM loaded.")
+    monkeypatch.setitem(timeouts.WAITS, "resource", 0)
+    monkeypatch.setattr(pacemaker, "cib", lambda _: cib(""))
+    monkeypatch.setattr(effective, "resources", lambda *_: {"WebSite": web})
+    monkeypatch.setattr(agents, "apache", lambda *_: trial)
+    answer(monkeypatch, STATUS % "Started")
+    checks.test_tidy(lab)
+    answer(monkeypatch, STATUS % "Starting")
+    with pytest.raises(Mismatch, match=r"^WebSite has `configfile=/etc/site\.conf`") as raised:
+        checks.test_tidy(lab)
+    assert "apache2ctl -t -f /etc/site.conf" in raised.value.fix
+
+
+@pytest.mark.parametrize("planted", [False, True])
+def test_a_diagnosis_keeps_its_cause(lab, monkeypatch, planted):
+    answer(monkeypatch, "ports.conf:Listen 127.0.0.1:80", ok=planted)
+    ip = effective.Resource("ocf:heartbeat:IPaddr2", {"nic": "eth1"}, 0, ())
+    assert ("eth1" in str(_definitions.refused(lab[1], "ClusterIP", ip, "findif"))) != planted
+    assert ("Listen" in str(_apache.cannot_serve(lab[1], {}, "Connection refused"))) != planted
+
+
+def test_a_rare_monitor_is_quoted_as_it_was_written():
+    monitor = '<operations><op name="monitor" interval="30m"/></operations>'
+    text = cib(f'<primitive id="A">{monitor}</primitive>')
+    found = _definitions.unwatched(text, "A", "a monitor only every 1800 s")
+    assert "`interval=30m`: `m` means minutes" in found.hint
+
+
+def test_a_failure_is_put_into_words(lab):
+    found = _symptoms.failed(lab[1], ["my_ip_start_0 on pacemaker02: Not configured"])
+    assert found.sentence == 'The start of my_ip failed on pacemaker02: "Not configured".'
+
+
+def test_the_node_with_the_rarest_view_comes_first(lab):
+    views = {node.name: f"members 1 2 3, quorum, configuration {node is lab[2]}" for node in lab}
+    assert _symptoms.disagreement(lab, views).sentence.startswith("pacemaker02 reports another")
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ('<crm_config><nvpair name="default-resource-stickiness"/></crm_config>', "ignores"),
+        ('<rsc_defaults><a><rule/><nvpair name="resource-stickiness"/></a></rsc_defaults>', "rule"),
+        ("", "100 points"),
+    ],
+)
+def test_stickiness(text, hint):
+    assert hint in address.stickiness(cib(text), "").hint
+
+
+@pytest.mark.parametrize(
+    ("explain", "text", "words"),
+    [
+        (site.colocation, "", "No colocation"),
+        (site.colocation, '<rsc_colocation rsc="ClusterIP" with-rsc="WebSite"/>', "depends on"),
+        (site.colocation, '<rsc_colocation rsc="WebSite" with-rsc="ClusterIP" score="5"/>', "5,"),
+        (site.order, '<group><a id="WebSite"/><a id="ClusterIP"/></group>', "WebSite first"),
+        (site.order, '<rsc_order first="WebSite" then="ClusterIP"/>', "starts WebSite before"),
+        (site.order, '<rsc_order first="ClusterIP" then="WebSite" first-action="stop"/>', "stops"),
+    ],
+)
+def test_constraints(explain, text, words):
+    assert words in explain(cib(text)).sentence
+
+
+@pytest.mark.parametrize(
+    ("places", "overlap"),
+    [
+        ("80", False),
+        ("0.0.0.0:80 [::]:80", False),
+        ("0.0.0.0:80 [::1]:80", False),
+        ("127.0.0.1:80 192.0.2.1:80", False),
+        ("80 80", True),
+        ("80 127.0.0.1:80", True),
+        ("0.0.0.0:80 127.0.0.1:80", True),
+        ("[::]:80 127.0.0.1:80", True),
+    ],
+)
+def test_only_overlaps_are_mended_and_only_on_nodes_with_power(lab, monkeypatch, places, overlap):
+    def run(node, *_, **__):
+        assert node.state == "running"
+        return SimpleNamespace(ok=True, stdout="".join(f"Listen {p}\n" for p in places.split()))
+
+    monkeypatch.setattr(
+        Node, "state", property(lambda n: "running" if n.number > 1 else "shut off")
+    )
+    monkeypatch.setattr(Node, "run", run)
+    monkeypatch.setattr(Node, "check_output", run)
+    monkeypatch.setattr(chapter_05.until, "idle", run)
+    assert chapter_05._part_overlapping(lab) == overlap
+    assert chapter_05._open_port(lab)
