@@ -3,11 +3,11 @@
 import pytest
 
 from halab.cluster import corosync, pacemaker
-from halab.grading.expect import all_equal, hinted, require, require_soon
+from halab.grading.expect import Finding, all_equal, describe, hinted, listed, require, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import corosync_conf, daily_work, invariants, survivor
+from ..common import corosync_conf, daily_work, invariants, pair, survivor
 from ..common.apache_trial import test_every_node_could_serve as could_serve
 from ..common.drill_steps import drilled
 from ..common.facts import boot_problem, service_state, starts_at_boot
@@ -20,7 +20,7 @@ from ..common.health import (
 )
 from ..common.lab_views import only
 from ..common.marker import check
-from . import chapter_13, member_boot, quorum_device
+from . import _findings, chapter_13, member_boot, quorum_device
 from .chapter_13 import Split, members
 from .quorum_device import CERTIFICATE, CLIENT, SERVER
 
@@ -62,7 +62,9 @@ def test_links(lab: Lab) -> None:
         return f"connected links: {count}" if count < 2 else ""
 
     expected = "2 connected links to each other member, one of them over the new addresses"
-    require_no_problem(members(lab), problem, expected, "corosync-cfgtool -s", "membership")
+    require_no_problem(
+        members(lab), problem, expected, "corosync-cfgtool -s", "membership", says=_findings.links
+    )
 
 
 @check(
@@ -89,6 +91,7 @@ def test_newcomer(lab: Lab) -> None:
         within="election",
         expected=f"{new.name} is ready, has only the id 4, and starts pacemaker at boot",
         command="crm_node --list",
+        says=lambda seen: _findings.newcomer(first, new, seen),
     )
 
 
@@ -104,11 +107,11 @@ def test_retired(lab: Lab) -> None:
     its_own = {old.name, str(old.address), member_boot.second_address(old)}
 
     def remembered(node: Node) -> list[str]:
-        listed = [value for key, value in corosync.cmap(node).items() if key.startswith("nodelist")]
+        loaded = [value for key, value in corosync.cmap(node).items() if key.startswith("nodelist")]
         in_file = [value for _, value in corosync_conf.on_disk(node, "nodelist.node")]
         entries = pacemaker.cib(node).iterfind("./configuration/nodes/node")
         places = {
-            "the running corosync": listed,
+            "the running corosync": loaded,
             "corosync.conf": in_file,
             "the CIB": [entry.get("uname", "") for entry in entries],
             "pacemaker's list of nodes": node.run("crm_node --list").stdout.split(),
@@ -123,8 +126,19 @@ def test_retired(lab: Lab) -> None:
             expected=f"{old.name} runs neither corosync nor pacemaker, now or after a boot",
             observed=found,
             command="systemctl status corosync; systemctl list-dependencies --reverse corosync",
+            says=lambda: Finding(
+                f"{old.name} must leave the cluster for good, but {listed(found)}.",
+                f"stop and disable both pacemaker and corosync on {old.name}",
+                "run `systemctl disable --now pacemaker corosync` there",
+            ),
         )
-    require_no_problem(members(lab), remembered, f"no trace of {old.name}", "crm_node -l")
+    require_no_problem(
+        members(lab),
+        remembered,
+        f"no trace of {old.name}",
+        "crm_node -l",
+        says=lambda node, text: pair.explained(_findings.TRACES, text, node.name, old=old.name),
+    )
 
 
 def _pulled_in(node: Node) -> str:
@@ -152,18 +166,19 @@ def test_arbiter(lab: Lab) -> None:
             return quorum_device.state(server, SERVER)
         return boot_problem(server, f"{SERVER}.service")
 
-    with hinted(lambda: f"look at the package, the unit and the journal of {SERVER} on that node"):
-        require_soon(
-            problem,
-            lambda text: not text,
-            expected=f"{server.name} runs {SERVER}, and starts it at boot",
-            command=f"systemctl status {SERVER}",
-        )
+    require_soon(
+        problem,
+        lambda text: not text,
+        expected=f"{server.name} runs {SERVER}, and starts it at boot",
+        command=f"systemctl status {SERVER}",
+        says=lambda text: _findings.server(server, text),
+    )
     require_no_problem(
         members(lab),
         lambda node: quorum_device.certificate_problem(node, server),
         "the client, and a certificate from this server for the cluster's name in corosync.conf",
         CERTIFICATE % quorum_device.DATABASES[CLIENT],
+        says=lambda node, text: pair.explained(_findings.CERTIFICATES, text, node.name),
     )
 
 
@@ -179,7 +194,9 @@ def test_vote(lab: Lab) -> None:
     """Each member counts the vote of the device"""
     expected = f"{chapter_13.all_votes(lab)} votes, 1 from the device on {lab[2].name}"
     command = "corosync-quorumtool -s; corosync-qdevice-tool -s"
-    require_no_problem(members(lab), chapter_13.vote_problem, expected, command, "membership")
+    require_no_problem(
+        members(lab), chapter_13.vote_problem, expected, command, "membership", says=_findings.vote
+    )
 
 
 @check(
@@ -200,7 +217,13 @@ def test_tls(lab: Lab) -> None:
         return f"the running client has TLS: {running}, and corosync.conf has {in_file} for `tls`"
 
     expected = "TLS: Required, now and after the next start"
-    require_no_problem(members(lab), problem, expected, "corosync-qdevice-tool -sv")
+    require_no_problem(
+        members(lab),
+        problem,
+        expected,
+        "corosync-qdevice-tool -sv",
+        says=lambda node, text: pair.explained(_findings.TLS, text, node.name),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -216,10 +239,16 @@ def link_lost(lab: Lab) -> bool:
     "healthy",
     "links",
 )
-def test_link_fails(link_lost: bool) -> None:
+def test_link_fails(lab: Lab, link_lost: bool) -> None:
     """When link 0 fails, no member is lost"""
     expected = "all members stay"
-    require(link_lost, expected=expected, observed="one has left", command="corosync-cfgtool -s")
+    require(
+        link_lost,
+        expected=expected,
+        observed="one has left",
+        command="corosync-cfgtool -s",
+        says=lambda: _findings.slow_link(lab),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -230,17 +259,21 @@ def split(lab: Lab) -> Split:
         other = next(member for member in members(lab) if member is not node)
         return survivor.fencing_problem(node, other) or survivor.takeover_problem(node, other)
 
-    with hinted(lambda: "with a quorum device, two members need no special no-quorum-policy"):
-        require(
-            not survivor.ignores_quorum(lab[1]),
-            expected="the side without the device's vote does not act",
-            observed="with no-quorum-policy=ignore, each side would fence the other one",
-            command="crm configure show type:property",
-        )
+    require(
+        not survivor.ignores_quorum(lab[1]),
+        expected="the side without the device's vote does not act",
+        observed="with no-quorum-policy=ignore, each side would fence the other one",
+        command="crm configure show type:property",
+        says=lambda: Finding(
+            "The cluster has `no-quorum-policy=ignore`, so after a split each member would fence "
+            "the other one.",
+            "remove that property, so that only the side with the device's vote acts",
+            "run `crm_attribute --name no-quorum-policy --delete`",
+        ),
+    )
     expected = "each member could fence the other one, and then serve the page"
     command = "fence_xvm -o status -H NAME; crm configure show"
-    with hinted(lambda: "on that member, look at the fence device, its key, and the constraints"):
-        require_no_problem(members(lab), problem, expected, command, "membership")
+    require_no_problem(members(lab), problem, expected, command, "membership", says=_findings.alone)
     require_invariant(could_serve, only(*members(lab)))
     return drilled(chapter_13.lose_each_other, lab, Split)
 
@@ -258,7 +291,13 @@ def split(lab: Lab) -> Split:
 def test_split(split: Split) -> None:
     """When the members lose each other, one is fenced, and the other one serves"""
     expected = "one member is fenced, and the other one alone serves the page"
-    require(not split.during, expected=expected, observed=split.during, command="crm_mon -1")
+    require(
+        not split.during,
+        expected=expected,
+        observed=split.during,
+        command="crm_mon -1",
+        says=lambda: pair.explained(_findings.SPLIT, split.during),
+    )
 
 
 @check(
@@ -275,6 +314,7 @@ def test_returns(lab: Lab, split: Split) -> None:
         expected="both members are ready again, with two links and all votes",
         observed=split.after,
         command="corosync-quorumtool -s; corosync-cfgtool -s",
+        says=lambda: _findings.returned(lab, split.after),
     )
     require(
         not split.next_boot,
@@ -282,21 +322,26 @@ def test_returns(lab: Lab, split: Split) -> None:
         f"and {CLIENT}",
         observed=split.next_boot,
         command=f"ifquery --list; systemctl is-enabled pacemaker {CLIENT}; corosync-cmapctl",
+        says=lambda: _findings.returned(lab, split.next_boot),
     )
     require_soon(
         lambda: lab.each(member_boot.shared, members(lab)),
         all_equal,
         expected="the same key and config_version on both members",
         command="sha256sum /etc/corosync/authkey; corosync-cmapctl totem.config_version",
+        says=lambda seen: Finding(
+            f"The members differ in corosync's key or `config_version` ({describe(seen)}).",
+            "give both the same key and corosync.conf, or a member that boots cannot join",
+        ),
     )
     lacking = drilled(chapter_13.restart_the_device, lab, str)
-    with hinted(lambda: f"read the journals of {SERVER} and {CLIENT} since their restart"):
-        require(
-            not lacking,
-            expected="the vote is back after a restart of the server and of both clients",
-            observed=lacking,
-            command=f"systemctl status {SERVER} {CLIENT}",
-        )
+    require(
+        not lacking,
+        expected="the vote is back after a restart of the server and of both clients",
+        observed=lacking,
+        command=f"systemctl status {SERVER} {CLIENT}",
+        says=lambda: _findings.returned(lab, lacking),
+    )
 
 
 @pytest.fixture(scope="module")

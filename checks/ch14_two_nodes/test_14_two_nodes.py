@@ -1,10 +1,12 @@
 """Chapter 14: a cluster of two nodes, made with pcs, in which the serving node wins a race."""
 
+from functools import partial
+
 import pytest
 
 from halab.cluster import corosync, effective, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element
-from halab.grading.expect import hinted, holder_names, require, require_on_every_node, require_soon
+from halab.grading.expect import Finding, holder_names, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -15,7 +17,7 @@ from ..common.health import require_healthy, require_invariants, require_no_prob
 from ..common.lab_views import only
 from ..common.marker import check
 from ..common.pair import ADDRESS, WEB, members
-from . import fence_race
+from . import _findings, fence_race
 
 #: The fixtures that break the cluster.
 FAULTS = ("races", "outage")
@@ -41,13 +43,21 @@ def test_login(lab: Lab) -> None:
         return boot_problem(node, "pcsd.service")
 
     expected = "pcsd runs, and starts at boot"
-    require_no_problem(members(lab), problem, expected, "systemctl status pcsd", "boot")
+    require_no_problem(
+        members(lab),
+        problem,
+        expected,
+        "systemctl status pcsd",
+        "boot",
+        says=lambda node, text: pair.explained(pair.AT_BOOT, text, node.name),
+    )
     names = " ".join(node.name for node in members(lab))
     require_soon(
         lambda: sorted(map(str.strip, lab[1].run(f"pcs pcsd status {names}").stdout.splitlines())),
         lambda lines: sum(line.endswith(": Online") for line in lines) == 2,
         expected="both nodes are Online for pcs",
         command=f"pcs pcsd status {names}",
+        says=lambda lines: _findings.login(lab, lines),
     )
 
 
@@ -60,6 +70,7 @@ def test_login(lab: Lab) -> None:
 def test_created(lab: Lab) -> None:
     """Both nodes have the configuration of the cluster pair"""
     names = sorted(node.name for node in members(lab))
+    want = {"name": NAME, "nodes": names, "token": TOKEN}
 
     def view(node: Node) -> dict[str, object]:
         text = node.run("cat %s", pair.FILE).stdout
@@ -74,9 +85,10 @@ def test_created(lab: Lab) -> None:
     require_on_every_node(
         only(*members(lab)),
         view,
-        {"name": NAME, "nodes": names, "token": TOKEN},
+        want,
         expected=f"the cluster {NAME} of {' and '.join(names)}, with a token of {TOKEN} ms",
         command=f"cat {pair.FILE}",
+        says=lambda node, seen: _findings.created(node, seen, want),
     )
 
 
@@ -99,15 +111,20 @@ def test_started(lab: Lab) -> None:
         return boot_problem(node, "pacemaker.service")
 
     expected = "both nodes are ready, and start pacemaker at boot"
-    require_no_problem(members(lab), problem, expected, "pcs status", "election")
-    with hinted(lambda: "without `two_node: 1`, the loss of either node stops the other one"):
-        require_on_every_node(
-            only(*members(lab)),
-            corosync.needed,
-            1,
-            expected="one vote is enough for quorum",
-            command="pcs quorum status",
-        )
+    require_no_problem(
+        members(lab), problem, expected, "pcs status", "election", says=_findings.started
+    )
+    require_on_every_node(
+        only(*members(lab)),
+        corosync.needed,
+        1,
+        expected="one vote is enough for quorum",
+        command="pcs quorum status",
+        says=lambda node, votes: Finding(
+            f"{node.name} needs {votes or 'more'} votes for quorum, so it cannot go on alone.",
+            "put `two_node: 1` back into the section `quorum` on both nodes, and restart them",
+        ),
+    )
 
 
 @check(
@@ -129,7 +146,9 @@ def test_fencing(lab: Lab) -> None:
         return f"no monitor for {', '.join(unwatched)}" if unwatched else ""
 
     expected = "a monitored device that can fence the other node"
-    require_no_problem(members(lab), problem, expected, "pcs stonith config", "membership")
+    require_no_problem(
+        members(lab), problem, expected, "pcs stonith config", "membership", says=_findings.fencing
+    )
 
 
 @check(
@@ -157,6 +176,7 @@ def test_page(lab: Lab) -> None:
         within="resource",
         expected="the page, the address and both resources on one node",
         command="pcs status; curl $VIP",
+        says=lambda seen: _findings.page(lab, seen),
     )
 
 
@@ -172,13 +192,16 @@ def test_waits(lab: Lab) -> None:
     first = lab[1]
     nodes = [option for option, _ in corosync_conf.on_disk(first, "nodelist.node")]
     count = nodes.count("ring0_addr")
-    with hinted(lambda: "the exercise `pair` writes this file, with exactly two nodes"):
-        require(
-            count == 2,
-            expected=f"{first.name} has the configuration of the cluster {NAME}",
-            observed=f"its file lists {count} nodes" if count > 2 else "it knows no other node",
-            command=f"cat {pair.FILE}",
-        )
+    require(
+        count == 2,
+        expected=f"{first.name} has the configuration of the cluster {NAME}",
+        observed=f"its file lists {count} nodes" if count > 2 else "it knows no other node",
+        command=f"cat {pair.FILE}",
+        says=lambda: Finding(
+            f"On {first.name}, corosync.conf must list two nodes, but it lists {count or 'none'}.",
+            "the exercise `pair` writes this file, with exactly two nodes",
+        ),
+    )
     pair.require_wait(first)
 
 
@@ -197,6 +220,13 @@ def test_group(lab: Lab, cib: Element) -> None:
         expected=f"the group Site has {ADDRESS}, and then {WEB}",
         observed=f"it has {', '.join(map(str, grouped))}" if grouped else "there is no such group",
         command="pcs resource config",
+        says=lambda: Finding(
+            f"The group Site has {', then '.join(map(str, grouped))}."
+            if grouped
+            else "The cluster has no group called Site.",
+            f"Site needs {ADDRESS} first and then {WEB}, because a group starts in its order",
+            "`pcs resource group add` makes a group, and its option `--before` moves a member",
+        ),
     )
 
     def problem(node: Node) -> str:
@@ -212,7 +242,11 @@ def test_group(lab: Lab, cib: Element) -> None:
 
     expected = "the cluster monitors both resources, and only the cluster starts Apache"
     require_no_problem(
-        members(lab), problem, expected, "pcs resource config; systemctl is-enabled apache2"
+        members(lab),
+        problem,
+        expected,
+        "pcs resource config; systemctl is-enabled apache2",
+        says=lambda node, text: pair.explained(_findings.GROUP, text, node.name),
     )
     pair.require_recovery(scheduler.graph(lab[1], scheduler.all_restarted(cib)), ADDRESS, WEB)
 
@@ -234,6 +268,12 @@ def test_placed(lab: Lab, cib: Element) -> None:
         expected=f"when both nodes start, the site starts on {second.name}",
         observed=f"it could start on {place or 'no node'}",
         command="pcs constraint --full",
+        says=lambda: Finding(
+            f"When both nodes start, the site could start on {place or 'no node'} instead of "
+            f"{second.name}.",
+            f"a location constraint must prefer {second.name}, with a score below the stickiness; "
+            f"you have {_findings.preferences(cib)}",
+        ),
     )
     for node in members(lab):
         require(
@@ -241,6 +281,7 @@ def test_placed(lab: Lab, cib: Element) -> None:
             expected="the site stays on whichever node serves",
             observed=f"it would leave {node.name}",
             command="pcs constraint --full; pcs resource defaults",
+            says=partial(_findings.moves, node, cib),
         )
 
 
@@ -260,14 +301,14 @@ def test_healthy(lab: Lab) -> None:
 @pytest.fixture(scope="module")
 def races(lab: Lab) -> Verdicts:
     """A drill sees only one outcome of a gamble. So first rule out that luck decides."""
-    with hinted(lambda: "a node's priority is the sum of those of all resources that it runs"):
-        require_no_problem(
-            members(lab),
-            lambda node: pair.head_start_problem(node, pacemaker.cib(node)),
-            "the serving node always has the head start",
-            "pcs property config; pcs resource config; pcs stonith config",
-            "now",
-        )
+    require_no_problem(
+        members(lab),
+        lambda node: pair.head_start_problem(node, pacemaker.cib(node)),
+        "the serving node always has the head start",
+        "pcs property config; pcs resource config; pcs stonith config",
+        "now",
+        says=_findings.head_start,
+    )
     return drilled(fence_race.race_with_each_server, lab, Verdicts)
 
 
@@ -281,10 +322,16 @@ def races(lab: Lab) -> Verdicts:
     "placed",
     "healthy",
 )
-def test_server_wins(races: Verdicts) -> None:
+def test_server_wins(lab: Lab, races: Verdicts) -> None:
     """When the link is cut, the serving node wins, whichever node that is"""
     expected = "the serving node fences the other one, and goes on"
-    require(not races.during, expected=expected, observed=races.during, command="pcs status")
+    require(
+        not races.during,
+        expected=expected,
+        observed=races.during,
+        command="pcs status",
+        says=lambda: _findings.drill(_findings.RACE, lab[1], races.during),
+    )
 
 
 @check(
@@ -297,7 +344,13 @@ def test_server_wins(races: Verdicts) -> None:
 def test_no_loop(races: Verdicts) -> None:
     """The loser waits after its boot, and joins when the link is back"""
     expected = "no quorum while the link is cut, and both nodes ready afterwards"
-    require(not races.after, expected=expected, observed=races.after, command="pcs quorum status")
+    require(
+        not races.after,
+        expected=expected,
+        observed=races.after,
+        command="pcs quorum status",
+        says=lambda: pair.explained(_findings.RACE, races.after),
+    )
 
 
 @pytest.fixture(scope="module")
@@ -312,7 +365,13 @@ def outage(lab: Lab) -> str:
     FENCING,
     "no_loop",
 )
-def test_takeover(outage: str) -> None:
+def test_takeover(lab: Lab, outage: str) -> None:
     """When the serving node dies, the other one takes over in time"""
     expected = f"the page is back within {fence_race.LONGEST_OUTAGE} s, and the node returns"
-    require(not outage, expected=expected, observed=outage, command="pcs property config")
+    require(
+        not outage,
+        expected=expected,
+        observed=outage,
+        command="pcs property config",
+        says=lambda: _findings.drill(_findings.TAKEOVER, lab[1], outage),
+    )

@@ -5,7 +5,7 @@ import pytest
 from halab.cluster import effective, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import hinted, require, require_soon
-from halab.lab.lab import Lab
+from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
 from ..common import pair, promotions
@@ -16,7 +16,7 @@ from ..common.health import require_healthy, require_invariants, require_no_prob
 from ..common.lab_views import only
 from ..common.marker import check
 from ..common.pair import members
-from . import drbd, sbd, shop, timing
+from . import _findings, drbd, sbd, shop, timing
 from .sbd import SHARED
 from .shop import ADDRESS, DISK, FILES, SERVICE
 
@@ -44,7 +44,14 @@ def test_sbd(lab: Lab) -> None:
         )
 
     expected = "sbd runs with the shared disk and the watchdog, and waits after a boot"
-    require_no_problem(members(lab), problem, expected, "systemctl status sbd", "daemon")
+    require_no_problem(
+        members(lab),
+        problem,
+        expected,
+        "systemctl status sbd",
+        "daemon",
+        says=lambda node, text: pair.explained(_findings.SBD, text, node.name),
+    )
 
 
 @check(
@@ -68,7 +75,9 @@ def test_fencing(lab: Lab) -> None:
         return "" if power == "on" else f"asked about {peer}, {by_disk[0].name} says: {power}"
 
     expected = "a device that can fence the other node through the disk"
-    require_no_problem(members(lab), problem, expected, "pcs stonith config", "membership")
+    require_no_problem(
+        members(lab), problem, expected, "pcs stonith config", "membership", says=_findings.fencing
+    )
     race = timing.race_problem(lab[1])
     hint = (
         "one node must wait before it fences, as in chapter 14\n"
@@ -80,6 +89,7 @@ def test_fencing(lab: Lab) -> None:
             expected=f"on a cut link, one node has a head start of more than {timing.LEAD} s",
             observed=race,
             command="pcs stonith config; pcs property config",
+            says=lambda: pair.explained(_findings.RACE, race),
         )
     for node in members(lab):
         pair.require_wait(node)
@@ -107,8 +117,17 @@ def test_copies(lab: Lab) -> None:
         return drbd.state(node).problem
 
     expected = "Connected and UpToDate, with protocol C, as in the file"
-    require_no_problem(members(lab), unequal, expected, "drbdadm status", "resource")
-    require_no_problem(members(lab), problem, expected, "drbdadm status", "now")
+    require_no_problem(
+        members(lab), unequal, expected, "drbdadm status", "resource", says=_findings.unequal
+    )
+    require_no_problem(
+        members(lab),
+        problem,
+        expected,
+        "drbdadm status",
+        "now",
+        says=lambda node, text: pair.explained(_findings.COPIES, text, node.name),
+    )
 
 
 @check(
@@ -131,6 +150,7 @@ def test_mounted(lab: Lab) -> None:
         within="resource",
         expected=f"{drbd.DEVICE} on one node, and nothing on the other one",
         command=f"findmnt {drbd.FOLDER}",
+        says=_findings.mounted,
     )
 
 
@@ -147,27 +167,30 @@ def _require_files(lab: Lab, prefix: str) -> None:
         expected=f"{drbd.FOLDER} has {' and '.join(wanted)}",
         observed=f"it lacks {' and '.join(lacking)}",
         command=f"ls {drbd.FOLDER}",
+        says=lambda: f"On the replicated disk, {drbd.FOLDER} lacks {' and '.join(lacking)}.",
     )
 
 
-@check(
-    1,
-    "a file that you write while nothing is mounted stays on that node's own disk",
-    "unmount and demote on the old node, then promote and mount on the new one",
-    f"{GUIDE}, Basic manual fail-over",
-    "mounted",
+@pytest.mark.check(
+    points=1,
+    hint="let that node mount the replicated disk, and then write its greeting again; a file that "
+    "you write while nothing is mounted stays on the node's own disk",
+    more="unmount and demote on the old node, then promote and mount on the new one",
+    read=f"{GUIDE}, Basic manual fail-over",
+    needs=("mounted",),
 )
 def test_switched(lab: Lab) -> None:
     """Each node has left its greeting on the replicated disk"""
     _require_files(lab, "hello")
 
 
-@check(
-    2,
-    "DRBD cannot merge: the node that gives way loses all that it wrote during the split",
-    "run the cells of the split again; this time, save that node's order before it gives way",
-    f"{GUIDE}, Manual split brain recovery",
-    "mounted",
+@pytest.mark.check(
+    points=2,
+    hint="the node that gives way loses all that it wrote during the split; run the cells of the "
+    "split again, and save that node's order first",
+    more="while both sides are mounted, `scp` the order to the node that keeps its data",
+    read=f"{GUIDE}, Manual split brain recovery",
+    needs=("mounted",),
 )
 def test_reunited(lab: Lab) -> None:
     """The orders of both sides have survived the split brain"""
@@ -202,7 +225,13 @@ def test_managed(lab: Lab, cib: Element) -> None:
     """The cluster alone runs DRBD and the service, and monitors all of it"""
     expected = f"the promotable clone {DISK}, and {FILES}, {ADDRESS} and {SERVICE}, all monitored"
     command = "pcs resource config"
-    require_no_problem(members(lab), lambda node: _clone_problem(node, cib), expected, command)
+    require_no_problem(
+        members(lab),
+        lambda node: _clone_problem(node, cib),
+        expected,
+        command,
+        says=lambda node, text: pair.explained(_findings.CLONE, text, node.name),
+    )
     pair.require_recovery(timing.first_start(lab[1], cib), DISK, FILES, ADDRESS, SERVICE)
 
     def view() -> dict[str, list[str]]:
@@ -218,6 +247,7 @@ def test_managed(lab: Lab, cib: Element) -> None:
         within="failover",
         expected="the service answers on the promoted node",
         command="pcs status; curl $VIP",
+        says=lambda seen: _findings.unserved(lab[1], seen),
     )
 
 
@@ -262,6 +292,7 @@ def test_together(lab: Lab, cib: Element) -> None:
         expected="when the roles change: stop, unmount, demote, promote, mount, start",
         observed=flaw,
         command="pcs constraint --full; pcs resource config",
+        says=lambda: pair.explained(_findings.SWITCH, flaw),
     )
 
 
@@ -294,10 +325,18 @@ def partition(lab: Lab) -> Verdicts:
         within="now",
         expected="the same fencing policy and handlers on both nodes",
         command=f"drbdadm dump {drbd.NAME}",
+        says=_findings.handlers,
     )
     expected = "the handler's timeout outlasts a fencing, and is 10 s or more below that of promote"
     with hinted(lambda: "a fencing takes token and consensus, your delay, and msgwait"):
-        require_no_problem(members(lab), timing.handler_problem, expected, "drbdadm dump", "now")
+        require_no_problem(
+            members(lab),
+            timing.handler_problem,
+            expected,
+            "drbdadm dump",
+            "now",
+            says=lambda node, text: pair.explained(_findings.TIMEOUT, text, node.name),
+        )
     # An old constraint would pass for the handler's, and the drill would then remove it.
     spare = pair.other(shop.serving(lab))
     require(
@@ -305,6 +344,7 @@ def partition(lab: Lab) -> Verdicts:
         expected="before the drill, the other node could take over",
         observed=f"{spare.name} would not be promoted; a constraint may be left from earlier",
         command="pcs constraint --full",
+        says=lambda: _findings.barred(spare),
     )
     return drilled(shop.cut_replication, lab, Verdicts)
 
@@ -324,6 +364,7 @@ def test_stale_copy(partition: Verdicts) -> None:
         expected="an order is acknowledged, and only after the other node is ruled out",
         observed=partition.during,
         command="pcs constraint --full; drbdadm status",
+        says=lambda: _findings.stale(current(), partition.during),
     )
 
 
@@ -341,6 +382,7 @@ def test_forgiven(partition: Verdicts) -> None:
         expected="an equal copy, which the cluster would promote",
         observed=partition.after,
         command="pcs constraint --full; drbdadm status",
+        says=lambda: _findings.returned(current(), partition.after),
     )
 
 
@@ -363,6 +405,7 @@ def test_no_loss(power_cut: Verdicts) -> None:
         expected="the other node takes over, and has every acknowledged order",
         observed=power_cut.during,
         command="pcs status",
+        says=lambda: _findings.loss(current(), power_cut.during),
     )
 
 
@@ -380,4 +423,5 @@ def test_returns(power_cut: Verdicts) -> None:
         expected="it catches up, and mounts nothing",
         observed=power_cut.after,
         command=f"drbdadm status; findmnt {drbd.FOLDER}",
+        says=lambda: _findings.returned(current(), power_cut.after),
     )

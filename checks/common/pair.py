@@ -1,14 +1,17 @@
 """The cluster of chapter 14: the lab's first two nodes, and what the scheduler would do on them."""
 
 import copy
-from dataclasses import replace
+import re
+from collections.abc import Mapping
+from dataclasses import astuple, replace
+from functools import partial
 
 from halab.access.http import ask
 from halab.cluster import effective, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element
 from halab.core.errors import HalabError
 from halab.core.timeouts import eventually
-from halab.grading.expect import hinted, require
+from halab.grading.expect import Finding, listed, require
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -21,6 +24,7 @@ ADDRESS, WEB = "ClusterIP", "WebSite"
 HANDICAP = 5
 #: With these values of `on-fail`, a failed resource stays down (Pacemaker Explained, operations).
 NO_RECOVERY = ("ignore", "block", "stop")
+_ONCE = "to start alone just once, `pcs quorum` has a command that changes no setting"
 
 
 def members(lab: Lab) -> tuple[Node, Node]:
@@ -79,24 +83,30 @@ def serving(lab: Lab) -> Node:
 
 def require_wait(node: Node) -> None:
     """Raise Mismatch if a node that boots alone would fence the other one."""
-    with hinted(lambda: f"remove `wait_for_all: 0` from {FILE} on {node.name}"):
-        require(
-            dict(corosync_conf.on_disk(node, "quorum")).get("wait_for_all", "1") != "0",
-            expected="no quorum before the node has seen the other one",
-            observed="corosync.conf has wait_for_all: 0",
-            command="pcs quorum config",
-        )
-    hint = (
-        "remove the cluster property no-quorum-policy: `pcs property set no-quorum-policy=`\n"
-        "old guides advise `ignore` for two nodes, but with `two_node` the survivor has quorum"
+    require(
+        dict(corosync_conf.on_disk(node, "quorum")).get("wait_for_all", "1") != "0",
+        expected="no quorum before the node has seen the other one",
+        observed="corosync.conf has wait_for_all: 0",
+        command="pcs quorum config",
+        says=lambda: Finding(
+            f"On {node.name}, corosync.conf has `wait_for_all: 0`, so after each boot alone it "
+            "would fence the other node.",
+            f"remove that line from {FILE} on each node that has it; {_ONCE}",
+            command=f"grep wait_for_all {FILE}",
+        ),
     )
-    with hinted(lambda: hint):
-        require(
-            not survivor.ignores_quorum(node),
-            expected="a node without quorum neither serves nor fences",
-            observed="the cluster has the property no-quorum-policy=ignore",
-            command="pcs property config",
-        )
+    require(
+        not survivor.ignores_quorum(node),
+        expected="a node without quorum neither serves nor fences",
+        observed="the cluster has the property no-quorum-policy=ignore",
+        command="pcs property config",
+        says=lambda: Finding(
+            "The cluster has the property `no-quorum-policy=ignore`, so a node that boots alone "
+            "would fence the other one instead of waiting.",
+            f"remove it with `pcs property set no-quorum-policy=`; {_ONCE}",
+            "old guides advise `ignore` for two nodes, but with `two_node` the survivor has quorum",
+        ),
+    )
 
 
 # -- what the scheduler would do -------------------------------------------------------------------
@@ -143,15 +153,23 @@ def unrecovered(graph: Element) -> dict[str, str]:
 def require_recovery(graph: Element, *resources: str) -> None:
     """Raise Mismatch if one of these resources, which a graph starts, would stay failed."""
     found = unrecovered(graph)
-    hint = "leave `on-fail` out, in the monitor and in the defaults; the cluster then restarts it"
-    with hinted(lambda: hint):
-        for name in resources:
-            require(
-                name not in found,
-                expected=f"the cluster recovers {name} when it fails",
-                observed=f"its monitor has on-fail={found.get(name)}",
-                command="pcs resource config; pcs resource op defaults",
-            )
+
+    def says(name: str) -> Finding:
+        return Finding(
+            f"The monitor of {name} has `on-fail={found[name]}`, so the cluster would not "
+            "recover it after a failure.",
+            "leave `on-fail` out, in the monitor and in the defaults for operations",
+            command="cibadmin --query --scope configuration | grep on-fail",
+        )
+
+    for name in resources:
+        require(
+            name not in found,
+            expected=f"the cluster recovers {name} when it fails",
+            observed=f"its monitor has on-fail={found.get(name)}",
+            command="pcs resource config; pcs resource op defaults",
+            says=partial(says, name),
+        )
 
 
 def priority_delay(node: Node, cib: Element) -> int:
@@ -197,3 +215,110 @@ def head_start_problem(server: Node, cib: Element) -> str:
         f"if {server.name} serves and {spare.name} runs {' and '.join(devices)}, "
         f"{spare.name} would fence {server.name} without the priority delay"
     )
+
+
+# -- findings that the chapters with two members share ---------------------------------------------
+
+ON_NODE = "On {node}, {problem}."
+#: Advice for the state of a unit, and for what `facts.boot_problem` returns.
+AT_BOOT = {
+    r"^nothing starts (\S+)": Finding(
+        "On {node}, nothing starts {0} at boot.",
+        "enable that unit there; a start lasts only until the next boot",
+        "run `systemctl enable {0}` on {node}",
+        "systemctl is-enabled {0}",
+    ),
+    r"^(\S+) is inactive$": Finding(
+        "{0} does not run on {node}.",
+        "start it there, and enable it for the next boot",
+        "run `systemctl enable --now {0}` on {node}",
+        "systemctl status {0}",
+    ),
+    r"^(\S+) is failed$": Finding(
+        "On {node}, {0} has failed.", "its journal says why", command="journalctl -u {0} -n 20"
+    ),
+    r"^(\S+) is masked": Finding(ON_NODE, "unmask and enable it", command="systemctl status {0}"),
+}
+#: Advice for a resource that the cluster does not watch, or does not run alone.
+MANAGED = {
+    "has (?:no|a) monitor": Finding(
+        "{problem}.", "give it a frequent `monitor` with a short timeout"
+    ),
+    "^systemd starts": Finding(
+        ON_NODE,
+        "disable that unit there, because only the cluster may start it",
+        command="systemctl list-dependencies --plain",
+    ),
+}
+
+
+def explained(
+    advice: Mapping[str, Finding], problem: object, node: str = "", **values: str
+) -> Finding:
+    """The finding for the first pattern that matches a problem; without one, only `ON_NODE`.
+
+    Its texts are templates for the pattern's groups, `node`, `problem` and `values`.
+    """
+    values |= {"node": node, "problem": str(problem).rstrip(".")}
+    for pattern, finding in advice.items():
+        if found := re.search(pattern, str(problem)):
+            return Finding(*(text.format(*found.groups(), **values) for text in astuple(finding)))
+    return Finding(ON_NODE.format(**values))
+
+
+def not_ready(witness: Node, node: Node) -> Finding:
+    """Why a node whose pacemaker runs takes no resources, as the witness sees it."""
+    status = pacemaker.status(witness)
+    for mode, names in (("standby", status.standby), ("maintenance", status.maintenance)):
+        if node.name in names:
+            return Finding(f"{node.name} is in {mode}.", f"end its {mode}", command="crm_mon -1")
+    return Finding(
+        f"{node.name} runs pacemaker, but {witness.name} does not see it online.",
+        "compare corosync.conf and the key on all members, and read corosync's journal",
+        command="crm_mon -1; journalctl -u corosync -n 20",
+    )
+
+
+def cannot_fence(node: Node, target: Node, problem: object) -> Finding:
+    """Look up the cause of what `survivor.fencing_problem` has found."""
+    devices, cannot = stonith.devices(node), f"{node.name} cannot fence {target.name}"
+    if not devices:
+        return Finding(
+            f"{cannot}, because the cluster has no fence device.",
+            "create a device for both nodes, and keep `stonith-enabled` on",
+        )
+    given = listed(
+        f"`{key}={value}` on {device.name}"
+        for device in devices.values()
+        for key, value in device.params.items()
+        if key.startswith("pcmk_host") or key in ("port", "plug", "devices", "key_file")
+    )
+    if "has no device" in str(problem):
+        for name in devices:
+            if effective.meta(node, name, "target-role").lower() == "stopped":
+                sentence = f"{cannot}, because the device {name} has `target-role=Stopped`."
+                return Finding(sentence, "start that resource again", command="crm_mon -1r")
+        return Finding(
+            f"{cannot}, because its fencer has no device for that node.",
+            f"a device must have {target.name} among its hosts, and no constraint may ban it from "
+            f"{node.name}; your settings are: {given}",
+            "if `stonith_admin --list-registered` lacks a right device, restart pacemaker there",
+            f"stonith_admin --list {target.name}",
+        )
+    hint = f"correct the device's parameters; your settings are: {given}"
+    if "says:" in str(problem) and any(one.agent == "fence_xvm" for one in devices.values()):
+        key = stonith.key_file(node)
+        own, theirs = (one.run("sha256sum %s", key).stdout for one in (node, target))
+        if not own:
+            return Finding(
+                f"{cannot}, because it does not have the device's key file, {key}.",
+                f"copy that file from {target.name}"
+                if theirs
+                else f"`key_file` must name the key, which the course keeps in {stonith.KEY}",
+                command=f"ls -l {key} /etc/cluster",
+            )
+        if own != theirs:
+            sentence = f"{cannot}, and its {key} differs from that node's."
+            return Finding(sentence, "give both nodes the device's key", "", f"sha256sum {key}")
+        hint = f"try the agent by hand on {node.name}, and compare your settings: {given}"
+    return Finding(f"{cannot}: {str(problem).rstrip('.')}.", hint)
