@@ -34,6 +34,10 @@ RUN export HALAB_CACHE=/tmp/images \
         --file="/usr/share/halab/$name.tar.zst" --directory="/tmp/images/$name" . \
     && rm -rf /tmp/images
 
+# The devcontainer adds the programs that a checkout needs.
+ARG MORE_PACKAGES
+RUN sh /usr/share/halab/install-packages.sh $MORE_PACKAGES && rm -rf /var/lib/apt/lists/*
+
 # Jupyter and the notebooks run as this user. As on any machine, sudo starts the lab.
 RUN useradd --create-home --shell /bin/bash student \
     && echo 'student ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/student

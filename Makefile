@@ -55,7 +55,9 @@ setup-student: ## the same, with only the Python packages that the course needs
 ENGINE ?= docker
 image: ## build the container image ha-workbook (OPTIONS: more options of `docker build`)
 	@$(ENGINE) version >/dev/null || { echo "no container engine answers; start Docker, or set ENGINE=podman" >&2; exit 3; }
+	@# mmdebstrap needs these capabilities. Docker grants them, and only Podman has the option.
 	$(ENGINE) build --tag ha-workbook --file Containerfile \
+		$$($(ENGINE) build --help 2>&1 | grep -q -e --cap-add && echo --cap-add=CAP_MKNOD --cap-add=CAP_SYS_CHROOT) \
 		--label org.opencontainers.image.revision=$$(git rev-parse HEAD) $(OPTIONS) .
 
 wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, which Windows installs

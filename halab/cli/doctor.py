@@ -8,6 +8,7 @@ from pathlib import Path
 
 import psutil
 
+from halab.cli import _sudo
 from halab.core import programs
 from halab.core.errors import MachineLacks
 from halab.core.settings import Settings
@@ -51,7 +52,7 @@ class Finding:
 
 def examine(settings: Settings) -> list[Finding]:
     """All findings for a lab with these settings, in the order in which it needs the things."""
-    findings = _basics(settings)
+    findings = _basics(settings, ask_sudo=True)
     findings += _faults(settings)
     if not Host(settings).process:  # A lab that runs has its memory already.
         findings += _memory_of_machines(settings)
@@ -82,9 +83,9 @@ def require_memory(settings: Settings) -> None:
     _demand(_memory_of_machines(settings))
 
 
-def _basics(settings: Settings) -> list[Finding]:
+def _basics(settings: Settings, *, ask_sudo: bool = False) -> list[Finding]:
     """What no lab can do without: privilege, programs, the kernel's features."""
-    findings = [*_privilege(), *_programs(settings)]
+    findings = [*_privilege(ask_sudo=ask_sudo), *_programs(settings)]
     findings += _kernel(settings)
     return findings
 
@@ -97,13 +98,14 @@ def _demand(findings: list[Finding]) -> None:
         raise MachineLacks(f"this machine lacks {lacks}", fix="\n  fix: ".join(fixes))
 
 
-def _privilege() -> Iterator[Finding]:
-    how = ""
+def _privilege(*, ask_sudo: bool = False) -> Iterator[Finding]:
+    ok, seen, fix = False, "neither", "run halab as root, or install sudo"
     if os.geteuid() == 0:
-        how = "root"
+        ok, seen = True, "root"
     elif shutil.which("sudo"):
-        how = "sudo is installed; `sudo -v` shows whether you may use it"
-    yield Finding("root or sudo", bool(how), how or "neither", "run halab as root, or install sudo")
+        ok, seen = _sudo.ask() if ask_sudo else (True, "sudo is installed")
+        fix = "run halab as root, or as a user who may use sudo"
+    yield Finding("root or sudo", ok, seen, fix)
 
 
 def _programs(settings: Settings) -> Iterator[Finding]:

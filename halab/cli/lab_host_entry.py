@@ -30,7 +30,7 @@ from halab.core.settings import PREFIX, Settings, load
 from halab.core.timeouts import eventually
 from halab.course import _clusters, _packages
 from halab.desk import proxy
-from halab.host import _saved, student_side, system_host
+from halab.host import _inotify, _saved, student_side, system_host
 from halab.host.broker import Client, peer
 from halab.host.lab_host import Host, readable
 from halab.host.startup import start
@@ -243,6 +243,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     golden = Image(settings) if settings.capabilities.makes_nodes else None
     facts: dict[str, object] = {}
     doctor.require(settings)
+    _require_inotify(host)
     if host.process or host.survives:  # It keeps the image that it was started with.
         same_settings(host, settings)
         _end_older_broker(host)
@@ -257,6 +258,14 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 
         facts = admit(settings, printer(), agreed=agreed)
     start(host, golden, caller(), facts)
+
+
+def _require_inotify(host: Host) -> None:
+    """Raise MachineLacks if other labs leave too few inotify instances for one more."""
+    settings = host.settings
+    starts = settings.capabilities.shares_kernel and not (host.process or host.survives)
+    if starts and not _inotify.room_for(settings.nodes):
+        raise _inotify.exhausted(f"lab {settings.name}")
 
 
 def _end_older_broker(host: Host) -> None:

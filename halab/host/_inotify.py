@@ -1,9 +1,15 @@
 """How many labs fit under the kernel's limit of inotify instances for each user (inotify(7))."""
 
+import ctypes
+import errno
+import os
+from contextlib import ExitStack
 from pathlib import Path
 
+from halab.core.errors import MachineLacks
+
 LIMIT = Path("/proc/sys/fs/inotify/max_user_instances")
-#: What systemd holds in a container. The root users of all nodes of all labs share one id.
+#: What systemd holds in a container. It counts as root's, because root owns the user namespace.
 PER_NODE = 6
 RAISE = "sysctl -w fs.inotify.max_user_instances=1024"
 
@@ -11,3 +17,27 @@ RAISE = "sysctl -w fs.inotify.max_user_instances=1024"
 def labs(nodes: int) -> int:
     """How many labs with so many containers fit."""
     return int(LIMIT.read_text()) // (PER_NODE * nodes)
+
+
+def room_for(nodes: int) -> bool:
+    """True if so many more containers fit now. Needs root.
+
+    The kernel does not say how many instances are in use, so this takes them for a moment.
+    """
+    libc = ctypes.CDLL(None, use_errno=True)
+    with ExitStack() as taken:
+        for _ in range(PER_NODE * nodes):
+            instance = libc.inotify_init1(os.O_CLOEXEC)
+            if instance < 0:
+                return ctypes.get_errno() != errno.EMFILE
+            taken.callback(os.close, instance)
+    return True
+
+
+def exhausted(what: str) -> MachineLacks:
+    """The error for a lab or a node that has no room."""
+    return MachineLacks(
+        f"too few inotify instances are free to start {what}: each node needs {PER_NODE}, "
+        f"and all labs share a limit of {int(LIMIT.read_text())}",
+        fix=f"stop another lab, or run this as root on the machine: {RAISE}",
+    )

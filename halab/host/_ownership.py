@@ -34,9 +34,12 @@ def _translated(folder: Path, user: int, group: int) -> int:
     source = idmap.clone(folder)
     idmap.forbid_links(source)  # a notebook could lead bindfs out of the folder
     idmap.attach(source, folder)
-    ids = f"--map={user}/{STUDENTS.outside}:@{group}/@{STUDENTS.outside}"
+    ids = [f"--map={user}/{STUDENTS.outside}:@{group}/@{STUDENTS.outside}"]
+    if mirrors(folder, user, group):  # bindfs runs as root, so it would see no file of the user
+        ids = [f"--force-user={STUDENTS.outside}", f"--force-group={STUDENTS.outside}"]
+        ids += [f"--create-for-user={user}", f"--create-for-group={group}"]
     try:
-        command = ["bindfs", ids, "-o", OPTIONS, str(folder), str(folder)]
+        command = ["bindfs", *ids, "-o", OPTIONS, str(folder), str(folder)]
         subprocess.run(command, check=True, capture_output=True, text=True)
     except FileNotFoundError:
         raise _refused(folder, "bindfs is not installed") from None
@@ -45,6 +48,16 @@ def _translated(folder: Path, user: int, group: int) -> int:
     tree = idmap.clone(folder)
     libc.unmount(folder)
     return tree
+
+
+def mirrors(folder: Path, user: int, group: int) -> bool:
+    """True if root and this user each seem to own the folder, as on a Mac's share. Needs root."""
+    if user == 0 or folder.stat().st_uid != 0:
+        return False
+    as_user = ["setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups"]
+    command = [*as_user, "stat", "--format=%u", "."]
+    seen = subprocess.run(command, cwd=folder, check=False, capture_output=True, text=True)
+    return seen.stdout.strip() == str(user)
 
 
 def _refused(folder: Path, why: str) -> MachineLacks:

@@ -128,7 +128,9 @@ def _others(folder: Path, record: HostRecord) -> bool:
     """True for somebody else's folder in a course that several users share."""
     if ROOT.stat().st_uid == record.uid or not folder.exists():
         return False
-    return folder.stat().st_uid not in (record.uid, STUDENTS.outside)
+    if folder.stat().st_uid in (record.uid, STUDENTS.outside):
+        return False
+    return not _ownership.mirrors(folder, record.uid, _gid(record))
 
 
 def _not_of_the_system(path: Path) -> bool:

@@ -115,6 +115,20 @@ def test_a_first_start_needs_no_network_and_grades_a_chapter(course: Course, wor
     assert report.stat().st_uid == OWNER
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["", "--mirror=0:1000 --chown-ignore --chgrp-ignore"])
+def test_a_chapter_passes_on_a_share(course: Course, work: Path, tmp_path: Path, kind: str) -> None:
+    """bindfs stands in for a Mac's share. The image's `student` has the id 1000."""
+    (tmp_path / "mac" / "runs").mkdir(parents=True)
+    subprocess.run(["bindfs", *kind.split(), tmp_path / "mac", work], check=True)
+    try:
+        done = course("run", "--to", "01")
+    finally:
+        subprocess.run(["umount", "--lazy", work], check=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert (tmp_path / "mac/runs/latest/report.json").exists()
+
+
 def test_the_next_container_on_the_volume_has_the_same_nodes(course):
     done = course("bash", "-c", "halab up && halab ssh pacemaker02 'echo mine > /root/notes'")
     assert done.returncode == 0, done.stdout + done.stderr

@@ -1,5 +1,6 @@
 """Which way `make lab` and `make run` take on each system. Programs of our own log their calls."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -148,3 +149,19 @@ def test_variables_before_make_count_like_those_after_it():
     program("bin/podman")
     make("ID=debian", "lab", CONTAINER="1", PORT="9000", ENGINE="podman")
     assert last_call().startswith("podman|run|") and last_call().endswith("|lab|--port|9000")
+
+
+@pytest.mark.parametrize(("option", "added"), [("--cap-add", True), ("--add-host", False)])
+def test_podman_builds_with_mknod_even_under_the_name_docker(option: str, added: bool) -> None:
+    program("bin/docker", f'[ "$2" != --help ] || echo "  {option} stringArray"')
+    assert make(FEDORA, "image").returncode == 0
+    assert ("|--cap-add=CAP_MKNOD|" in last_call()) is added
+
+
+@pytest.mark.parametrize("target", ["lab", "run"])
+def test_make_in_the_devcontainer_uses_the_halab_that_started_its_lab(target: str) -> None:
+    about = json.loads((ROOT / ".devcontainer/devcontainer.json").read_text())
+    shutil.rmtree(".venv")
+    program("bin/halab")
+    assert make("ID=debian", target, **about["containerEnv"]).returncode == 0
+    assert last_call() == f"halab|{target}" and not Path(".venv").exists()

@@ -26,7 +26,7 @@ from halab.core.command import Result, quote
 from halab.core.errors import DeadlinePassed, LabError
 from halab.core.template import render
 from halab.core.timeouts import eventually
-from halab.host import cgroups, idmap
+from halab.host import _inotify, cgroups, idmap
 from halab.host.lab_host import RESTART, START_AFRESH
 from halab.lab.engines import lxc_observer
 from halab.lab.engines.base import Engine
@@ -300,6 +300,8 @@ class Lxc(Engine):
         ended. The processes that run are killed before libvirt's destroy, which alone takes 1.8 s.
         On a quiet machine the message comes within 7 ms. On a busy one it may only be late, so each
         start waits twice as long as the one before."""
+        if not _inotify.room_for(1) and self.hypervisor.pid(node.name) is None:
+            raise _inotify.exhausted(node.name)
         for attempt in range(STARTS):
             self.hypervisor.start(node.name)
             try:
