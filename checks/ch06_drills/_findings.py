@@ -1,6 +1,7 @@
 """What the checks of chapter 06 say after a failure. All questions to a node only read."""
 
 import re
+import shlex
 
 from halab.cluster import corosync, effective, pacemaker
 from halab.cluster.pacemaker import Element
@@ -15,7 +16,6 @@ LOCATIONS = "crm configure show type:location"
 DEFAULTS = "crm configure show WebSite type:rsc_defaults type:property"
 TIMEOUTS = "corosync-cmapctl -g runtime.config.totem.token runtime.config.totem.consensus"
 RELOAD = "`token` in corosync.conf on every node, and reload corosync"
-BUSY = "a busy computer makes every gap longer, so close other programs and check again"
 
 
 # -- the configuration -----------------------------------------------------------------------------
@@ -199,7 +199,7 @@ def not_restarted(node: Node, cib: Element, killed: Injected, gap: str) -> Findi
         return found
     if failed := [f"`{one}`" for one in killed.failures if "_monitor_" not in one]:
         hint = f"the recovery failed with {listed(failed)}; read the agent's error on that node"
-        return Finding(sentence, hint, command="journalctl --unit pacemaker --priority err")
+        return Finding(sentence, hint, command="journalctl --priority err")
     return sentence
 
 
@@ -217,7 +217,11 @@ def late_page(lab: Lab, cut: Cut, limit: float, longest_detection: float) -> Fin
         hint = f"token + consensus alone take {one.detection:.1f} s; lower {RELOAD}"
         return Finding(sentence, hint, command=TIMEOUTS)
     parts = f"token + consensus took {one.detection:.1f} s, and the starts {one.start:.1f} s"
-    return Finding(sentence, f"{parts}; {BUSY}")
+    return Finding(
+        sentence,
+        f"{parts}; watch in `crm_mon` which step of a takeover is late",
+        "a busy computer makes every gap longer, so close other programs and check again",
+    )
 
 
 def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
@@ -241,7 +245,7 @@ def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
         return Finding(sentence, hint, command="ss -ltnp")
     step = "raise that operation's `timeout`" if "did not complete" in reason else "repair that"
     hint = f"that node reported `{reason}`; {step}, and check again"
-    return Finding(sentence, hint, command="journalctl --unit pacemaker --priority warning")
+    return Finding(sentence, hint, command="journalctl --priority warning")
 
 
 def no_takeover(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
@@ -274,8 +278,9 @@ def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
         times += [(f"When the service moved to {move.node}", one.nodes) for one in move.doubles]
     when, nodes = times[0]
     sentence = f"{when}, {listed(nodes)} held the virtual IP at the same time."
-    if hint := on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop"):
-        hint += ", and give the stop a `timeout` in which it can remove the address"
+    hint = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
+    if "=ignore`" in hint:
+        hint += ", and check that the stop succeeds within its `timeout`"
         return Finding(sentence, hint, command="crm configure show ClusterIP type:op_defaults")
     return Finding(sentence)
 
@@ -287,8 +292,10 @@ def _added_at_boot(node: Node) -> Finding:
     where = listed(files) if files else "its own units, /etc/rc.local and /etc/network"
     return Finding(
         f"When {node.name} booted, it added the virtual IP, although another node held it.",
-        f"only the cluster may add the address; remove what adds it at boot, and look in {where}",
-        command=f"cat {' '.join(files)}" if files else "systemctl list-unit-files --state=enabled",
+        f"only the cluster may add that address; look in {where}, and remove only what adds it",
+        command=shlex.join(["cat", *files])
+        if files
+        else "systemctl list-unit-files --state=enabled",
     )
 
 

@@ -457,7 +457,7 @@ def test_stays(lab: Lab, cuts: list[Cut]) -> None:
 @pytest.mark.check(
     points=1,
     needs=HEALTHY,
-    hint="`journalctl --unit pacemaker` on that node has the agent's error; repair its cause",
+    hint="`journalctl --priority err` on that node has the agent's error; repair its cause",
     more=(
         "`crm_mon -1rf` after a power cut of your own names the operation; `halab drill power-cut` "
         "cuts the power and restores it; on a slow machine, a monitor needs a longer timeout"
@@ -471,7 +471,7 @@ def test_nothing_failed(lab: Lab, cuts: list[Cut]) -> None:
         not failures,
         expected="no failed operation",
         observed=failures,
-        command="journalctl --unit pacemaker --priority warning",
+        command="journalctl --priority warning",
         says=lambda: _findings.failed(lab, cuts, failures[0]),
     )
 

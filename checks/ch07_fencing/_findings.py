@@ -1,6 +1,7 @@
 """What the checks of chapter 07 say after a failure. All questions to a node only read."""
 
 import re
+import shlex
 from pathlib import PurePosixPath
 
 from halab.cluster import effective, pacemaker, stonith
@@ -38,14 +39,15 @@ def _no_key(node: Node, key: str) -> Finding:
     return Finding(
         f"On {node.name}, the key {key} is missing.",
         "every node needs the same key under this name; create the folder, and copy the key there",
-        command=f"ls -l {key}",
+        command=f"ls -l {shlex.quote(key)}",
     )
 
 
 def no_list(node: Node, seen: list[str]) -> Finding:
     """Explain what `fence_xvm -o list` gave in place of the lab's machines."""
-    key, first = stonith.key_file(node), node.lab.nodes[0]
-    own, firsts = (one.run("sha256sum %s", key).stdout for one in (node, first))
+    key = stonith.key_file(node)
+    sums = node.lab.each(lambda one: one.run("sha256sum %s", key).stdout)
+    own = sums[node.name]
     start = f'`device.start(first.get("{key}"))`'
     if not own:
         return _no_key(node, key)
@@ -56,12 +58,12 @@ def no_list(node: Node, seen: list[str]) -> Finding:
             f"The device must list exactly the lab's nodes, but {node.name} gets {listed(seen)}.",
             f"`groups` in fence_virt.conf says which machines a caller sees; {RESTART}",
         )
-    if firsts and own != firsts:
+    if others := [name for name in sums if sums[name] not in ("", own)]:
         return Finding(
-            f"The device does not answer {node.name}, whose key differs from that of {first.name}.",
-            f"all nodes and the device need the same key; copy {key} from {first.name} to the rest",
+            f"The device does not answer {node.name}, whose key differs from that of {others[0]}.",
+            f"all nodes and the device need the same key; copy one {key} to every node",
             f"copy it with `scp -p`, then run {start}",
-            f"sha256sum {key}",
+            f"sha256sum {shlex.quote(key)}",
         )
     return Finding(
         f"The device runs, but on {node.name}, `fence_xvm -o list` fails with `{seen[0]}`.",
@@ -82,8 +84,8 @@ def open_key(node: Node, seen: bool | str) -> Finding:
     return Finding(
         f"On {node.name}, {key} has the {what} {has}, but only root may read it.",
         f"anyone who has the key can switch off every node, so change its {what} to {needs}",
-        f"`{tool} {needs} {key}` on every node",
-        f"ls -lL {key}",
+        f"`{tool} {needs} {shlex.quote(key)}` on every node",
+        f"ls -lL {shlex.quote(key)}",
     )
 
 
@@ -194,13 +196,14 @@ def no_status(node: Node, wrong: dict[str, str]) -> Finding:
         return Finding(
             f"The device {name} has `key_file={key}`, but {node.name} lacks that file.",
             "copy the key to every node under this name, or correct `key_file`",
-            command=f"ls -l {key}",
+            command=f"ls -l {shlex.quote(key)}",
         )
     sentence = f"On {node.name}, the device {name} reports `{answer}` for {target}, not `on`."
-    params = _quoted(device.params, "(?!pcmk_|.*passw).*") or ["no parameters"]
+    # Only the names: a value can be a password.
+    params = [f"`{one}`" for one in sorted(device.params) if not one.startswith("pcmk_")]
     hint = (
         f"`fence_xvm -o list` works by hand, but the resource runs `{device.agent}` with "
-        f"{listed(params)}; remove or correct what differs"
+        f"{listed(params or ['no parameters'])}; remove or correct what differs"
     )
     return Finding(sentence, hint, command=f"crm configure show {name}")
 
@@ -269,8 +272,7 @@ def callers(node: str, seen: dict[str, str]) -> Finding:
         )
     return Finding(
         "A machine that is not a node got no answer, but the device must send it a refusal.",
-        "look for a firewall rule that drops its packets on the host",
-        command="nft list ruleset",
+        f"{RESTART}; then check again",
     )
 
 
@@ -428,7 +430,7 @@ def why_no_delay(unit: str, shown: dict[str, str]) -> str:
     elif shown.get("Type") != "oneshot" and "sleep" in shown.get("ExecStart", ""):
         kind = f"`Type={shown.get('Type')}`"
         return f"with {kind}, systemd does not wait until {unit} has slept; use `Type=oneshot`"
-    return f"{_sleep(shown)} in {unit} is too short; sleep longer than token + consensus"
+    return f"{_sleep(shown)} in {unit} delays too little; it must outlast token + consensus"
 
 
 def no_return(lab: Lab, drill: Drill, detection: float) -> Finding:
@@ -440,7 +442,7 @@ def no_return(lab: Lab, drill: Drill, detection: float) -> Finding:
         f"but the others need {detection:.1f} s to notice its loss."
     )
     for unit, shown in _sleepers(lab.node(drill.victim)).items():
-        command = f"systemctl cat {unit}; systemctl is-enabled {unit}"
+        command = f"systemctl cat {shlex.quote(unit)}; systemctl is-enabled {shlex.quote(unit)}"
         return Finding(sentence, why_no_delay(unit, shown), command=command)
     return Finding(
         sentence,

@@ -4,6 +4,8 @@ The checks `ping` and `downloads` also judge the diagnosis. So for a `pingd` of 
 that is stopped without a failure, they name only the symptom.
 """
 
+import shlex
+
 from halab.cluster import effective, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, listed
@@ -28,6 +30,10 @@ def _with_nodes(seen: dict[str, str]) -> tuple[str, str]:
     return listed(name for name in seen if seen[name] == first), first
 
 
+def _on(node: Node, *words: str) -> str:
+    return shlex.join(["ssh", node.name, shlex.join(words)])
+
+
 def _ban(cib: Element, resources: tuple[str, ...], node: str) -> Finding | None:
     for one in cib.iter("rsc_location"):
         name, resource = one.get("id"), one.get("rsc")
@@ -39,15 +45,6 @@ def _ban(cib: Element, resources: tuple[str, ...], node: str) -> Finding | None:
                 LOCATIONS,
             )
     return None
-
-
-def _failure(symptom: str, failure: str) -> Finding:
-    return Finding(
-        f"{symptom}, and the cluster lists a failure: {failure.rstrip('.')}.",
-        "read why it failed in `journalctl -u pacemaker` on that node, repair the cause, and clear "
-        "the failure with `crm resource cleanup`",
-        command=STATUS,
-    )
 
 
 # -- the group and the ping rule -------------------------------------------------------------------
@@ -199,7 +196,11 @@ def no_files(lab: Lab, cib: Element) -> Finding:
             "crm configure show Downloads",
         )
     if status.failures:
-        return _failure(symptom, status.failures[0])
+        return Finding(
+            f"{symptom}, and the cluster lists a failure: {status.failures[0].rstrip('.')}.",
+            "read why in that node's journal, repair the cause, and run `crm resource cleanup`",
+            command=STATUS,
+        )
     if home := status.places.get("Downloads"):
         return Finding(
             f"{symptom}, although the cluster runs Downloads on {home}.",
@@ -274,7 +275,7 @@ def _silent(node: Node, calls: list[Call]) -> Finding | None:
             return Finding(
                 f"On {node.name}, the alert agent {call.path} is {state}.",
                 "every node needs the agent, with a mode and in a folder that let hacluster run it",
-                command=f"ssh {node.name} namei -l {call.path}",
+                command=_on(node, "namei", "-l", call.path),
             )
     if not node.run(HACLUSTER_MAY, "-w", LOG).ok:
         return Finding(
@@ -303,7 +304,7 @@ def miscounted(node: Node, seen: str, calls: list[Call]) -> Finding:
         return Finding(sentence, "each recipient of each alert gets a call, so keep only one")
     else:
         hint = "let the agent write all parts of an event into one line"
-    return Finding(sentence, hint, command=f"ssh {node.name} cat {calls[0].path}")
+    return Finding(sentence, hint, command=_on(node, "cat", calls[0].path))
 
 
 # -- access and the backup -------------------------------------------------------------------------
@@ -374,7 +375,7 @@ def backup(path: str, seen: dict[str, str]) -> Finding:
         verb = "holds" if state.startswith("no XML") else "differs from the configuration:"
         return Finding(
             f"On {nodes}, {path} {verb} {state}.",
-            "save the whole CIB as XML after your last change, and replace every copy",
+            "once the running configuration is right, save the whole CIB as XML over every copy",
             save,
             f"cibadmin --query | ssh {next(iter(bad))} diff {path} -",
         )

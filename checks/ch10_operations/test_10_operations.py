@@ -1,6 +1,7 @@
 """Chapter 10: a group, a ping rule, an agent of the student's own, alerts, an ACL and a backup."""
 
 import re
+import shlex
 
 import pytest
 
@@ -373,7 +374,7 @@ def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
         says=lambda node, paths: Finding(
             f"On {node.name}, the alert agent {paths[0]} is in a folder that a boot empties.",
             "keep the agent in a folder such as /usr/local/bin, and give the alert that path",
-            command=f"findmnt --target {paths[0]}",
+            command=f"findmnt --target {shlex.quote(paths[0])}",
         ),
     )
 

@@ -50,7 +50,9 @@ def parse(message: str) -> Verdict:
     expected = "\n".join(under("expected"))
     return Verdict(
         sentence=first.strip() or _contrast(expected, observed),
-        advice=[_as_sentence(text) for text in under("fix", "hint", "do")],
+        # An error's fix is often a bare command, which must stay as it is.
+        advice=[f"Next step: {text}" for text in under("fix")]
+        + [_as_sentence(text) for text in under("hint", "do")],
         command="\n".join(under("shown by")),
         expected=expected,
         rows=_marked(observed, [name for text in under("right on") for name in text.split(", ")]),

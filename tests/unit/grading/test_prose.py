@@ -63,3 +63,8 @@ def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_n
     assert max(map(len, shown.splitlines())) <= 80
     assert command in shown
     assert not set(shown) & set("`\x1b\x07")
+
+
+def test_the_command_of_an_error_can_be_copied():
+    verdict = _prose.parse("expected: a\n  seen: b\n  fix: systemctl status pacemaker")
+    assert verdict.advice == ["Next step: systemctl status pacemaker"]
