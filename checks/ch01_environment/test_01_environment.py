@@ -162,10 +162,10 @@ def test_addresses_at_boot(lab: Lab) -> None:
 
     def at_boot(node: Node) -> str:
         configured = _configured_by_networkd(node) or _configured_by_ifupdown(node)
-        return configured.replace(str(node.address), "ADDRESS")
+        # A student may have typed our placeholder, too.
+        return configured.replace("ADDRESS", '"ADDRESS"').replace(str(node.address), "ADDRESS")
 
     def explain(node: Node, _: str) -> Finding:
-        # Ask again: the answer cannot tell our word ADDRESS from one that the student has typed.
         networkd = _configured_by_networkd(node)
         return _findings.at_boot(
             node.name,

@@ -1,7 +1,6 @@
 """What the checks of chapter 02 say after a failure."""
 
 import re
-from collections import Counter
 from itertools import zip_longest
 
 from halab.cluster import corosync
@@ -9,6 +8,7 @@ from halab.grading.expect import Finding, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common._symptoms import odd_one
 from ..common.corosync_conf import on_disk
 from . import packets
 from .chapter_02 import trouble
@@ -24,15 +24,6 @@ SEARCH = (
     "read the end of corosync's journal on that node and on another one, and compare their files "
     "in /etc/corosync"
 )
-
-
-def odd_one(answers: dict[str, str]) -> tuple[str, str]:
-    """A node with the rarest answer, and one with the most common answer."""
-    counts = Counter(answers.values())
-    names = sorted(answers, key=lambda name: (-counts[answers[name]], answers[name]))
-    if len(counts) == len(answers):
-        names = list(answers)
-    return names[-1], names[0]
 
 
 def _diagnosing(lab: Lab) -> bool:
@@ -66,9 +57,9 @@ def service(node: Node, answer: str) -> Finding:
     )
 
 
-def _start_options(node: Node) -> str:
-    """A hint that quotes the options of corosync's next start, if it has any."""
-    found = node.run("grep -E '^COROSYNC_OPTIONS=.*-' /etc/default/corosync")
+def _start_options(node: Node, option: str) -> str:
+    """A hint that quotes the options of corosync's next start, if `option` is among them."""
+    found = node.run("grep %s /etc/default/corosync", f"^COROSYNC_OPTIONS=.*{option}")
     for line in found.stdout.splitlines():
         return f"the next start uses `{line}` from /etc/default/corosync: remove that line"
     return ""
@@ -80,7 +71,8 @@ def _remedy(node: Node, problem: str) -> str:
         if dict(on_disk(node, "totem")).get("keyfile") == missing[1]:
             return "`keyfile` in corosync.conf names that file: correct or remove this option"
         return "encryption needs this key file: give every node a copy of the same key"
-    return _start_options(node) or f"correct this in {FILE}, on every node that has the mistake"
+    options = _start_options(node, "-" if "invalid option" in problem else "-c")
+    return options or f"correct this in {FILE}, on every node that has the mistake"
 
 
 def no_next_start(lab: Lab) -> Finding | None:
@@ -99,6 +91,8 @@ def not_in_force(node: Node, differences: dict[str, str]) -> Finding:
     """Explain the first value that the next start would change."""
     option, *others = differences
     after, _, now = differences[option].removesuffix(" now").partition(" at the next start, ")
+    if option == "totem.key":  # a secret
+        return Finding(f"On {node.name}, corosync would have another `key` after its next start.")
     if option == corosync.SOCKETS:
         return Finding(
             f"On {node.name}, corosync listens at {now}, but its next start would use {after}.",
@@ -125,7 +119,7 @@ def not_in_force(node: Node, differences: dict[str, str]) -> Finding:
     return Finding(
         f"On {node.name}, `{option}` is {now} in the running corosync, but would be {after} after "
         "its next start.",
-        _start_options(node) or hint,
+        _start_options(node, "-c") or hint,
         command=command,
     )
 
@@ -221,7 +215,7 @@ def first_difference(texts: dict[str, str]) -> str:
         if pair[0].strip() == pair[1].strip():
             continue
         # A key in the file is a secret, and verdicts end up in reports.
-        has, other = (re.sub(r"^key\s*:.*", "key: …", line.strip()) for line in pair)
+        has, other = (re.sub(r"\bkey\s*:.*", "key: …", line.strip()) for line in pair)
         if other and theirs[number:] == ours[number - 1 :]:
             return f"corosync.conf on {odd} lacks the line `{other}`, which {usual} has"
         if has and ours[number:] == theirs[number - 1 :]:
@@ -406,28 +400,3 @@ def unknown(node: Node, found: list[str]) -> str:
         for one in found
     ]
     return f"On {node.name}, corosync does not know {listed(names)}."
-
-
-def at_boot(name: str, unit: str, problem: str) -> Finding:
-    """Explain an answer of `boot_problem`."""
-    if problem.startswith("nothing starts"):
-        return Finding(
-            f"On {name}, {unit} is not enabled, so the next boot would not start it.",
-            "enable the service with `systemctl`",
-            f"`systemctl enable {unit}` on {name}",
-        )
-    sentence = f"On {name}, {unit} would not be running after the next boot: {problem.rstrip('.')}."
-    if masked := re.search(r"([^\s,]+)(, which)? is masked", problem):
-        command = f"systemctl is-enabled {masked[1]}"
-        return Finding(sentence, f"run `systemctl unmask {masked[1]}` there", command=command)
-    if "conflicts with" in problem:
-        rival = problem.split()[0]
-        return Finding(sentence, f"disable {rival} there", command=f"systemctl cat {rival}")
-    setting = "that setting"
-    if problem.startswith("systemd ends"):
-        sentence, setting = f"On {name}, {problem}.", "`RuntimeMaxSec`"
-    return Finding(
-        sentence,
-        f"remove {setting} from the unit or its drop-in file, then run `systemctl daemon-reload`",
-        command=f"systemctl cat {unit}",
-    )

@@ -24,6 +24,7 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common._boot import not_at_boot
 from ..common.diagnosis import invisible_character, quoting
 from ..common.facts import boot_problem, only_root_reads, service_state
 from . import _findings, packets
@@ -568,5 +569,5 @@ def test_starts_at_boot(lab: Lab) -> None:
         "",
         expected="the next boot starts corosync.service",
         command="systemctl is-enabled corosync; systemctl cat corosync",
-        says=lambda node, problem: _findings.at_boot(node.name, "corosync", problem),
+        says=lambda node, problem: not_at_boot(node.name, "corosync", problem),
     )

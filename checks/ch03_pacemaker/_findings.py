@@ -1,7 +1,6 @@
 """What the checks of chapter 03 say after a failure."""
 
 import re
-from statistics import mode
 
 from halab.cluster import corosync, effective, pacemaker
 from halab.cluster.pacemaker import Element, Status
@@ -9,6 +8,8 @@ from halab.grading.expect import Finding, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common import _symptoms
+from ..common._definitions import blamed
 from ..common.diagnosis import pacemaker_error
 from ..common.facts import service_state
 from .chapter_03 import trouble
@@ -55,24 +56,18 @@ def not_ready(node: Node, status: Status | None) -> Finding | None:
         return Finding(f"On {node.name}, pacemaker runs, but does not answer.", _journal(node))
     names = [one.name for one in node.lab]
     for name in status.known:
+        if name not in names and name in status.online:
+            return Finding(
+                f"A member calls itself {name}, which is no node's name.", COROSYNC_FIRST
+            )
         if name not in names:
             return Finding(
                 f"Pacemaker knows a node {name}, but the lab has no such node.",
                 "remove it with `crm_node --remove`, and make sure that corosync.conf lacks it",
                 f"`crm_node --force --remove {name}`",
             )
-    for name in status.standby:
-        return Finding(
-            f"{name} is in standby, so it runs no resources.",
-            "end the standby with `crm node online`",
-            f"`crm node online {name}`",
-        )
-    for name in status.maintenance:
-        return Finding(
-            f"{name} is in maintenance, so pacemaker starts and stops nothing there.",
-            "end the maintenance with `crm node ready`",
-            f"`crm node ready {name}`",
-        )
+    if status.standby or status.maintenance:
+        return _symptoms.not_ready(node, status, names)
     offline = [one for one in node.lab if one.name not in status.online]
     if not offline:
         return None
@@ -87,12 +82,6 @@ def _journal(node: Node) -> str:
     return f"begin with this line in the journal of {node.name}: `{error}`" if error else ""
 
 
-def _odd_one(answers: dict[str, str]) -> tuple[str, str]:
-    """A node that departs from the most common answer, and one that gives it."""
-    names = sorted(answers, key=lambda name: answers[name] != mode(answers.values()))
-    return names[-1], names[0]
-
-
 def dc(seen: dict[str, str]) -> Finding | str:
     """Explain whom each node takes for the DC."""
     for name, answer in seen.items():
@@ -104,7 +93,7 @@ def dc(seen: dict[str, str]) -> Finding | str:
             )
     if waiting := [name for name, answer in seen.items() if answer == "no DC"]:
         return f"Pacemaker reports no DC on {listed(waiting)}."
-    odd, usual = _odd_one(seen)
+    odd, usual = _symptoms.odd_one(seen)
     return Finding(
         f"On {odd}, `crm_mon` names `{seen[odd]}` as the DC, but on {usual} `{seen[usual]}`.",
         f"if that lasts, restart pacemaker on {odd}",
@@ -131,26 +120,21 @@ def options(names: list[str]) -> str:
     return f"{'options' if names[1:] else 'option'} {quoted}"
 
 
-def with_step(advice: str) -> str:
-    """Add the next step to the line in which `causes.advice` names a single setting."""
-    return advice.replace(" is the cause\n", " is the cause: remove it\n")
-
-
-def hindrance(lab: Lab, advice: str) -> str:
-    """The advice, unless it would solve the diagnosis "forgotten"."""
+def hindrance(lab: Lab, effect: str, advice: str) -> Finding:
+    """Name the effect, and its cause unless that would solve the diagnosis "forgotten"."""
     if "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble._mark).ok:
-        return (
+        advice = (
             "your colleague's change is still there, and it affects the whole cluster: read all of "
             "`crm_mon -1`, and find the property that is new in `crm configure show`"
         )
-    return with_step(advice)
+    return blamed(f"With the cluster's current settings, {effect}.", advice)
 
 
 def other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
     """Explain a CIB that differs between nodes, or from the one on a node's disk."""
     running = {node.name: digests[node.name] for node in lab}
     if len(set(running.values())) > 1:
-        odd, usual = _odd_one(running)
+        odd, usual = _symptoms.odd_one(running)
         return f"On {odd}, `cibadmin` shows a configuration that differs from that on {usual}."
     node = next(one for one in lab if digests[f"{one.name}'s disk"] != running[one.name])
     folder = pacemaker.SAVED.rpartition("/")[0]
@@ -166,35 +150,4 @@ def other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
         sentence,
         f"read its journal, and check the mode and the free space of {folder}",
         command="journalctl -u pacemaker | grep -i disk",
-    )
-
-
-def at_boot(name: str, unit: str, problem: str) -> Finding:
-    """Explain an answer of `boot_problem`."""
-    if problem.startswith("nothing starts"):
-        return Finding(
-            f"On {name}, {unit} is not enabled, so the next boot would not start it.",
-            "enable the service with `systemctl`",
-            f"`systemctl enable {unit}` on {name}",
-        )
-    if problem.startswith("PCMK_"):
-        return Finding(
-            f"On {name}, `{problem}` keeps the node from running resources after its next boot.",
-            f"remove that setting from /etc/default/{unit}, or from the unit",
-            command="grep -rs PCMK_node_start_state /etc/default /etc/systemd/system",
-        )
-    sentence = f"On {name}, {unit} would not be running after the next boot: {problem.rstrip('.')}."
-    if masked := re.search(r"([^\s,]+)(, which)? is masked", problem):
-        command = f"systemctl is-enabled {masked[1]}"
-        return Finding(sentence, f"run `systemctl unmask {masked[1]}` there", command=command)
-    if "conflicts with" in problem:
-        rival = problem.split()[0]
-        return Finding(sentence, f"disable {rival} there", command=f"systemctl cat {rival}")
-    setting = "that setting"
-    if problem.startswith("systemd ends"):
-        sentence, setting = f"On {name}, {problem}.", "`RuntimeMaxSec`"
-    return Finding(
-        sentence,
-        f"remove {setting} from the unit or its drop-in file, then run `systemctl daemon-reload`",
-        command=f"systemctl cat {unit}",
     )

@@ -8,7 +8,6 @@ from halab.core.errors import StudentError
 from halab.grading.expect import (
     Finding,
     all_equal,
-    hinted,
     listed,
     require,
     require_on_every_node,
@@ -17,6 +16,8 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common._boot import not_at_boot
+from ..common._definitions import blamed
 from ..common.diagnosis import pacemaker_error, quoting
 from ..common.facts import boot_problem, service_state
 from . import _findings
@@ -128,7 +129,7 @@ def test_dc(lab: Lab) -> None:
 @pytest.mark.check(
     points=2,
     needs=("online",),
-    hint=("correct the setting that this error names; a command that `crm` refuses saves nothing"),
+    hint="correct the setting that this error names; a command that `crm` refuses saves nothing",
     more="`crm configure edit` in a node's terminal opens the whole configuration",
     read="crm_verify(8)",
 )
@@ -188,14 +189,16 @@ def test_no_quorum_policy(lab: Lab, cib: Element) -> None:
         return trial.kept_without_quorum(node, cib, running)
 
     seen = kept(cib)
-    with hinted(lambda: _findings.with_step(causes.advice(cib, lambda other: not kept(other)))):
-        require(
-            not seen,
-            expected="without quorum, pacemaker's scheduler stops every resource",
-            observed=f"it would not stop {', '.join(seen)}",
-            command="crm configure show; crm_simulate --live-check --run --quorum false",
-            says=lambda: f"A partition without quorum would not stop {listed(seen)}.",
-        )
+    require(
+        not seen,
+        expected="without quorum, pacemaker's scheduler stops every resource",
+        observed=f"it would not stop {', '.join(seen)}",
+        command="crm configure show; crm_simulate --live-check --run --quorum false",
+        says=lambda: blamed(
+            f"A partition without quorum would not stop {listed(seen)}.",
+            causes.advice(cib, lambda other: not kept(other)),
+        ),
+    )
 
 
 @pytest.mark.check(
@@ -224,14 +227,13 @@ def test_unhindered(lab: Lab, cib: Element) -> None:
     def better(cib: Element) -> bool:
         return seen[0] not in hindrances(cib)
 
-    with hinted(lambda: _findings.hindrance(lab, causes.advice(cib, better))):
-        require(
-            not seen,
-            expected="the cluster starts a new resource on any node, and stops a deleted one",
-            observed=seen,
-            command="crm configure show type:property type:rsc_defaults type:node; crm_mon -1A",
-            says=lambda: f"With the cluster's current settings, {seen[0]}.",
-        )
+    require(
+        not seen,
+        expected="the cluster starts a new resource on any node, and stops a deleted one",
+        observed=seen,
+        command="crm configure show type:property type:rsc_defaults type:node; crm_mon -1A",
+        says=lambda: _findings.hindrance(lab, seen[0], causes.advice(cib, better)),
+    )
 
 
 @pytest.mark.check(
@@ -284,5 +286,5 @@ def test_starts_at_boot(lab: Lab) -> None:
         "",
         expected="the next boot starts pacemaker.service",
         command="systemctl is-enabled pacemaker; systemctl cat pacemaker",
-        says=lambda node, problem: _findings.at_boot(node.name, "pacemaker", problem),
+        says=lambda node, problem: not_at_boot(node.name, "pacemaker", problem),
     )

@@ -5,6 +5,7 @@ from contextlib import suppress
 from halab.access.http import listens
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
+from halab.core.command import quote
 from halab.core.errors import HalabError
 from halab.grading.expect import Finding, holder_names
 from halab.lab.lab import Lab
@@ -32,7 +33,8 @@ def rival(node: Node, found: list[str]) -> Finding:
     sentence = f"On {node.name}, {name} starts Apache at boot, but only the cluster may start it."
     if not name.endswith(".service"):
         hint = f"remove the line that starts Apache from {name}"
-        return Finding(sentence, hint, command=f"grep -n apache {name}" if "/" in name else "")
+        command = quote("grep -n apache %s", name) if "/" in name else ""
+        return Finding(sentence, hint, command=command)
     if name != "apache2.service":
         hint = f"disable {name}, or remove its line that starts Apache"
         return Finding(sentence, hint, command=f"systemctl cat {name}")
@@ -54,7 +56,7 @@ def page(lab: Lab, named: object) -> Finding:
         return _symptoms.held_twice(lab, address, held)
     node = lab.node(held[0])
     sentence = f"Apache runs on {node.name}, but a client does not get its page at {address}."
-    if named:
+    if named in [one.name for one in lab]:
         sentence = f"The page at {address} names {named}, but {node.name} holds the address."
     if _planted(lab):
         return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
@@ -93,7 +95,7 @@ def colocation(cib: Element) -> Finding | None:
             "swap the two: the resource that you name first depends on the second"
             if right is None
             else f"delete it, and keep `{right.get('id')}`",
-            COLOCATE,
+            COLOCATE if right is None else f"`crm configure delete {reverse.get('id')}`",
         )
     if right is not None and right.get("score", "").lstrip("+") not in ("INFINITY", "1000000"):
         return Finding(

@@ -16,6 +16,7 @@ from halab.cluster.pacemaker import Element
 from halab.core import _course
 from halab.grading.expect import (
     Finding,
+    Mismatch,
     holder_names,
     listed,
     require,
@@ -405,24 +406,36 @@ def test_tidy(lab: Lab) -> None:
     """ClusterIP and WebSite run, and the cluster has no other resources except fence devices"""
     later = {name for record in _course.records().values() for name in record.resources}
     later -= {"ClusterIP", "WebSite"}  # what remains belongs to other chapters
+    want = {"ClusterIP": "runs", "WebSite": "runs"}
+    #: Node -> where WebSite is, if that node last saw nothing wrong but an unfinished start.
+    places: dict[str, str] = {}
 
     def resources(node: Node) -> dict[str, str]:
-        status = pacemaker.status(node)
+        places.pop(node.name, None)
+        status, starting = pacemaker.status(node), _symptoms.starting(node)
         failed_starts = [failure for failure in status.failures if "_start_" in failure]
         stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
-        starting = _symptoms.starting(node)
-        return {
-            name: "is still starting" if name in starting else "runs" if where else stopped
+        seen = {
+            name: "runs" if where else stopped
             for name, where in status.resources.items()
             if name not in status.devices and name not in later
         }
+        if seen == want:
+            places[node.name] = status.resources["WebSite"][0]
+        return seen | {name: "is still starting" for name in seen if name in starting}
 
-    require_on_every_node(
-        lab,
-        resources,
-        {"ClusterIP": "runs", "WebSite": "runs"},
-        within="resource",
-        expected="ClusterIP and WebSite, running",
-        command="crm_mon -1r",
-        says=_findings.untidy,
-    )
+    try:
+        require_on_every_node(
+            lab,
+            resources,
+            want,
+            within="resource",
+            expected="ClusterIP and WebSite, running",
+            command="crm_mon -1r",
+            says=_findings.untidy,
+        )
+    except Mismatch:
+        # A start may take longer than we wait. It is a mistake only if a trial shows an error.
+        starters = [node for node in lab if node.name in places.values()]
+        if len(places) < len(lab.nodes) or any(map(_symptoms.start_error, starters)):
+            raise

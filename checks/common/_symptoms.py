@@ -1,5 +1,6 @@
 """What a verdict says about the state of the cluster's nodes and resources."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -18,11 +19,15 @@ from .diagnosis import corosync_error, pacemaker_error
 from .trouble import _planted
 
 MON = "crm_mon -1rf"
+#: What `agents.apache` says when timeout(1) has ended the agent.
+TIMED_OUT = "exit status 124"
 
 
-def witness(lab: Lab) -> Node:
-    """The first node that has power."""
-    return next((node for node in lab if node.state == "running"), lab.nodes[0])
+def odd_one(answers: Mapping[str, str]) -> tuple[str, str]:
+    """A node with the rarest answer, and one with the most common answer."""
+    ranked = Counter(answers.values()).most_common()
+    first = {answer: name for name, answer in reversed(list(answers.items()))}
+    return first[ranked[-1][0]], first[ranked[0][0]]
 
 
 def _report(node: Node) -> Element:
@@ -100,8 +105,7 @@ def disagreement(lab: Lab, views: Mapping[str, str | StudentError]) -> Finding:
     groups = {name: str(view).rpartition(", ")[0] for name, view in views.items()}
     split = len(set(groups.values())) > 1
     seen = groups if split else {name: str(view) for name, view in views.items()}
-    odd = min(seen, key=lambda name: list(seen.values()).count(seen[name]))
-    other = next(name for name in seen if seen[name] != seen[odd])
+    odd, other = odd_one(seen)
     if split:
         sentence = f'{odd} reports "{seen[odd]}", but {other} reports "{seen[other]}".'
         return _apart(lab.node(odd), sentence)
@@ -154,7 +158,7 @@ def not_running(node: Node, resource: str) -> Finding | None:
             f"compare the expected votes with the nodes that it sees: {listed(status.online)}",
             command=f"corosync-quorumtool -s, on {node.name}",
         )
-    if resource == "WebSite" and (found := _trial(node.lab.node(place) if place else node)):
+    if resource == "WebSite" and (found := start_error(node.lab.node(place) if place else node)):
         return found
     if own := [one for one in status.failures if one.startswith(resource)]:
         return failed(node, own)
@@ -167,21 +171,22 @@ def not_running(node: Node, resource: str) -> Finding | None:
     return replace(blamed(sentence, advice or look), command=f"{MON}; crm configure show")
 
 
-def _trial(node: Node) -> Finding | None:
-    """What keeps the agent from starting WebSite on this node, if anything does."""
+def start_error(node: Node) -> Finding | None:
+    """The error of a trial start of WebSite on this node. A trial that is only slow has none."""
     with suppress(HalabError):
         site = effective.resources(node, pacemaker.cib(node), node.name).get("WebSite")
         if site and site.agent == "ocf:heartbeat:apache":
             answer = agents.apache(node, site.params)
-            if answer.status == agents.NOT_STARTED:
-                said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0])
-                return _apache.not_started(node, site.params, said or "no answer")
+            said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0])
+            if answer.status == agents.NOT_STARTED and said not in ("", TIMED_OUT):
+                return _apache.not_started(node, site.params, said)
     return None
 
 
 def no_holder(lab: Lab) -> Finding:
     """No node holds the virtual IP."""
-    node, sentence = witness(lab), f"No node holds {lab.virtual_ip}."
+    node = next((one for one in lab if one.state == "running"), lab.nodes[0])
+    sentence = f"No node holds {lab.virtual_ip}."
     with suppress(HalabError):
         if found := down(node) or not_running(node, "ClusterIP"):
             return found
@@ -212,8 +217,7 @@ def held_twice(lab: Lab, address: str, machines: Sequence[str]) -> Finding:
     hint = "remove it from the machine where it does not belong"
     if owners:
         others = listed(name for name in machines if name != owners[0].split()[0])
-        hint = f"it belongs on {owners[0]}, and the cluster did not add it on {others}: "
-        hint += "remove it there"
+        hint = f"it belongs on {owners[0]}, so remove it from {others}"
     more = f"`ip addr del {address}/PREFIX dev DEVICE`, with the values that `ip -4 addr` shows"
     return Finding(sentence, hint, more, f"ip -4 addr, on {listed(machines)}")
 

@@ -204,7 +204,10 @@ def same_address(lab: Lab) -> str:
     if hint := cloned(lab, "ClusterIP"):
         return hint
     node = lab.nodes[0]
-    for name, resource in effective.resources(node, pacemaker.cib(node), node.name).items():
+    resources = effective.resources(node, pacemaker.cib(node), node.name)
+    if "ClusterIP" not in resources:
+        return ""  # the other resource is the only one, and must stay
+    for name, resource in resources.items():
         if name != "ClusterIP" and resource.params.get("ip") == str(lab.virtual_ip):
             remedy = f"`crm --wait resource stop {name}`, then `crm configure delete {name}`"
             return f"the resource {name} has this address as well: {remedy}"

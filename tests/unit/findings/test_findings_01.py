@@ -1,8 +1,15 @@
 """What the checks of chapter 01 say after a failure."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from halab._checks.ch01_environment import _findings
+from halab._checks.ch01_environment import test_01_environment as checks
+from halab.core import timeouts
+from halab.grading.expect import Mismatch
+from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 
 @pytest.mark.parametrize(
@@ -31,3 +38,18 @@ def test_the_wrong_entry_of_hosts_is_named(seen, said):
 def test_the_wrong_part_of_interfaces_is_named(configured, said):
     found = _findings.at_boot("a", configured, "10.0.0.2/24", "10.0.0.1", networkd=False)
     assert said in found.sentence
+
+
+def test_a_typed_placeholder_is_no_address(settings, monkeypatch):
+    def run(node, command, *_):
+        text = f"address: {typed or node.address}\nnetmask: 24\ngateway: {settings.host_address}"
+        return SimpleNamespace(ok=command.startswith("ifquery"), stdout=text)
+
+    monkeypatch.setitem(timeouts.WAITS, "fact", 0)
+    monkeypatch.setattr(Node, "state", "running")
+    monkeypatch.setattr(Node, "run", run)
+    typed = ""
+    checks.test_addresses_at_boot(Lab(settings))
+    typed = "ADDRESS"
+    with pytest.raises(Mismatch, match="`ADDRESS`, which is not an IPv4 address"):
+        checks.test_addresses_at_boot(Lab(settings))

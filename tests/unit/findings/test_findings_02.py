@@ -5,6 +5,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from halab._checks.ch02_corosync import _findings
+from halab._checks.common._boot import not_at_boot
 
 
 def test_nat_is_blamed_for_packets_with_the_hosts_address():
@@ -45,4 +46,4 @@ def test_the_broken_limit_is_named(values, said):
 
 def test_the_masked_unit_is_named():
     problem = "pacemaker.service requires corosync.service, which is masked"
-    assert "unmask corosync.service`" in _findings.at_boot("a", "pacemaker", problem).hint
+    assert "unmask corosync.service`" in not_at_boot("a", "pacemaker", problem).hint

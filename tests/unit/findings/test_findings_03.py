@@ -11,7 +11,8 @@ from halab._checks.ch03_pacemaker import _findings
 def test_the_diagnosis_keeps_its_answer(planted):
     lab = MagicMock()
     lab.nodes[0].run.return_value.ok = planted
-    hint = _findings.hindrance(lab, "`maintenance-mode=true` in crm_config is the cause\n`undo`")
+    advice = "`maintenance-mode=true` in crm_config is the cause\n`undo`"
+    hint = _findings.hindrance(lab, "nothing starts", advice).hint
     assert ("maintenance" in hint) is not planted
 
 

@@ -52,6 +52,21 @@ def test_starting_is_not_running_and_the_verdict_names_configfile(lab, monkeypat
     assert "apache2ctl -t -f /etc/site.conf" in raised.value.fix
 
 
+@pytest.mark.parametrize(("status", "said"), [(0, ""), (agents.NOT_STARTED, "exit status 124\n")])
+def test_a_start_that_is_only_slow_passes_but_hides_no_mistake(lab, monkeypatch, status, said):
+    web = effective.Resource("ocf:heartbeat:apache", {}, 0, ())
+    monkeypatch.setitem(timeouts.WAITS, "resource", 0)
+    monkeypatch.setattr(pacemaker, "cib", lambda _: cib(""))
+    monkeypatch.setattr(effective, "resources", lambda *_: {"WebSite": web})
+    monkeypatch.setattr(agents, "apache", lambda *_: SimpleNamespace(status=status, stderr=said))
+    monkeypatch.setattr(site, "untidy", lambda *_: None)
+    answer(monkeypatch, STATUS % "Starting")
+    checks.test_tidy(lab)
+    answer(monkeypatch, STATUS.replace("ClusterIP", "Try") % "Starting")
+    with pytest.raises(Mismatch):
+        checks.test_tidy(lab)
+
+
 @pytest.mark.parametrize("planted", [False, True])
 def test_a_diagnosis_keeps_its_cause(lab, monkeypatch, planted):
     answer(monkeypatch, "ports.conf:Listen 127.0.0.1:80", ok=planted)
