@@ -9,7 +9,7 @@ from halab.grading.expect import Finding, holder_names, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import promotions
+from ..common import _clones
 from . import next_start
 
 FILE = "/etc/haproxy/haproxy.cfg"
@@ -41,7 +41,7 @@ def _logged(node: Node, unit: str, pattern: str) -> str:
 
 def not_everywhere(lab: Lab, name: str) -> Finding | None:
     """Why the cluster does not run Web or Proxy on every node."""
-    return promotions.why_absent(lab, name, _apache_advice if name == "Web" else _haproxy_advice)
+    return _clones.why_absent(lab, name, _apache_advice if name == "Web" else _haproxy_advice)
 
 
 def _apache_advice(node: Node) -> str:
@@ -261,7 +261,7 @@ def keepalived_down(node: Node, problem: str) -> Finding:
 
 
 def _complaint(node: Node) -> str:
-    pattern = "Line [0-9]+|security|disabling|not found|invalid|doesn't exist"
+    pattern = "Line [0-9]+|disabling|not found|invalid|doesn't exist"
     return _logged(node, "keepalived", pattern)
 
 
@@ -310,7 +310,7 @@ def unserved(side: Lab) -> Finding:
 
 def colocation_advice(cib: Element) -> str:
     """What the colocations lack for the virtual IP to follow HAProxy."""
-    return promotions.colocation_flaw(cib, "ClusterIP", "ProxyClone") or (
+    return _clones.colocation_flaw(cib, "ClusterIP", "ProxyClone") or (
         "look for a location constraint or a failure that keeps ClusterIP from moving"
     )
 
@@ -365,7 +365,7 @@ def death_ignored(cib: Element) -> Finding:
     ):
         values = [op.get("on-fail") for op in cib.findall(f"{path}//op[@name='monitor'][@on-fail]")]
         values += [one.get("value") for one in cib.findall(f"{path}//nvpair[@name='on-fail']")]
-        if values:
+        if values := [one for one in values if one != "restart"]:
             hint = f"the monitor has `on-fail={values[0]}`: remove that option from {where}"
             return Finding(sentence, hint, command="crm configure show | grep on-fail")
     return Finding(sentence, "look at the monitor and the meta attributes of Proxy and its clone")

@@ -1,17 +1,18 @@
 """What the checks of chapter 12 say after a failure. All their commands only read."""
 
+import copy
 import re
 
-from halab.cluster import pacemaker
+from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
 from halab.grading.expect import Finding, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import promotions
+from ..common import _clones
 from ..common.lab_views import address
-from . import chapter_12, standbys
+from . import chapter_12, standbys, switchover
 from .chapter_12 import CONFIG, DATA, PRIMARY
 from .writer import PASSWORD, query
 
@@ -30,7 +31,7 @@ COLOCATIONS = "crm configure show type:colocation"
 def no_copy(lab: Lab, identifiers: dict[str, list[str]]) -> Finding:
     """A data folder that postgres cannot read, or that has another database."""
     first = lab.nodes[0].name
-    backup = "replace that folder by a base backup of the primary, taken as the user postgres"
+    backup = "keep the primary's folder; each standby needs a base backup of it, made as postgres"
     for node in lab:
         if identifiers[node.name]:
             continue
@@ -72,19 +73,25 @@ def unmarked(marked: dict[str, bool]) -> Finding:
 # -- the roles and the address ---------------------------------------------------------------------
 
 
-def _last_error(node: Node) -> str:
-    lines = re.findall(r"(?:FATAL|PANIC): +(.*)|(new timeline .*)", node.run(LOG).stdout)
-    return "".join(lines[-1]) if lines else ""
+def last_error(log: str) -> str:
+    """The last error in a server's log, apart from those of each start and stop."""
+    for found in reversed(re.findall(r"(?:FATAL|PANIC): +(.*)|(new timeline \d.*)", log)):
+        error = "".join(found)
+        if not re.search("the database system is|administrator command", error):
+            return error
+    return ""
 
 
 def _server_advice(node: Node) -> str:
     hint = f"read `grep pgsqlms /var/log/pacemaker/pacemaker.log` on {node.name}"
-    error = _last_error(node)
+    error = last_error(node.run(LOG).stdout)
     return f"{hint}; the server's last error is `{error}`" if error else hint
 
 
 def roles(lab: Lab, promoted: list[str], writable: list[str], refusals: dict[str, str]) -> Finding:
     """The cluster and the servers do not agree on one primary."""
+    if found := _clones.why_absent(lab, "Db", _server_advice):
+        return found
     for name, said in refusals.items():
         hint = f"read that server's log in {DATA}/log"
         if said == PASSWORD or "pg_hba.conf" in said:
@@ -95,16 +102,12 @@ def roles(lab: Lab, promoted: list[str], writable: list[str], refusals: dict[str
         command = f"psql -w -h {name} -U postgres app -c 'select 1'"
         return Finding(f"PostgreSQL on {name} refuses the check: {said}.", hint, command=command)
     if not promoted:
-        return Finding(
-            "The cluster has promoted no instance of Db, so there is no primary.",
-            "a promotion needs a positive score `master-Db`, and no constraint that forbids it",
-            command="crm_mon -1 --include attributes; crm configure show",
-        )
+        return _unpromoted(lab.nodes[0])
     if extra := [name for name in writable if name not in promoted]:
         return Finding(
             f"The cluster has promoted {listed(promoted)}, but {extra[0]} accepts writes.",
             f"only the cluster may promote a server: make {extra[0]} a standby again",
-            f'`tools.rejoin(lab["{extra[0]}"])` replaces its data by a new copy',
+            f'`tools.rejoin(lab["{extra[0]}"])` replaces its data: save its own rows first',
         )
     if not writable:
         sentence = f"The cluster has promoted {promoted[0]}, but no primary answers there."
@@ -115,22 +118,19 @@ def roles(lab: Lab, promoted: list[str], writable: list[str], refusals: dict[str
     return Finding("The cluster does not run Db on every node.")
 
 
-def cluster_cause(lab: Lab) -> Finding | None:
-    """What in the cluster keeps Db from a node, or from its promotion."""
-    if found := promotions.why_absent(lab, "Db", _server_advice):
-        return found
-    if pacemaker.status(lab.nodes[0]).promoted:
-        return None
-    cib = pacemaker.cib(lab.nodes[0])
-    for one in cib.findall("./configuration/constraints/*"):
-        if "DbClone" in (one.get("rsc"), one.get("then")):
-            return Finding(
-                "Db runs on every node, but the cluster has promoted none of them.",
-                f"look at the constraint {one.get('id')}, which restricts DbClone: the address "
-                "must follow the primary, and nothing may hold the promotion back",
-                command=f"crm configure show {one.get('id')}",
-            )
-    return None
+def _unpromoted(node: Node) -> Finding:
+    sentence = "Db runs on every node, but the cluster has promoted none of them."
+    if "Db" not in pacemaker.status(node).promotable:
+        hint = "its clone needs the meta attribute `promotable=true`"
+        return Finding(sentence, hint, command="crm configure show type:clone")
+    rules = pacemaker.constraints(pacemaker.cib(node))
+    names = listed(one["id"] for one in rules if "DbClone" in (one.get("rsc"), one.get("then")))
+    return Finding(
+        sentence,
+        "a promotion needs a positive score `master-Db`, and no constraint that holds it back; "
+        f"the constraints on DbClone are: {names}",
+        command="crm_mon -1 --show-node-attributes; crm configure show",
+    )
 
 
 def unwatched(roles: dict[str, bool | str]) -> Finding:
@@ -143,7 +143,7 @@ def unwatched(roles: dict[str, bool | str]) -> Finding:
 
 
 def _colocation(cib: Element) -> str:
-    return promotions.colocation_flaw(cib, "DbIP", "DbClone", promoted=True)
+    return _clones.colocation_flaw(cib, "DbIP", "DbClone", promoted=True)
 
 
 def misplaced(there: Lab, cib: Element, holders: list[str], promoted: list[str]) -> Finding:
@@ -181,7 +181,7 @@ def order_flaw(cib: Element) -> str:
                 "the clone's `promote`, and stop after its `demote`"
             )
         missing.discard((first, then))
-        if order.get("symmetrical", "true") == "true":
+        if pacemaker.truth(order.get("symmetrical", "true")):
             symmetrical.append(name)
     advice = [f"add an order that puts `{one}` before `{other}`" for one, other in sorted(missing)]
     if symmetrical:
@@ -199,15 +199,18 @@ def bad_switch(cib: Element, heir: str, flaw: str) -> Finding:
     return Finding(sentence, hint, command=ORDERS if hint else "")
 
 
-def kept_from(cib: Element, heir: str) -> Finding:
-    """Location constraints that prevent a switchover."""
+def kept_from(node: Node, cib: Element, heir: str) -> Finding:
+    """The location constraints of which each alone prevents a switchover."""
     found = []
     for one in cib.iter("rsc_location"):
-        if one.get("rsc") in ("Db", "DbClone", "DbIP"):
-            found.append(f"{one.get('id')} (for {one.get('rsc')})")
+        trial = scheduler.unplaced(cib)
+        trial.findall("./configuration/constraints")[0].append(copy.deepcopy(one))
+        if switchover.flaw_of_switch(node, trial, heir):
+            found.append(one.get("id", ""))
+    step = f"remove {listed(found)}" if found else "add up the scores of your location constraints"
     return Finding(
         f"A location constraint keeps the primary or its address from moving to {heir}.",
-        f"every node must be able to take over, so remove {listed(found or ['it'])}",
+        f"every node must be able to take over, so {step}",
         "`crm resource clear NAME` removes what a move or a ban of a resource has left",
     )
 
@@ -229,7 +232,7 @@ def not_streaming(lab: Lab, lacks: dict[str, object]) -> Finding:
         return Finding(sentence, "DbIP must hold that address, on the node of the primary")
     name = next(iter(lacks))
     sentence = f"The standby on {name} does not stream from the primary."
-    error = _last_error(lab.node(name))
+    error = last_error(lab.node(name).run(LOG).stdout)
     if re.search("timeline|already been removed|identifier differs", error):
         hint = f'its data cannot follow the primary, so replace it: `tools.rejoin(lab["{name}"])`'
     else:

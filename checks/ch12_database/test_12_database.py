@@ -168,22 +168,19 @@ def test_roles(lab: Lab) -> None:
         }
         return seen | {f"{name} refuses the check": [said] for name, said in refusals.items()}
 
-    with hinted(lambda: _findings.cluster_cause(lab)):
-        require_soon(
-            view,
-            lambda seen: (
-                len(seen["the cluster runs Db on"]) == len(lab.nodes)
-                and len(seen["writable"]) == 1
-                and seen["writable"] == seen["it has promoted"]
-                and not refusals
-            ),
-            within="election",
-            expected="Db on every node, and one promoted server that alone is writable",
-            command="crm_mon -1 --inactive",
-            says=lambda seen: _findings.roles(
-                lab, seen["it has promoted"], seen["writable"], refusals
-            ),
-        )
+    require_soon(
+        view,
+        lambda seen: (
+            len(seen["the cluster runs Db on"]) == len(lab.nodes)
+            and len(seen["writable"]) == 1
+            and seen["writable"] == seen["it has promoted"]
+            and not refusals
+        ),
+        within="election",
+        expected="Db on every node, and one promoted server that alone is writable",
+        command="crm_mon -1 --inactive",
+        says=lambda seen: _findings.roles(lab, seen["it has promoted"], seen["writable"], refusals),
+    )
     unwatched = promotions.unwatched(lab.nodes[0], pacemaker.cib(lab.nodes[0]))
     require(
         not unwatched,
@@ -251,7 +248,7 @@ def test_address(lab: Lab, cib: Element) -> None:
             expected=expected,
             observed=f"a location constraint keeps the primary or its address from {heir}",
             command="crm configure show type:location",
-            says=partial(_findings.kept_from, cib, heir),
+            says=partial(_findings.kept_from, first, cib, heir),
         )
     steps = promotions.steps_of(scheduler.graph(first, promotions.with_another_primary(free, None)))
     require(

@@ -7,10 +7,12 @@ from halab.grading.expect import Finding, describe, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import corosync_conf, pair
+from ..common import corosync_conf
+from ..common._pair_findings import AT_BOOT, ON_NODE, cannot_fence, explained, not_ready
 from ..common.facts import service_state
-from ..common.pair import AT_BOOT, FILE, ON_NODE, explained
-from .chapter_13 import members, trouble
+from ..common.pair import FILE
+from ..common.trouble import _planted
+from .chapter_13 import members
 from .member_boot import second_address
 from .quorum_device import CLIENT, DATABASES, SERVER
 
@@ -18,15 +20,18 @@ RELOAD = "copy the file to each member, and let corosync reload it"
 STEPS = "`corosync -t` tests the file, and `corosync-cfgtool -R` reloads it on all members"
 NODELIST = f"grep -E 'name:|nodeid|_addr' {FILE}"
 AGAIN = f"remove {DATABASES[CLIENT]} on both members, and make the certificates again"
-CERTUTIL = "`corosync-qdevice-net-certutil -Q -n CLUSTER SERVER MEMBER MEMBER` does all steps"
+CERTUTIL = (
+    "`corosync-qdevice-net-certutil -Q -n CLUSTER SERVER MEMBER MEMBER` does all steps, but only "
+    f"if no member has a database in {DATABASES[CLIENT]} yet"
+)
 
 UNITS = AT_BOOT | {
     r"^(\S+) is failed \(journal: (.*NSS.*)\)": Finding(
         'On {node}, {0} has failed with "{1}".',
         "NSS keeps the certificates in a folder `nssdb`; make sure that it exists, and that the "
         "daemon's user can read its files, then restart {0}",
-        "`corosync-qnetd-certutil -i` makes a new one for the server; the members then need new "
-        "certificates",
+        "`corosync-qnetd-certutil -i` makes one if the server has none; the members then need "
+        "new certificates",
         "ls -lR /etc/corosync/q*",
     ),
     r"^(\S+) is (?:failed|activating)": Finding(
@@ -146,7 +151,7 @@ def links(node: Node, problem: object) -> Finding:
         nodes.append(node.lab[2])
     for one in nodes:
         own, in_file = second_address(one), _in_nodelist(one)
-        peer = second_address(nodes[-1] if one.name == node.name else node)
+        peer = second_address(nodes[-1] if one is nodes[0] else nodes[0])
         if own not in one.run("hostname -I").stdout.split():
             hint = "run the chapter's cell that adds the second addresses again"
             return Finding(f"{one.name} does not have the address {own}.", hint, "", "hostname -I")
@@ -197,7 +202,7 @@ def newcomer(first: Node, new: Node, seen: Mapping[str, object]) -> Finding:
     for unit in ("corosync", "pacemaker"):
         if (state := service_state(new, unit)) != "active":
             return explained(UNITS, f"{unit} is {state}", new.name)
-    return pair.not_ready(first, new)
+    return not_ready(first, new)
 
 
 def server(node: Node, problem: str) -> Finding:
@@ -209,10 +214,10 @@ def server(node: Node, problem: str) -> Finding:
 def vote(node: Node, problem: object) -> Finding:
     """During the diagnosis, name only the symptom."""
     found, lab = explained(VOTES, problem, node.name), node.lab
-    if "no connection" not in str(problem) or lab[1].run("test -e %s", trouble._mark).ok:
+    if "no connection" not in str(problem) or _planted(lab):
         return found
     sockets = [line for line in lab[2].run("ss -Hltnp").stdout.splitlines() if SERVER in line]
-    last = node.run("journalctl -q -o cat -p err -n 1 -t %s", CLIENT).stdout.strip()
+    last = str(problem).partition("(journal: ")[2].removesuffix(")")
     hint = (
         f"the server on {lab[2].name} ({lab[2].address}) listens at "
         f"{listed(line.split()[3] for line in sockets)}; compare the section `net` with that"
@@ -259,7 +264,7 @@ def alone(node: Node, problem: object) -> Finding:
     other = next(one for one in members(node.lab) if one.name != node.name)
     _, found, stopped = str(problem).partition("it would not run ")
     if not found:
-        return pair.cannot_fence(node, other, problem)
+        return cannot_fence(node, other, problem)
     rules = effective.locations(node, pacemaker.cib(node), stopped.split()[-1])
     return Finding(
         f"Without {other.name}, {node.name} would not run {stopped}.",
@@ -277,4 +282,6 @@ def returned(lab: Lab, problems: str) -> Finding:
         return Finding(f"After the split, {problems}.")
     for node in lab:
         problem = problem.partition(f"; {node.name}: ")[0]
+    if problem.startswith("it is not ready"):
+        return not_ready(next(one for one in members(lab) if one.name != name), lab[name])
     return explained(RETURNS, problem, name)

@@ -7,7 +7,8 @@ from halab.grading.expect import Finding, all_equal, describe, hinted, listed, r
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import corosync_conf, daily_work, invariants, pair, survivor
+from ..common import corosync_conf, daily_work, invariants, survivor
+from ..common._pair_findings import explained
 from ..common.apache_trial import test_every_node_could_serve as could_serve
 from ..common.drill_steps import drilled
 from ..common.facts import boot_problem, service_state, starts_at_boot
@@ -137,7 +138,7 @@ def test_retired(lab: Lab) -> None:
         remembered,
         f"no trace of {old.name}",
         "crm_node -l",
-        says=lambda node, text: pair.explained(_findings.TRACES, text, node.name, old=old.name),
+        says=lambda node, text: explained(_findings.TRACES, text, node.name, old=old.name),
     )
 
 
@@ -178,7 +179,7 @@ def test_arbiter(lab: Lab) -> None:
         lambda node: quorum_device.certificate_problem(node, server),
         "the client, and a certificate from this server for the cluster's name in corosync.conf",
         CERTIFICATE % quorum_device.DATABASES[CLIENT],
-        says=lambda node, text: pair.explained(_findings.CERTIFICATES, text, node.name),
+        says=lambda node, text: explained(_findings.CERTIFICATES, text, node.name),
     )
 
 
@@ -222,7 +223,7 @@ def test_tls(lab: Lab) -> None:
         problem,
         expected,
         "corosync-qdevice-tool -sv",
-        says=lambda node, text: pair.explained(_findings.TLS, text, node.name),
+        says=lambda node, text: explained(_findings.TLS, text, node.name),
     )
 
 
@@ -296,7 +297,7 @@ def test_split(split: Split) -> None:
         expected=expected,
         observed=split.during,
         command="crm_mon -1",
-        says=lambda: pair.explained(_findings.SPLIT, split.during),
+        says=lambda: explained(_findings.SPLIT, split.during),
     )
 
 

@@ -1,6 +1,7 @@
 """What the checks of chapter 14 say after a failure."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from halab.cluster import effective, pacemaker, stonith
 from halab.cluster.pacemaker import Element
@@ -9,9 +10,10 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import corosync_conf, pair
+from ..common._pair_findings import AT_BOOT, MANAGED, cannot_fence, explained, not_ready, why_out
 from ..common.facts import service_state
-from ..common.pair import ADDRESS, AT_BOOT, FILE, WEB, explained, members
-from .chapter_14 import trouble
+from ..common.pair import ADDRESS, FILE, WEB, members
+from ..common.trouble import _planted
 from .fence_race import LONGEST_OUTAGE
 
 FOLLOW = "only `priority-fencing-delay`, with a `priority` for the site, follows the serving node"
@@ -31,7 +33,7 @@ STARTED = {
         "systemctl is-enabled pacemaker",
     ),
 } | AT_BOOT
-GROUP = pair.MANAGED | {
+GROUP = MANAGED | {
     "has the agent": Finding("{problem}.", "create it again, with the agent for Apache"),
 }
 RACE = {
@@ -145,7 +147,7 @@ def started(node: Node, problem: object) -> Finding:
     other = pair.other(node)
     if (state := service_state(other, "pacemaker")) != "active":
         return explained(STARTED, f"pacemaker is {state}", other.name)
-    return pair.not_ready(node, node if other.name in str(problem) else other)
+    return not_ready(node, node if other.name in str(problem) else other)
 
 
 def fencing(node: Node, problem: object) -> Finding:
@@ -159,7 +161,7 @@ def fencing(node: Node, problem: object) -> Finding:
             "give it the owner root and the mode 600, because this key can switch a node off",
             command=f"ls -l {key}",
         )
-    return pair.cannot_fence(node, pair.other(node), problem)
+    return cannot_fence(node, pair.other(node), problem)
 
 
 def page(lab: Lab, seen: Mapping[str, object]) -> Finding:
@@ -249,7 +251,10 @@ def moves(node: Node, cib: Element) -> Finding:
 
 
 def drill(advice: Mapping[str, Finding], node: Node, problem: object) -> Finding:
-    """Explain a drill's result with the configured delays and priorities."""
+    """Explain a drill's result with the journals, or the configured delays and priorities."""
+    if "did not join" in str(problem):
+        found = explained(advice, problem)
+        return replace(found, hint=why_out(*members(node.lab)) or found.hint)
     cib = pacemaker.cib(node)
     delays = _settings(cib, "priority-fencing-delay", "pcmk_delay_base", "pcmk_delay_max", "delay")
     priorities = _settings(cib, "priority")
@@ -258,7 +263,7 @@ def drill(advice: Mapping[str, Finding], node: Node, problem: object) -> Finding
 
 def head_start(node: Node, problem: object) -> Finding:
     """During the diagnosis, do not name the priority that the student must find."""
-    if str(problem).startswith("if ") and node.lab[1].run("test -e %s", trouble._mark).ok:
+    if str(problem).startswith("if ") and _planted(node.lab):
         return Finding(
             f"While {node.name} serves, {pair.other(node).name} could still fence it without "
             "waiting, however long the delay is.",

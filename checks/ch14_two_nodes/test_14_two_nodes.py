@@ -11,6 +11,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import corosync_conf, pair, survivor
+from ..common._pair_findings import AT_BOOT, explained
 from ..common.drill_steps import Verdicts, drilled
 from ..common.facts import boot_problem, only_root_reads, service_state, watched
 from ..common.health import require_healthy, require_invariants, require_no_problem
@@ -49,7 +50,7 @@ def test_login(lab: Lab) -> None:
         expected,
         "systemctl status pcsd",
         "boot",
-        says=lambda node, text: pair.explained(pair.AT_BOOT, text, node.name),
+        says=lambda node, text: explained(AT_BOOT, text, node.name),
     )
     names = " ".join(node.name for node in members(lab))
     require_soon(
@@ -246,7 +247,7 @@ def test_group(lab: Lab, cib: Element) -> None:
         problem,
         expected,
         "pcs resource config; systemctl is-enabled apache2",
-        says=lambda node, text: pair.explained(_findings.GROUP, text, node.name),
+        says=lambda node, text: explained(_findings.GROUP, text, node.name),
     )
     pair.require_recovery(scheduler.graph(lab[1], scheduler.all_restarted(cib)), ADDRESS, WEB)
 
@@ -341,7 +342,7 @@ def test_server_wins(lab: Lab, races: Verdicts) -> None:
     f"{QUORUM}, wait_for_all",
     "server_wins",
 )
-def test_no_loop(races: Verdicts) -> None:
+def test_no_loop(lab: Lab, races: Verdicts) -> None:
     """The loser waits after its boot, and joins when the link is back"""
     expected = "no quorum while the link is cut, and both nodes ready afterwards"
     require(
@@ -349,7 +350,7 @@ def test_no_loop(races: Verdicts) -> None:
         expected=expected,
         observed=races.after,
         command="pcs quorum status",
-        says=lambda: pair.explained(_findings.RACE, races.after),
+        says=lambda: _findings.drill(_findings.RACE, lab[1], races.after),
     )
 
 

@@ -2,17 +2,20 @@
 
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 
 from halab.cluster import pacemaker, stonith
 from halab.cluster.pacemaker import Element
+from halab.core.errors import HalabError
 from halab.grading.expect import Finding, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import pair
-from ..common.pair import AT_BOOT, ON_NODE, explained, members
+from ..common._pair_findings import AT_BOOT, MANAGED, ON_NODE, cannot_fence, explained, why_out
+from ..common.pair import members
+from ..common.trouble import _planted
 from . import drbd
-from .chapter_15 import trouble
 from .sbd import SHARED
 from .shop import DISK
 from .timing import LEAD, MARGIN
@@ -22,6 +25,9 @@ SETTINGS = "grep ^SBD /etc/default/sbd"
 MODULES = "grep -r . /etc/modules-load.d"
 DUMP = "drbdadm dump all"
 ADJUST = "then let DRBD `adjust` the resource on both nodes"
+DELAY = "`pcmk_delay_base=NODE:TIME` protects one node; a priority delay also needs a priority"
+FENCING = "a fencing takes token and consensus, your delay, and `msgwait`"
+CUT = "On a cut link, {problem}."
 
 SBD = {
     "^sbd is ": Finding(
@@ -63,16 +69,17 @@ SBD = {
     "not use the shared": Finding(ON_NODE, f"sbd reads its file only at its start, so {RESTART}"),
 } | AT_BOOT
 RACE = {
-    "^both": Finding("No delay gives one node a head start, so on a cut link {problem}."),
-    "is only": Finding(f"On a cut link, {{problem}}, but it must exceed {LEAD} s."),
-    "": Finding("On a cut link, {problem}."),
+    "^both": Finding(CUT, "one node must wait before it fences, as in chapter 14", DELAY),
+    "is only": Finding(CUT, f"raise your delay, so that the head start exceeds {LEAD} s"),
+    "random": Finding(CUT, "replace `pcmk_delay_max` by a fixed delay for one node", DELAY),
+    "cancel": Finding(CUT, "remove either the device's delay or `priority-fencing-delay`"),
 }
 COPIES = {
-    "has no resource": Finding(ON_NODE, "each node needs `create-md` once, and then `up`"),
+    "has no resource": Finding(ON_NODE, "bring it `up`; only a new disk needs `create-md` first"),
     "StandAlone": Finding(
         "On {node}, DRBD is `StandAlone`, so it does not try to reach its peer.",
-        "connect it again; after a split brain, one node must first become secondary, and "
-        "discard its changes when it connects",
+        "connect it again; only after a split brain must one node give way, and that node loses "
+        "its changes, so save them first",
         command="drbdadm status; journalctl -k | grep drbd | tail",
     ),
     "connection is (.*)": Finding("On {node}, DRBD does not reach its peer, and is `{0}`."),
@@ -106,7 +113,7 @@ CLONE = {
     r"^in the role (\w+), (.*)": Finding(
         "In the role {0}, {1}.", "give it a frequent monitor with `role={0}` and its own interval"
     ),
-} | pair.MANAGED
+} | MANAGED
 SWITCH = {
     "not follow": Finding(
         "If the other node became the primary, {problem} it.",
@@ -124,13 +131,13 @@ SWITCH = {
     "": Finding("If the roles changed, {problem}.", "look for orders that contradict each other"),
 }
 TIMEOUT = {
-    "^its handler (gives .*)": Finding(
-        "On {node}, the handler's `--timeout` is too short: it {0}."
+    "gives up": Finding(ON_NODE, f"raise the handler's `--timeout` on both nodes; {FENCING}"),
+    "waits for": Finding(
+        ON_NODE,
+        f"set the handler's `--timeout` at least {MARGIN} s below that of `promote`",
+        f"it must still outlast a fencing; {FENCING}",
     ),
-    r"waits for (\d+) s.* only (\d+)": Finding(
-        f"On {{node}}, the handler waits for {{0}} s, but its `--timeout` must be at least "
-        f"{MARGIN} s below the {{1}} s of `promote`."
-    ),
+    "": Finding(ON_NODE, FENCING),
 }
 
 
@@ -138,12 +145,12 @@ def fencing(node: Node, problem: object) -> Finding:
     agents = {device.agent for device in stonith.devices(node).values()}
     if "fence_sbd" not in agents:
         return Finding("The cluster has no fence device with the agent `fence_sbd`.")
-    return pair.cannot_fence(node, pair.other(node), problem)
+    return cannot_fence(node, pair.other(node), problem)
 
 
 def unequal(node: Node, problem: object) -> Finding:
     """During the diagnosis, name only the symptom."""
-    if node.lab[1].run("test -e %s", trouble._mark).ok:
+    if _planted(node.lab):
         sentence = "The two nodes do not keep equal copies, so the secondary could not take over."
         return Finding(sentence, "ask DRBD itself, on both nodes")
     other = pair.other(node)
@@ -236,13 +243,24 @@ def stale(lab: Lab, problem: str) -> Finding:
     return Finding(sentence, _handler_flaw(lab, "crm-fence-peer.sh", "fence-peer"), command=DUMP)
 
 
+def _drbd_state(lab: Lab) -> str:
+    """The first member's problem with its copy, and DRBD's last warnings there; empty if none."""
+    for node in members(lab):
+        with suppress(HalabError):
+            if problem := drbd.state(node).problem:
+                said = node.run("journalctl -k -o cat -p warning | grep drbd | tail -n 3").stdout
+                quoted = f'; DRBD has logged "{said.strip()}"' if said else ""
+                return f"on {node.name}, {problem}{quoted}"
+    return ""
+
+
 def returned(lab: Lab, problem: str) -> Finding:
     """Why the other node is no working secondary after a drill."""
     if "not be promoted" in problem:
         flaw = _handler_flaw(lab, "crm-unfence-peer.sh", "after-resync-target", "unfence-peer")
         hint = flaw or "its journal says whether a handler has tried to remove the constraint"
         if left := _leftovers(pacemaker.cib(lab[1])):
-            hint += f". Then delete the constraint `{left[0]}`, which no handler has removed"
+            hint += f". Then delete the constraint `{left[0]}` while both disks are UpToDate"
         return Finding(f"{problem}.", hint, command=f"pcs constraint --full; {DUMP}")
     if found := re.search(r"(\S+) mounted (\S+),", problem):
         return Finding(
@@ -252,7 +270,7 @@ def returned(lab: Lab, problem: str) -> Finding:
             f"/etc/fstab or the units of {found[1]}",
             command=f"findmnt {found[2]}; cat /etc/fstab",
         )
-    hint = "that node's journal says why DRBD did not connect, or the cluster did not start"
+    hint = why_out(*members(lab)) or _drbd_state(lab) or "read the journal of that node"
     return Finding(f"{problem[0].upper()}{problem[1:]}.", hint, command="journalctl -b -p warning")
 
 

@@ -4,11 +4,12 @@ import pytest
 
 from halab.cluster import effective, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element
-from halab.grading.expect import hinted, require, require_soon
+from halab.grading.expect import require, require_soon
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
 from ..common import pair, promotions
+from ..common._pair_findings import explained
 from ..common.crash_test import happens
 from ..common.drill_steps import Verdicts, drilled
 from ..common.facts import boot_problem, service_state, watched
@@ -50,7 +51,7 @@ def test_sbd(lab: Lab) -> None:
         expected,
         "systemctl status sbd",
         "daemon",
-        says=lambda node, text: pair.explained(_findings.SBD, text, node.name),
+        says=lambda node, text: explained(_findings.SBD, text, node.name),
     )
 
 
@@ -79,18 +80,13 @@ def test_fencing(lab: Lab) -> None:
         members(lab), problem, expected, "pcs stonith config", "membership", says=_findings.fencing
     )
     race = timing.race_problem(lab[1])
-    hint = (
-        "one node must wait before it fences, as in chapter 14\n"
-        "`pcmk_delay_base=NODE:TIME` protects one node; a priority delay also needs a priority"
+    require(
+        not race,
+        expected=f"on a cut link, one node has a head start of more than {timing.LEAD} s",
+        observed=race,
+        command="pcs stonith config; pcs property config",
+        says=lambda: explained(_findings.RACE, race),
     )
-    with hinted(lambda: hint):
-        require(
-            not race,
-            expected=f"on a cut link, one node has a head start of more than {timing.LEAD} s",
-            observed=race,
-            command="pcs stonith config; pcs property config",
-            says=lambda: pair.explained(_findings.RACE, race),
-        )
     for node in members(lab):
         pair.require_wait(node)
 
@@ -126,7 +122,7 @@ def test_copies(lab: Lab) -> None:
         expected,
         "drbdadm status",
         "now",
-        says=lambda node, text: pair.explained(_findings.COPIES, text, node.name),
+        says=lambda node, text: explained(_findings.COPIES, text, node.name),
     )
 
 
@@ -230,7 +226,7 @@ def test_managed(lab: Lab, cib: Element) -> None:
         lambda node: _clone_problem(node, cib),
         expected,
         command,
-        says=lambda node, text: pair.explained(_findings.CLONE, text, node.name),
+        says=lambda node, text: explained(_findings.CLONE, text, node.name),
     )
     pair.require_recovery(timing.first_start(lab[1], cib), DISK, FILES, ADDRESS, SERVICE)
 
@@ -292,7 +288,7 @@ def test_together(lab: Lab, cib: Element) -> None:
         expected="when the roles change: stop, unmount, demote, promote, mount, start",
         observed=flaw,
         command="pcs constraint --full; pcs resource config",
-        says=lambda: pair.explained(_findings.SWITCH, flaw),
+        says=lambda: explained(_findings.SWITCH, flaw),
     )
 
 
@@ -328,15 +324,14 @@ def partition(lab: Lab) -> Verdicts:
         says=_findings.handlers,
     )
     expected = "the handler's timeout outlasts a fencing, and is 10 s or more below that of promote"
-    with hinted(lambda: "a fencing takes token and consensus, your delay, and msgwait"):
-        require_no_problem(
-            members(lab),
-            timing.handler_problem,
-            expected,
-            "drbdadm dump",
-            "now",
-            says=lambda node, text: pair.explained(_findings.TIMEOUT, text, node.name),
-        )
+    require_no_problem(
+        members(lab),
+        timing.handler_problem,
+        expected,
+        "drbdadm dump",
+        "now",
+        says=lambda node, text: explained(_findings.TIMEOUT, text, node.name),
+    )
     # An old constraint would pass for the handler's, and the drill would then remove it.
     spare = pair.other(shop.serving(lab))
     require(

@@ -44,3 +44,17 @@ def test_the_wrong_constraint_is_named(old, new, said):
 )
 def test_each_wrong_list_of_standbys_has_its_own_sentence(value, said):
     assert said in findings.names_flaw(value, ["b", "c"])[0]
+
+
+def test_the_messages_of_a_normal_start_or_promotion_hide_no_error():
+    log = "FATAL:  bad\nLOG:  selected new timeline ID: 2\nFATAL:  the database system is starting"
+    assert findings.last_error(log) == "bad"
+
+
+def test_only_the_constraint_that_blocks_a_switchover_is_named(monkeypatch):
+    rules = '<constraints><rsc_location id="liked"/><rsc_location id="ban"/></constraints>'
+    cib = etree.fromstring(f"<cib><configuration>{rules}</configuration></cib>")
+    monkeypatch.setattr(
+        findings.switchover, "flaw_of_switch", lambda _, trial, __: trial.findall(".//*[@id='ban']")
+    )
+    assert findings.kept_from(None, cib, "b").hint.endswith("remove ban")

@@ -9,7 +9,7 @@ from halab._checks.ch13_membership import _findings as membership
 from halab._checks.ch14_two_nodes import _findings as two_nodes
 from halab._checks.ch15_storage import _findings as storage
 from halab._checks.ch15_storage import drbd, sbd, timing
-from halab._checks.common.pair import explained
+from halab._checks.common._pair_findings import explained
 from halab.cluster import pacemaker
 
 TIMES = {"watchdog": 10, "msgwait": 20}
@@ -33,7 +33,7 @@ def test_each_template_can_be_filled(module):
         (storage.SBD, sbd.timing_problem(TIMES, "no", 90), "SBD_DELAY_START"),
         (storage.SBD, sbd.timing_problem(TIMES, "2h", 90), "SBD_DELAY_START"),
         (storage.SBD, sbd.watchdog_problem(sbd.SOFTDOG, ""), "SBD_WATCHDOG_DEV"),
-        (storage.RACE, timing.lead_problem((9, 9), (0, 0), 0), "must exceed 25 s"),
+        (storage.RACE, timing.lead_problem((9, 9), (0, 0), 0), "exceeds 25 s"),
         (storage.COPIES, drbd.State("Primary").problem, "connect it again"),
         (membership.TRACES, ["the running corosync has it", "the CIB has it"], "reload"),
         (membership.TRACES, ["the CIB has it"], "crm_node"),
