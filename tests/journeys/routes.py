@@ -8,6 +8,8 @@ A file has the name of its chapter, and a table for each exercise:
     valid.NAME = "…"              # the text that stands in place of our solution
     wrong.NAME.text = "…"
     wrong.NAME.fails = "tidy"     # a check of the chapter that must fail with it
+
+An exercise without a table, or without a valid answer, gets our solution.
 """
 
 import random
@@ -35,6 +37,10 @@ class Answers(BaseModel, extra="forbid"):
     wrong: dict[str, Wrong] = {}
     again: bool = False
     retry: str = ""
+
+    def valid_names(self) -> list[str]:
+        """What a journey can choose from. The empty name stands for our solution."""
+        return list(self.valid) or [""]
 
 
 @dataclass(frozen=True)
@@ -71,7 +77,8 @@ def planned() -> dict[str, Route]:
     for number in range(count):
         route = {}
         for name, one in answers().items():
-            valid = list(one.valid)[number % len(one.valid)]
+            names = one.valid_names()
+            valid = names[number % len(names)]
             route[name] = Choice(valid, list(one.wrong)[number::count], one.again)
         routes[f"plan-{number + 1}"] = route
     return routes
@@ -90,7 +97,7 @@ def drawn(seed: int) -> Route:
     route = {}
     for name, one in answers().items():
         chance = random.Random(f"{seed} {name}")
-        valid = chance.choice(list(one.valid))
+        valid = chance.choice(one.valid_names())
         slips = bool(one.wrong) and chance.random() < 0.5
         wrong = [chance.choice(list(one.wrong))] if slips else []
         route[name] = Choice(valid, wrong, one.again and chance.random() < 0.5)

@@ -8,7 +8,10 @@ from halab.course import exercises
 from tests import listing
 from tests.journeys import routes
 
-EXERCISES = [one for one in exercises.known().values() if one.chapter in routes.chapters()]
+#: These chapters have only wrong answers, and not for every exercise.
+ONLY_SLIPS = {"10-operations", "11-load-balancing", "12-database"}
+COMPLETE = set(routes.chapters()) - ONLY_SLIPS
+EXERCISES = [one for one in exercises.known().values() if one.chapter in COMPLETE]
 #: All right answers to these leave the same cluster.
 ONE_STATE = {"rejoin", "favourite", "clear", "gap", "agent"}
 
@@ -18,6 +21,11 @@ def test_an_exercise_has_valid_and_wrong_answers(one):
     answers = routes.answers()[one.name]
     assert len(answers.valid) >= (1 if one.name in ONE_STATE else 2)
     assert len(answers.wrong) >= (1 if one.name == "rejoin" else 2)
+
+
+@pytest.mark.parametrize("name", routes.answers())
+def test_answers_name_real_checks_and_have_no_syntax_error(name):
+    one, answers = exercises.find(name), routes.answers()[name]
     for wrong in answers.wrong.values():
         assert f"{one.chapter}/{wrong.fails}" in listing.ids()
     # A slip in our data would also turn a check red, and prove nothing.
@@ -31,8 +39,13 @@ def test_an_exercise_has_valid_and_wrong_answers(one):
 def test_the_planned_journeys_give_every_answer():
     for name, answers in routes.answers().items():
         choices = [route[name] for route in routes.planned().values()]
-        assert {choice.valid for choice in choices} == set(answers.valid)
+        assert {choice.valid for choice in choices} == (set(answers.valid) or {""})
         assert sorted(slip for choice in choices for slip in choice.wrong) == sorted(answers.wrong)
+
+
+def test_our_solution_follows_a_slip_without_a_valid_answer():
+    assert routes.planned()["plan-1"]["site"] == routes.Choice("", ["reversed"])
+    assert routes.drawn(7)["site"].valid == ""
 
 
 def test_a_seed_decides_its_journey():
