@@ -161,7 +161,9 @@ def started_host(*folders: Path) -> Host:
 
 def course_folders() -> list[Path]:
     """The folders for results of an installed package; a lab host knows those of a checkout."""
-    return [] if IN_CHECKOUT else [*WRITABLE]
+    # In the container, halab runs in /work, which needs no second `work`.
+    wanted = [one for one in WRITABLE if one.name != one.parent.name or one.exists()]
+    return [] if IN_CHECKOUT else wanted
 
 
 def run_inside(host: Host, *argv: str, machine: bool = False) -> int:

@@ -97,3 +97,11 @@ def test_doctor_gives_no_tick_if_sudo_refuses(settings, tmp_path, monkeypatch, s
     monkeypatch.setattr(os, "geteuid", lambda: 1234)
     finding = doctor.examine(settings)[0]
     assert finding.ok is ok and (ok or finding.seen == said)
+
+
+def test_no_folder_work_is_made_inside_work(tmp_path, monkeypatch):
+    monkeypatch.setattr(lab_host_entry, "IN_CHECKOUT", False)
+    monkeypatch.setattr(
+        lab_host_entry, "WRITABLE", (tmp_path / "work/runs", tmp_path / "work/work")
+    )
+    assert lab_host_entry.course_folders() == [tmp_path / "work/runs"]
