@@ -65,7 +65,7 @@ def page(lab: Lab, named: object) -> Finding:
     sockets = node.run("ss -Hltn 'sport = :80'").stdout.split()
     if {"*:80", "0.0.0.0:80", f"{address}:80"} & set(sockets):
         hint = "Apache listens, but the connection does not reach it: check the firewall rules"
-        return Finding(sentence, hint, command=f"nft list ruleset, on {node.name}")
+        return Finding(sentence, hint)
     return _apache.not_listening(node, sentence)
 
 

@@ -94,7 +94,6 @@ def cannot_serve(node: Node, parameters: Mapping[str, str], obstacle: str) -> Fi
         return Finding(
             f"{name} drops requests to port 80, so clients could not reach Apache there.",
             "find the firewall rule that drops them, and remove it",
-            command=f"nft list ruleset, on {name}",
         )
     if obstacle.startswith("status"):
         return no_page(node, f"Apache on {name} would answer with {obstacle}, not with the page.")

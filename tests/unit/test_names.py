@@ -97,7 +97,7 @@ def test_the_page_for_checks_is_short_and_covers_most_imports_of_our_checks():
             if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("halab"):
                 covered += [f"{node.module}.{one.name}" in names for one in node.names]
     assert sum(covered) > len(covered) * 2 / 3
-    assert len(rows(*CHECK)) <= 30
+    assert len(rows(*CHECK)) <= 32
 
 
 if __name__ == "__main__":

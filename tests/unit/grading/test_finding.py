@@ -47,7 +47,9 @@ def test_old_evidence_need_not_answer_the_questions_of_an_explanation(monkeypatc
     monkeypatch.setattr(answers, "recording", answers.Recording())
     answers.recording.replay(tmp_path / "answers")
     answers.recording.begin("01-environment/hosts")
-    assert str(failure(lambda: answers.recording.ask(lambda: "Asked.", str, "new"))).startswith("expected")
+    assert str(failure(lambda: answers.recording.ask(lambda: "Asked.", str, "new"))).startswith(
+        "expected"
+    )
     assert answers.recording.unanswered is None
 
 
