@@ -2,15 +2,8 @@
 PY := .venv/bin/python
 HALAB := .venv/bin/halab
 
-# Where setup refuses the system, `run` and `lab` use the container image. CONTAINER=1 asks for that.
-CONTAINER := $(or $(filter 0 1,$(CONTAINER)),$(shell sh halab/cli/install-packages.sh >/dev/null 2>&1 || echo 1))
-ifeq ($(CONTAINER),1)
-SETUP :=
-COURSE := sh .ci/container
-else
-SETUP := setup-student
-COURSE := $(HALAB)
-endif
+# The devcontainer puts its own halab here.
+COURSE := sh .ci/start
 
 # A line `##@ TITLE` begins a group of `make help`. The text after a target's `##` describes it.
 HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
@@ -24,15 +17,15 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises journeys twice incidents exam further real-servers upstream pcs clean proof drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises journeys twice incidents exam further real-servers upstream pcs clean remove-guest test-guest proof drills soak pictures
 
 ##@ Take the course
 
-lab: $(SETUP) ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port)
-	$(COURSE) lab $(if $(PORT),--port $(PORT))
+lab: ## JupyterLab with your own copies of the chapters (in work/), in your browser (PORT=9000: on this port; GUEST=1: in a QEMU guest, without root)
+	@$(COURSE) lab $(if $(PORT),--port $(PORT))
 
-run: $(SETUP) ## run and grade chapters 01 to 07 without a person (TO=14: up to chapter 14; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
-	$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
+run: ## run and grade chapters 01 to 07 without a person (TO=14: up to chapter 14; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
+	@$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
 
 check: ## grade the lab as it is now
 	$(HALAB) check
@@ -40,6 +33,9 @@ check: ## grade the lab as it is now
 clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
 	-test ! -x $(PY) || $(HALAB) stop
 	rm -rf build .venv .mypy_cache .pytest_cache .ruff_cache halab.egg-info
+
+remove-guest: ## remove the QEMU guest with its cluster, and its downloads; asks first
+	@sh .ci/guest remove
 
 help: ## list these targets
 	@awk '$(HELP)' Makefile
@@ -115,6 +111,10 @@ test-routes: setup ## install from a checkout, a wheel, git and environment.yml 
 test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock Debian 13 with cgroup v2 and AppArmor; start a kernel under KVM there
 	@sh .ci/setup qemu-system-x86
 	$(PY) -m pytest $(SLOWEST) tests/install/test_laptop.py -m slow
+
+test-guest: ## run chapters 01 to 05 in the QEMU guest as a user without any privilege, then kill the guest under an open JupyterLab
+	@sh .ci/setup chromium
+	$(PY) -m pytest $(SLOWEST) tests/install/test_guest.py -m slow
 
 test-class: ## grade many hand-ins: right and wrong ones, of several editors, and hostile ones; also with Dask, and with JupyterHub
 	@sh .ci/setup node-configurable-http-proxy
@@ -210,7 +210,7 @@ lock: setup-student ## write requirements.lock after a change of pyproject.toml 
 	$(PY) .ci/lock.py $(OPTIONS)
 
 record: setup ## run chapters 01 to 07 and the tour in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
-	$(COURSE) run $(if $(TO),--to $(TO)) --labs 1
+	$(HALAB) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m papermill notebooks/tour.ipynb runs/tour.ipynb
 	$(PY) -m tools.record_outputs
 

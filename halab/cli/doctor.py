@@ -104,7 +104,7 @@ def _privilege(*, ask_sudo: bool = False) -> Iterator[Finding]:
         ok, seen = True, "root"
     elif shutil.which("sudo"):
         ok, seen = _sudo.ask() if ask_sudo else (True, "sudo is installed")
-        fix = "run halab as root, or as a user who may use sudo"
+        fix = "run halab as root, or with sudo; `make lab GUEST=1` needs neither"
     yield Finding("root or sudo", ok, seen, fix)
 
 

@@ -21,8 +21,9 @@ from halab.core.settings import Settings
 from halab.lab.images.machine_disk import MachineImage
 from halab.lab.images.root_file_system import Image
 from tests.install.debian import bootstrap
+from tools.guest import qemu
+from tools.guest.qemu import QEMU
 
-QEMU = "qemu-system-x86_64"
 PACKAGES = (
     "linux-image-cloud-amd64 systemd-sysv udev dbus libpam-systemd kmod apparmor sudo git make"
 ).split()
@@ -71,10 +72,9 @@ Type=oneshot
 ExecStart=runuser -l student -c 'sh -ex /srv/session'
 StandardOutput=journal+console
 """
-#: With random addresses, QEMU would translate the code of every process anew. A login prompt would
-#: take the console from the session.
+#: A login prompt would take the console from the session.
 KERNEL_OPTIONS = (
-    "root=/dev/vda rw console=ttyS0 quiet panic=-1 mitigations=off norandmaps "
+    f"root=/dev/vda rw {qemu.KERNEL_OPTIONS} {qemu.EMULATED} "
     "systemd.unit=session.service systemd.mask=serial-getty@ttyS0.service"
 )
 
@@ -113,9 +113,7 @@ def install(project: Path, root: Path, session: str = SESSION, engine: str = "lx
 def boot(root: Path, disk: Path, console: Path, cpu: str = "Nehalem", cores: int = 2) -> None:
     """Copy a file system to a disk, and run a machine on it until it powers off."""
     subprocess.run(["mkfs.ext4", "-q", "-d", root, disk, "30G"], check=True)
-    # NumPy does not start on QEMU's default processor.
-    argv = [QEMU, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu]
-    argv += ["-m", "4096", "-smp", str(cores), "-nic", "none", "-display", "none", "-no-reboot"]
+    argv = qemu.machine(cpu=cpu, cores=cores)
     argv += ["-serial", f"file:{console}", "-drive", f"file={disk},if=virtio,format=raw"]
     argv += ["-kernel", f"{root}/vmlinuz", "-initrd", f"{root}/initrd.img"]
     subprocess.run([*argv, "-append", KERNEL_OPTIONS], stdin=subprocess.DEVNULL, check=True)

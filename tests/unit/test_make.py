@@ -10,7 +10,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 INSTALL = "halab/cli/install-packages.sh"
-TOOLS = "awk cat chown cmp cp dirname dpkg env grep id ls make mkdir nice printenv sed sh".split()
+TOOLS = "awk cat cmp cp dirname dpkg env grep ls make mkdir nice printenv sed sh".split()
 UBUNTU = "ID=ubuntu\nID_LIKE=debian\nVERSION_ID=24.04"
 MINT = 'ID=linuxmint\nID_LIKE="ubuntu debian"\nVERSION_ID=22.1'
 FEDORA = "ID=fedora\nVERSION_ID=43"
@@ -32,6 +32,8 @@ def checkout(own_settings: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     for name in TOOLS:
         Path("bin", name).symlink_to(shutil.which(name))
     program("bin/dpkg-query", 'case "$*" in *Version*) echo 3.12.3-0 ;; *) echo installed ;; esac')
+    program("bin/id", "echo 0")
+    program("bin/chown")
     program(".venv/bin/python")
     program(".venv/bin/halab", f'[ "$1" != setup ] || sh {INSTALL}')
 
@@ -92,7 +94,7 @@ def test_options_and_settings_reach_the_container() -> None:
 @pytest.mark.parametrize("system", [FEDORA, MAC])
 def test_without_an_engine_nothing_changes(system: str) -> None:
     done = make(system, "run")
-    assert done.returncode and done.stderr.startswith("container: no container engine answers")
+    assert done.returncode and "in a container: no container engine answers" in done.stderr
     assert not Path("work").exists()
 
 
@@ -165,3 +167,46 @@ def test_make_in_the_devcontainer_uses_the_halab_that_started_its_lab(target: st
     program("bin/halab")
     assert make("ID=debian", target, **about["containerEnv"]).returncode == 0
     assert last_call() == f"halab|{target}" and not Path(".venv").exists()
+
+
+#: What `sudo -n -v` prints.
+STRANGER = "echo Sorry, user ada may not run sudo on pool. >&2; exit 1"
+SUDOER = "echo sudo: a password is required >&2; exit 1"
+IN_GUEST = "python3|-B|-m|tools.guest|run"
+
+
+@pytest.fixture
+def qemu():
+    program("bin/uname", "echo Linux x86_64")
+    for name in ("qemu-system-x86_64", "mkfs.ext4", "gpgv", "ssh", "tar", "python3"):
+        program(f"bin/{name}")
+
+
+@pytest.mark.parametrize(
+    ("programs", "variables", "call"),
+    [
+        ({"unshare": ""}, {}, "halab|run"),
+        ({"unshare": ""}, {"GUEST": "1"}, IN_GUEST),
+        ({"unshare": "exit 1"}, {}, IN_GUEST),
+        ({"id": "echo 1000"}, {}, IN_GUEST),
+        ({"id": "echo 1000"}, {"HALAB_ENGINE": "ssh"}, "halab|run"),
+        ({"id": "echo 1000", "sudo": STRANGER}, {}, IN_GUEST),
+        ({"id": "echo 1000", "sudo": SUDOER}, {}, "halab|run"),
+        ({"id": "echo 1000", "docker": ""}, {}, "|ha-workbook|run"),
+        ({"id": "echo 1000", "podman": "echo rootless: true"}, {}, IN_GUEST),
+    ],
+)
+def test_the_way_is_chosen_before_anything_is_installed(qemu, programs, variables, call):
+    for name, script in programs.items():
+        program(f"bin/{name}", script)
+    assert make("ID=debian", "run", **variables).stdout.count(": the course runs ") == 1
+    assert last_call().endswith(call)
+    assert ("halab|setup" in Path("calls").read_text()) == (call == "halab|run")
+
+
+def test_without_any_way_one_message_says_what_each_lacks(qemu):
+    program("bin/id", "echo 1000")
+    done = make("ID=debian", "lab", "GUEST=0")
+    for reason in ("directly: it needs root", "no container engine", "GUEST=0 rules it out"):
+        assert reason in done.stderr
+    assert done.returncode and "python" not in Path("calls").read_text()

@@ -1,0 +1,108 @@
+"""The README's commands as a user without sudo and without any capability: they take the guest."""
+
+import json
+import os
+import pwd
+import re
+import signal
+import subprocess
+import tempfile
+import zipfile
+from contextlib import contextmanager
+from pathlib import Path
+
+import psutil
+import pytest
+from playwright.sync_api import expect
+
+from halab.core.files import remove_tree
+from halab.core.timeouts import eventually
+from tests.browser import desk as pages
+from tests.browser.desk import Desk
+from tests.chromium import chromium
+
+pytestmark = pytest.mark.slow
+USER = pwd.getpwnam("nobody")
+DROP = f"setpriv --reuid={USER.pw_uid} --regid={USER.pw_gid} --clear-groups --no-new-privs"
+DROP += " --bounding-set=-all --inh-caps=-all"
+
+
+@pytest.fixture(scope="module")
+def clone(project):
+    if os.geteuid() != 0:
+        pytest.skip("needs root, to become another user")
+    home = Path(tempfile.mkdtemp(prefix="halab-guest-", dir="/var/tmp"))
+    subprocess.run(
+        ["git", "clone", "-q", "--no-hardlinks", project, home / "my course"], check=True
+    )
+    subprocess.run(["chown", "-R", f"{USER.pw_uid}:{USER.pw_gid}", home], check=True)
+    yield home / "my course"
+    remove_tree(home)
+
+
+@contextmanager
+def typed(clone, command):
+    """Run a command during this block, and end it with Ctrl-C."""
+    with subprocess.Popen(
+        [*DROP.split(), *command.split()],
+        cwd=clone,
+        env={"HOME": str(clone.parent), "PATH": "/usr/bin:/bin"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+    ) as process:
+        try:
+            yield process
+        finally:
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGINT)
+                process.communicate()
+
+
+def ok(clone, command):
+    with typed(clone, command) as process:
+        printed = process.communicate()[0]
+    assert process.returncode == 0, printed
+    return printed
+
+
+def address(process):
+    for line in process.stdout:
+        if found := re.search(r"http://127\.0\.0\.1:\d+/lab\?token=\w+", line):
+            return found[0]
+    pytest.fail("make lab ended without an address")
+
+
+def test_five_chapters_get_full_points(clone):
+    assert "in a QEMU guest" in ok(clone, "make run TO=05")
+    chapters = json.loads((clone / "runs/latest/report.json").read_text())["chapters"]
+    assert [one["points"] == one["max_points"] > 0 for one in chapters] == [True] * 5
+
+
+def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, monkeypatch):
+    monkeypatch.setattr(pages, "SOON", pages.CHAPTER)
+    notebook, answer = clone / "work/05-apache.ipynb", "echo typed-by-me > /root/notes; sync"
+    with chromium() as browser, typed(clone, "make lab") as process:
+        desk = Desk.open(browser, address(process))
+        desk.chapter("05-apache")
+        desk.answer(desk.code("YOUR"), f"%%node pacemaker01\n{answer}")
+        desk.menu("File", "Save Notebook")
+        eventually(lambda: answer in notebook.read_text(), bool, within=120, what="it is saved")
+        children = psutil.Process(process.pid).children(recursive=True)
+        next(child for child in children if child.name().startswith("qemu")).kill()
+        assert process.wait(60) != 0
+    assert answer in notebook.read_text()
+
+    (clone / "notebooks/news").write_text("updated")
+    with chromium() as browser, typed(clone, "make lab") as process:
+        desk = Desk.open(browser, address(process))
+        desk.chapter("05-apache")
+        expect(desk.code("typed-by-me")).to_be_visible()
+        desk.page.close()
+        assert ok(clone, ".ci/guest ssh pacemaker01 cat /root/notes") == "typed-by-me\n"
+        assert ok(clone, ".ci/guest exec cat ../notebooks/news") == "updated"
+        ok(clone, ".ci/guest submit --student ada")
+    with zipfile.ZipFile(clone / "work/ada.zip") as packed:
+        assert any(answer.encode() in packed.read(name) for name in packed.namelist())
