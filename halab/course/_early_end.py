@@ -15,13 +15,14 @@ import nbformat
 
 from halab.core import errors
 from halab.core.errors import HalabError, LabError, StudentError
-from halab.core.timeouts import seconds
+from halab.core.timeouts import eventually, seconds
 from halab.course import exercises
 from halab.grading import client, runner, settled
 from halab.grading.report import Report
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
+    from halab.lab.node import Node
 
 #: The errors of a wait in vain. A run interrupts a cell that takes too long.
 WAITS = ("DeadlinePassed", "KeyboardInterrupt")
@@ -87,6 +88,8 @@ class EarlyEnd:
         for node in self.lab:
             if node.state in ("paused", "unknown"):
                 raise LabError(f"{node.name} is {node.state}")
+        if self.lab.settings.engine == "vm":  # QEMU still runs when the kernel in it hangs
+            self.lab.each(_await_kernel)
         slow = _is_slow()
         if not slow and (self.kind in WAITS or self._in_an_answer):
             return True
@@ -117,6 +120,15 @@ class EarlyEnd:
                 self.finding = f"the check {check.id} fails: {check.title}\n{check.message}"
                 return True
         return False
+
+
+def _await_kernel(node: Node) -> None:
+    """Raise DeadlinePassed unless a machine shows a sign of life, at the latest after a boot."""
+    eventually(
+        lambda: node.seen_addresses is not None or node.answers,
+        within="boot",
+        what=f"the kernel of {node.name} runs",
+    )
 
 
 def _is_slow() -> bool:

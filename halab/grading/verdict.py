@@ -62,7 +62,11 @@ def _network_faults() -> dict[str, str]:
         for node in running:
             if lab.engine.runs(node.identity, "sshd") is False:
                 faults[node.name] = "sshd does not run"
-        places = {node.name: (node.seen_addresses or {}).get(str(node.address)) for node in running}
+        places = {}
+        for node in running:
+            # A virtual machine whose kernel hangs tells nothing, and that is no missing address.
+            if (seen := node.seen_addresses) is not None:
+                places[node.name] = seen.get(str(node.address))
         for name, place in places.items():
             if not place or not place.up:
                 faults[name] = f"its address {place or 'is missing'}"

@@ -40,7 +40,8 @@ CMDLINE = "root=/dev/vda rw console=tty0 console=ttyS0 net.ifnames=0 quiet mitig
 #: Added on an emulated machine: a program then lies at the same addresses each time it starts
 #: (admin guide, "norandmaps"). QEMU 7.2 translates code for one address. With random addresses it
 #: translated every process anew, and a command took 50 ms instead of 15.
-EMULATED = "norandmaps"
+#: An emulated kernel can panic while it boots, before any watchdog runs; it then boots again.
+EMULATED = "norandmaps panic=10"
 #: Chapters cut the power soon after a student's change. Linux keeps a new file in memory for half a
 #: minute, and the cut would leave it empty. With this it is on the disk within seconds (admin
 #: guide, "sysctl/vm" and "ext4"). A lab with `disks` keeps the defaults: it shows what a cut loses.

@@ -1,12 +1,15 @@
 """Whose fault it is when a cell ends a run: the machine's, the lab's or an answer's."""
 
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import nbformat
 import pytest
 
 from halab.core.errors import HostDown
+from halab.core.timeouts import WAITS
 from halab.course import _early_end, chain, chapters, checking, exercises
+from halab.grading import verdict
 from halab.grading.report import Chapter, Check
 from halab.host import _saved
 from halab.lab.lab import Lab
@@ -101,3 +104,23 @@ def test_a_notebook_shows_the_checks_of_all_answers_before_the_cell(world, monke
     checking._name_cause("05-28a", exercises.find("nat"))
     assert ANSWERED in world.asked[0] and LATER not in world.asked[0]
     assert "0 of 1 checks passed" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("addresses", "code"), [(None, 3), ({}, 1)])
+def test_a_hung_kernel_is_the_labs_fault_and_a_missing_address_the_students(
+    world, monkeypatch, addresses, code
+):
+    lab = world.run.lab
+    lab.settings = lab.settings.model_copy(update={"engine": "vm"})
+    monkeypatch.setitem(WAITS, "boot", 0.01)
+    monkeypatch.setattr(Node, "seen_addresses", addresses)
+    monkeypatch.setattr(Node, "answers", False)
+    assert end(world) == code
+
+    node = SimpleNamespace(
+        name="a", state="running", identity=1, address=1, seen_addresses=addresses
+    )
+    seen = MagicMock(__iter__=lambda _: iter([node]))
+    seen.network.faults.return_value = {}
+    monkeypatch.setattr(verdict, "current", lambda: seen)
+    assert bool(verdict._network_faults()) == (code == 1)
