@@ -10,7 +10,7 @@ from halab.lab.lab import current
 #: Logs, caches, and what programs note while they run. `configuration` reads the CIB.
 TRANSIENT = (
     *("/tmp", "/var/tmp", "/var/log", "/var/cache", "/root/.cache", "/root/.bash_history"),
-    *("*/__pycache__", "/var/lib/halab-trouble-*"),
+    *("*/__pycache__", "/var/lib/halab-trouble-*", "/var/lib/halab-tries"),
     *("/var/lib/pacemaker/cib", "/var/lib/pacemaker/pengine", "/var/lib/corosync/ringid_*"),
 )
 #: crmsh makes these empty folders on whichever node it runs.
