@@ -158,14 +158,13 @@ def test_addresses(lab: Lab) -> None:
 )
 def test_addresses_at_boot(lab: Lab) -> None:
     """Every node gets its address and gateway from its configuration file at boot"""
-    want = f"ADDRESS/{lab.settings.subnet.prefixlen} via {lab.settings.host_address}"
+    rest = f"/{lab.settings.subnet.prefixlen} via {lab.settings.host_address}"
 
-    def at_boot(node: Node) -> str:
+    def at_boot(node: Node) -> bool | str:
         configured = _configured_by_networkd(node) or _configured_by_ifupdown(node)
-        # A student may have typed our placeholder, too.
-        return configured.replace("ADDRESS", '"ADDRESS"').replace(str(node.address), "ADDRESS")
+        return configured == f"{node.address}{rest}" or configured
 
-    def explain(node: Node, _: str) -> Finding:
+    def explain(node: Node, _: object) -> Finding:
         networkd = _configured_by_networkd(node)
         return _findings.at_boot(
             node.name,
@@ -179,8 +178,8 @@ def test_addresses_at_boot(lab: Lab) -> None:
         require_on_every_node(
             lab,
             at_boot,
-            want,
-            expected=f"eth0 comes up with the node's {want}",
+            True,
+            expected=f"eth0 comes up with the node's own address{rest}",
             command="ifquery --list; ifquery eth0",
             says=explain,
         )

@@ -122,7 +122,9 @@ def options(names: list[str]) -> str:
 
 def hindrance(lab: Lab, effect: str, advice: str) -> Finding:
     """Name the effect, and its cause unless that would solve the diagnosis "forgotten"."""
-    if "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble._mark).ok:
+    planted = "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble._mark).ok
+    # No cell removes this mark. A cluster with resources has left the chapter behind.
+    if planted and not pacemaker.status(lab.nodes[0]).resources:
         advice = (
             "your colleague's change is still there, and it affects the whole cluster: read all of "
             "`crm_mon -1`, and find the property that is new in `crm configure show`"

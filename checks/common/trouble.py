@@ -3,7 +3,9 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from halab.core import answers
 from halab.core.errors import StudentError
+from halab.course import exercises
 from halab.grading.expect import describe
 from halab.lab.lab import Lab
 
@@ -11,9 +13,14 @@ _MARK = "/var/lib/halab-trouble-"
 
 
 def _planted(lab: Lab) -> bool:
-    """Whether a diagnosis is in progress. Then a verdict names the symptom, and not the cause."""
-    first = lab.nodes[0]
-    return first.state == "running" and first.run(f"ls {_MARK}*").ok
+    """Whether this check's chapter has a diagnosis in progress, whose cause it must not name.
+
+    The mark of another chapter may stay for good: a student who has solved it need not end it.
+    """
+    first, chapter = lab.nodes[0], answers.recording.check.partition("/")[0]
+    marks = first.run(f"ls {_MARK}*").stdout.split() if first.state == "running" else []
+    begun = [exercises.known().get(mark.removeprefix(_MARK)) for mark in marks]
+    return any(one and one.chapter == chapter for one in begun)
 
 
 @dataclass(frozen=True)

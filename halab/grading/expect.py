@@ -17,6 +17,7 @@ Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
@@ -284,7 +285,13 @@ def describe(value: object) -> str:
         lines = str(value.seen or "").splitlines()
         return f"{lines[0] if lines else 'no answer'} (expected: {value.expected})"
     if isinstance(value, dict):
-        return "; ".join(f"{key}: {describe(inner)}" for key, inner in value.items()) or "nothing"
+        return "; ".join(f"{key}: {_inner(one)}" for key, one in value.items()) or "nothing"
     if isinstance(value, (list, tuple, set, frozenset)):
         return ", ".join(map(str, value)) or "none"
     return str(value)
+
+
+def _inner(answer: object) -> str:
+    """One node's answer. What it says about other nodes must not look like their own answers."""
+    text = describe(answer)
+    return re.sub(r"(^|; )([a-z]+\d\d): ", r"\1\2 → ", text) if isinstance(answer, dict) else text

@@ -10,6 +10,7 @@ from lxml.html import fromstring
 
 from halab.cli import _verdicts
 from halab.grading import _prose
+from halab.grading.expect import describe
 from halab.grading.report import Chapter, Check
 
 
@@ -68,3 +69,8 @@ def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_n
 def test_the_command_of_an_error_can_be_copied():
     verdict = _prose.parse("expected: a\n  seen: b\n  fix: systemctl status pacemaker")
     assert verdict.advice == ["Next step: systemctl status pacemaker"]
+
+
+def test_what_a_node_says_about_others_stays_in_its_row():
+    observed = describe({"node01": {"node01": "a", "node02": "b"}})
+    assert _prose.parse(f"observed: {observed}").rows == [("", "node01: node01 → a; node02 → b")]
