@@ -132,7 +132,7 @@ def finish(process: subprocess.Popen, timeout: float = 120) -> Result:
         process.kill()
         process.communicate()
         raise
-    assert "Traceback" not in err, err
+    assert "Traceback" not in err, f"{out}{err}"
     return Result("machine", str(process.args), process.returncode, out, err)
 
 

@@ -69,7 +69,9 @@ def test_a_start_that_is_only_slow_passes_but_hides_no_mistake(lab, monkeypatch,
 
 @pytest.mark.parametrize("planted", [False, True])
 def test_a_diagnosis_keeps_its_cause(lab, monkeypatch, planted):
-    answer(monkeypatch, "ports.conf:Listen 127.0.0.1:80", ok=planted)
+    answer(monkeypatch, "ports.conf:Listen 127.0.0.1:80")
+    for module in (_definitions, _apache):
+        monkeypatch.setattr(module, "_planted", lambda lab: planted)
     ip = effective.Resource("ocf:heartbeat:IPaddr2", {"nic": "eth1"}, 0, ())
     assert ("eth1" in str(_definitions.refused(lab[1], "ClusterIP", ip, "findif"))) != planted
     assert ("Listen" in str(_apache.cannot_serve(lab[1], {}, "Connection refused"))) != planted
