@@ -82,7 +82,7 @@ def cannot_serve(node: Node, parameters: Mapping[str, str], obstacle: str) -> Fi
     if _planted(node.lab):
         return Finding(
             f"If {name} started Apache now, clients would get no page at the virtual IP.",
-            "follow a request, and repair the cause on every node: each may be the next holder",
+            f"{name} still has the fault; repair every node, as each may serve",
         )
     if obstacle.startswith("port 80"):
         return Finding(

@@ -78,7 +78,7 @@ def test_pages_differ(lab: Lab) -> None:
         "compare the file in `configfile`, ports.conf, sites-enabled and index.html with a node "
         "that serves"
     ),
-    read="httpd(8), unshare(1)",
+    read="httpd(8)",
 )
 def test_every_node_could_serve(lab: Lab) -> None:
     """Every node could serve: a test Apache, isolated on that node, answers at the virtual IP"""
@@ -97,6 +97,7 @@ def test_every_node_could_serve(lab: Lab) -> None:
         if status:
             return "" if status == "200" else f"status {status}"
         said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
+        said = re.sub(r"^\w+Error: \[Errno \d+\] ", "", said)  # of the trial's client
         return _apache.START_FAILS + said if answer.status == agents.NOT_STARTED else said
 
     require_on_every_node(

@@ -108,7 +108,8 @@ def _compared(name: str, said: object, seen: object) -> tuple[bool, str]:
     if not isinstance(seen, (int, float)):
         return False, f"you predicted {_text(name, said)}, it did not happen"
     if seen > said:
-        return False, f"it took {seen:.1f} s, longer than your {said:g} s"
+        took = "just a little" if round(seen, 1) <= said else f"{seen:.1f} s,"
+        return False, f"it took {took} longer than your {said:g} s"
     if max(seen, SHORT) * GENEROUS < said:
         return False, f"your {said:g} s are more than {GENEROUS} times too long"
     if said > 3 * seen + 20:  # the 20 s are for short times, which vary the most
