@@ -51,7 +51,7 @@ def _check(check: Check, width: int) -> list[str]:
     lines += ["", click.style(_wrapped(verdict.sentence, width), bold=True)]
     lines += [_wrapped(advice, width) for advice in verdict.advice]
     if verdict.command:
-        lines.append(_wrapped(f"See for yourself: `{verdict.command}`", width))
+        lines.append(_wrapped(f"See for yourself: `{verdict.command}`{verdict.place}", width))
     if verdict.rows:
         lines += ["", f"{INDENT}What the check saw:"]
     for mark, row in verdict.rows:
@@ -71,4 +71,6 @@ def _wrapped(prose: str, width: int, start: str = INDENT) -> str:
     )
     lines = [line for paragraph in prose.splitlines() for line in wrapper.wrap(paragraph)]
     filled = start + f"\n{' ' * len(start)}".join(lines).replace("\0", " ")
+    if os.environ.get("NO_COLOR"):
+        return filled
     return _prose.CODE.sub("\x1b[36m\\1\x1b[39m", filled)

@@ -12,6 +12,8 @@ LABEL = re.compile(r"(?m)^(expected|observed|right on|shown by|hint|do|read|  se
 #: Where `halab.grading.expect.describe` has joined the answers of several nodes.
 NEXT_NODE = re.compile(r"; (?=(?:\w+ of )?[a-z]{3,12}\d\d: )")
 OF_NODE = re.compile(r"(?s)([a-z]{3,12}\d\d|every node): (.*)")
+#: What follows a command, but is no part of it: ", on pacemaker01".
+PLACE = re.compile(r",(?= (?:on|in) [\w ]+$)")
 CODE = re.compile(r"`([^`\n]+)`")
 #: Names that a capital letter would change, besides those that `WORD` knows.
 NAME = re.compile(r"(systemd|sshd|crmsh|knet|sbd|nft|ip|ifup|dnsmasq|qnetd|keepalived|curl|psql) ")
@@ -26,6 +28,7 @@ class Verdict:
     sentence: str = ""
     advice: list[str] = field(default_factory=list)
     command: str = ""
+    place: str = ""
     expected: str = ""
     rows: list[tuple[str, str]] = field(default_factory=list)
     read: str = ""
@@ -48,12 +51,14 @@ def parse(message: str) -> Verdict:
 
     observed = [row for text in under("observed", "seen") for row in NEXT_NODE.split(text)]
     expected = "\n".join(under("expected"))
+    command, *place = PLACE.split("\n".join(under("shown by")), maxsplit=1)
     return Verdict(
         sentence=first.strip() or _contrast(expected, observed),
         # An error's fix is often a bare command, which must stay as it is.
         advice=[f"Next step: {text}" for text in under("fix")]
         + [_as_sentence(text) for text in under("hint", "do")],
-        command="\n".join(under("shown by")),
+        command=command,
+        place="".join(place),
         expected=expected,
         rows=_marked(observed, [name for text in under("right on") for name in text.split(", ")]),
         read="\n".join(under("read")),

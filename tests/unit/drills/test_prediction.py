@@ -32,7 +32,7 @@ def test_says_what_was_predicted() -> None:
             {"seconds": 10},
             {"seconds": 10.01},
             False,
-            "✘ seconds: it took 10.0 s, longer than your 10 s",
+            "✘ seconds: it took just a little longer than your 10 s",
         ),
         (
             {"seconds": 3600},

@@ -56,7 +56,8 @@ def test_the_odd_node_is_marked():
     assert marks("observed: node01: a; node02: b; node03: c") == ["", "", ""]
 
 
-def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_node():
+def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_node(monkeypatch):
+    monkeypatch.delenv("NO_COLOR", raising=False)
     command = "crm configure show type:location"
     message = f"It is wrong.\nobserved: \x1b]0;x\x07\nhint: {'word ' * 13}`{command}` {'so ' * 40}"
     check = Check(id="a", title="long " * 30, verdict="failed", message=message)
@@ -74,3 +75,7 @@ def test_the_command_of_an_error_can_be_copied():
 def test_what_a_node_says_about_others_stays_in_its_row():
     observed = describe({"node01": {"node01": "a", "node02": "b"}})
     assert _prose.parse(f"observed: {observed}").rows == [("", "node01: node01 → a; node02 → b")]
+
+
+def test_the_place_of_a_command_is_no_code():
+    assert "<code>ss -ltn</code> on node03" in _prose.html("shown by: ss -ltn, on node03")
