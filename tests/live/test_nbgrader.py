@@ -94,7 +94,8 @@ def test_the_feedback_has_the_hint_that_the_student_needs(course: Course) -> Non
     course.nbgrader("generate_feedback", CHAPTER)
     (page,) = (course.folder / "feedback" / STUDENT / CHAPTER).glob("*.html")
     text = page.read_text()
-    assert "the file must be the same on all nodes" in text
+    assert "On pacemaker01, /etc/hosts has no valid line for pacemaker01." in text
+    assert "a line with its address, 192.168.100.10, first and its name second" in text
     assert "BEGIN SOLUTION" not in text
 
 
