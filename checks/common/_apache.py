@@ -40,7 +40,7 @@ def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding
         )
     if "No MPM loaded" in said and file != MAIN:
         sentence = f"WebSite has `configfile={file}`, but Apache cannot start from that file alone."
-        return Finding(sentence, main, mend, test)
+        return Finding(sentence, f'it loads no modules ("No MPM loaded"); {main}', mend, test)
     if "status page" in said:
         url = parameters.get("statusurl", "the default")
         return Finding(
