@@ -94,10 +94,12 @@ def cannot_fence(node: Node, target: Node, problem: object) -> Finding:
     """Look up the cause of what `survivor.fencing_problem` has found."""
     devices, cannot = stonith.devices(node), f"{node.name} cannot fence {target.name}"
     if not devices:
-        return Finding(
-            f"{cannot}, because the cluster has no fence device.",
-            "create a device for both nodes, and keep `stonith-enabled` on",
-        )
+        lack, hint = "the cluster has no fence device", "create a device for both nodes"
+        option = node.run("crm_attribute --name stonith-enabled --query --quiet").stdout.strip()
+        if option.lower() in ("false", "off", "no", "n", "0"):
+            lack += f", and `stonith-enabled={option}` switches fencing off"
+            hint += ", and switch fencing on again"
+        return Finding(f"{cannot}, because {lack}.", hint)
     given = listed(
         f"`{key}={value}` on {device.name}"
         for device in devices.values()
