@@ -83,7 +83,7 @@ def _journal(node: Node) -> str:
 
 
 def dc(seen: dict[str, str]) -> Finding | str:
-    """Explain whom each node takes for the DC."""
+    """Say which DC each node reports."""
     for name, answer in seen.items():
         if answer.endswith("without quorum"):
             return Finding(
