@@ -17,7 +17,7 @@ HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
 	}
 
 .DEFAULT_GOAL := setup
-.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises journeys twice incidents exam further real-servers upstream pcs clean remove-guest test-guest proof drills soak pictures
+.PHONY: help setup setup-student lock run lab test test-all test-part lint test-unit test-lengthy test-live test-first-run test-install test-routes test-laptop test-class test-vm incidents-vm mutants-vm journeys-vm check nbval record diagrams book image wsl bench bench-pairs bench-class bench-preview bench-profile mutants exercises journeys twice incidents exam further real-servers upstream pcs clean remove-guest test-guest proof drills soak pictures
 
 ##@ Take the course
 
@@ -132,6 +132,11 @@ incidents-vm: ## prove the incident of chapter 15, on virtual machines (slow wit
 mutants-vm: ## try the mutants of chapter 15, on virtual machines (slow without KVM)
 	@$(STORAGE) sh .ci/setup
 	$(STORAGE) $(PY) -m tests.mutants.matrix --labs 1 --stage 15 $(if $(AGAIN),--again)
+
+journeys-vm: ## take chapter 15 with a slip in each exercise, on virtual machines (slow without KVM)
+	@$(STORAGE) sh .ci/setup
+	export $(STORAGE) HALAB_NAME=journeys; $(HALAB) up && $(HALAB) exec -- \
+		$(PY) -m tests.journeys plan-1 --from 15 --to 15; code=$$?; $(HALAB) down; exit $$code
 
 soak: setup ## test a lab with random commands, crashes and damaged files for an hour (DURATION=10: ten minutes; SEED=7: repeat the run with seed 7)
 	$(PY) -m tests.soak --minutes $(or $(DURATION),60) $(if $(SEED),--seed $(SEED)) --record

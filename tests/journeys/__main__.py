@@ -38,8 +38,8 @@ from tests.journeys import routes
 from tests.journeys.routes import Choice, Route
 from tests.twice import COLOURS, DEADLINE, LOST, Kernel, Try
 
-#: The incidents and the exam bring clusters of their own, and chapter 15 needs another lab.
-CHAPTERS = [name for name in _course.records() if name[:2] not in ("08", "09", "15")]
+#: The incidents and the exam bring clusters of their own.
+CHAPTERS = [name for name in _course.records() if name[:2] not in ("08", "09")]
 #: How a cell says that it has removed the work of another exercise.
 BRINGS_BACK = re.compile(r'run the cell of the exercise "([\w-]+)"')
 
@@ -122,7 +122,7 @@ class Walk:
         # A check is skipped if one that it needs has failed, which the student sees in red, too.
         red = verdicts[check] != "passed" and "failed" in verdicts.values()
         self.tell(what, done, red and DEFECT not in done.text)
-        if cell := routes.answers()[one.name].retry:
+        for cell in routes.answers()[one.name].retry.split():
             self.must_work(cell)
 
     def revisit(self, one: Exercise) -> None:
@@ -184,7 +184,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.journeys")
     parser.add_argument("journeys", nargs="*", help="plan-N, quick, or a seed")
     parser.add_argument("--from", dest="first", choices=numbers, default=numbers[0])
-    parser.add_argument("--to", dest="last", choices=numbers, default=numbers[-1])
+    parser.add_argument("--to", dest="last", choices=numbers, default="14")  # 15 needs machines
     asked = parser.parse_args()
     planned = routes.planned() | {"quick": routes.quick()}
     for name in asked.journeys:

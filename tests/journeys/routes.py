@@ -4,7 +4,7 @@ A file has the name of its chapter, and a table for each exercise:
 
     [website]
     again = true                  # a journey may rerun it at the end of the chapter
-    retry = "05-03b"              # a cell that the task asks for before another try
+    retry = "05-03b"              # the cells that the task asks for before another try
     valid.NAME = "…"              # the text that stands in place of our solution
     wrong.NAME.text = "…"
     wrong.NAME.fails = "tidy"     # a check of the chapter that must fail with it
