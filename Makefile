@@ -189,7 +189,7 @@ proof: setup ## say which mutants and incidents must run again after a change, a
 drills: setup ## measure every fault ten times, without and with fencing, on labs side by side; continues after an interruption
 	$(PY) -m tools.campaign
 
-bench: setup ## measure durations and memory beside the least that could do the same (IMAGE=1: also build the image; CHAPTERS="03 13": time the checks of only these)
+bench: setup ## measure durations and memory, and the floor of chapters 01 to 05 (IMAGE=1: also build the image; CHAPTERS="03 13": time the checks of only these)
 	$(PY) -m tests.bench --record $(if $(IMAGE),--image)
 	$(PY) -m tests.bench.verdicts --record $(CHAPTERS)
 

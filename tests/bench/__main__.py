@@ -1,11 +1,11 @@
-"""`make bench`: measure halab, and the least that could do the same, in one run.
+"""`make bench`: measure the durations and the memory of halab.
 
     python -m tests.bench [SECTION…] [--repeat 3] [--minutes 40] [--image] [--record]
 
 Needs root and a quiet machine. Uses labs of its own, and ends them. Measures all sections in
 rounds, and prints each figure, then the table. A section that fails is reported, and the others go
-on. `--record` writes `RESULT.json` and the page of the book. The exit status is 3 if a section
-failed.
+on. `--record` writes docs/speed.md, with `RESULT.json` after a run of all sections, and
+`FLOOR.json` after the section `chain`. The exit status is 3 if a section failed.
 """
 
 import argparse
@@ -40,6 +40,8 @@ def arguments(argv: Sequence[str] | None = None) -> argparse.Namespace:
         if name not in SECTIONS:
             parser.error(f'unknown section "{name}"; choose from {", ".join(SECTIONS)}')
     chosen.sections = chosen.sections or [*SECTIONS]
+    if chosen.record and set(chosen.sections) not in ({"chain"}, set(SECTIONS)):
+        parser.error('cannot record only these sections; name no section, or only "chain"')
     return chosen
 
 
@@ -105,13 +107,19 @@ def main() -> int:
     finally:
         end_lab()
     about |= {"rounds": rounds, "minutes": round((time.monotonic() - start) / 60)}
-    print(table.markdown(table.rows(figures)))
+    print(table.markdown(figures))
+    if "floor all" in figures:
+        print(f"\n{table.floor(figures)}")
     for name, reasons in failures.items():
         print(f"{name} failed in {len(reasons)} of {rounds} rounds: {reasons[-1]}")
     if chosen.record:
         result = {"about": about, "failures": failures, "figures": figures}
-        page.RESULT.write_text(json.dumps(result, indent=1) + "\n")
-        page.write(result)
+        recorded = json.dumps(result, indent=1) + "\n"
+        if set(chosen.sections) == set(SECTIONS):
+            page.RESULT.write_text(recorded)
+        if "floor all" in figures:
+            page.FLOOR.write_text(recorded)
+        page.rewrite()
     return 3 if failures else 0
 
 

@@ -77,5 +77,4 @@ def _column(run: Run, first: Run) -> dict[str, object]:
         "needed a second lab": run.repeated,
         "lost a member": run.flapped,
         "got a wrong verdict": run.wrong,
-        "commit": run.about["commit"],
     }

@@ -5,92 +5,49 @@ python -m tests.bench.page      # write the page again, from RESULT.json
 
 import json
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from halab.core.paths import ROOT
-from halab.desk.picture import svg
-from tests.bench import class_table, plot, table, verdict_table
+from tests.bench import class_table, table, verdict_table
+from tests.bench.measuring import Figures
 
 RESULT = Path(__file__).with_name("RESULT.json")
 PROFILE = RESULT.with_name("PROFILE.json")
+FLOOR = RESULT.with_name("FLOOR.json")
 PAGE = ROOT / "docs" / "speed.md"
-PICTURE = ROOT / "docs" / "images" / "speed.svg"
 TEXT = """# Speed and memory
 
-`make bench` measures how long halab takes, and writes this page. Each row of the table also has a
-*floor*: what the simplest program needs for the same job on this machine. Both were measured in the
-same run, so you can compare the ratios of different machines. Nothing here passes or fails.
+{answers}
 
-Commit {commit}, {date}, {cores} cores, {memory} GB of memory.
-Rounds: {rounds}, in {minutes} minutes.
+These times are for three containers as nodes on {cores} cores, with our solutions and without any
+reading or typing. The first run also installs software and builds the image of the nodes, which
+adds a few minutes. The sections below give the method and the date of each figure. For the length
+of a failover itself, see [the measured faults](measured.md).
+
+## Commands and memory
 
 {result}
 
-## What the floors are
-
-- *Plain nodes*: a shell script mounts the root file system of our nodes, connects network
-  namespaces to a bridge, and starts sshd in each. Plain nodes have neither libvirt nor systemd.
-  They do not boot; our nodes do.
-- *Typed over SSH*: a program sends the chapters' main commands over SSH, as fast as the nodes
-  answer. It only builds the cluster, moves the website, and loses one node. The chapters also
-  explain, check, and plant faults that the student must find. So they work and wait longer.
-- *An empty notebook*: papermill runs one empty cell.
-- *An empty test*: pytest runs one test that does nothing.
-
-## How to read the table
-
-- *Median* and *spread* cover all rounds. The spread is the range from the lowest value to the
-  highest. The image is built only once, so its time has no spread.
-- *Waits* are cells that only wait for the cluster. It forms a membership, elects a DC, detects a
-  dead node, or starts and stops resources. How long this takes depends mostly on the timeouts of
-  the protocols.
-- *One fails*: the virtual IP has a wrong prefix. The time begins when the cluster has nothing left
-  to do. A check waits before it fails, because the state may still change.
-- *Processor time* is the sum over all cores.
-- *Memory*: a page that several processes share counts only once (PSS).
+- The resets start from kept disks. [Without these](resets.md), a reset takes longer.
+- *One fails*: the virtual IP has a wrong prefix. The time begins when the cluster is idle.
+- *Processor time* is the sum over all cores of the machine.
+- *Memory* counts a page only once if several processes share it (PSS).
 
 ## Each chapter
 
-Each chapter runs once with our solutions, alone in a new lab. *Time* counts all its cells, with the
-final check. *Download* is the size of the packages that halab fetches when the chapter first
-begins. Each first download also fetches Debian's lists of packages.
+Each chapter runs once, alone in a new lab. *Time* counts all its cells, with the final check.
+*Download* is the size of the packages that halab fetches when the chapter first begins, without
+Debian's package lists.
+
+The same run checks each exercise twice: *wrong* while it is still blank, and *right* after our
+solution. These columns show the median time until the verdict, with the longest in brackets.
+*Load* is the machine's load average at the end.
 
 {chapters}
 
-## From a check to its verdict
-
-In the same run, each exercise is checked twice. *Wrong* is the check right before the
-exercise's cell, as if the student had left it blank. *Right* is the check after our solution.
-
-{verdicts}
-
-In chapter 08, these checks only read the result of an incident's own check. In chapter 09, they
-cover the items that need no drill.
-
-## Where the time goes
-
-`make bench-profile` samples all cores with `perf` while one command runs. The table shows seconds.
-*Typed* and *chapters* are chapters 01 to 05, typed over SSH and run as notebooks. *All pass* and
-*one fails* are `halab check 04`.
-
-{profiles}
-
-Some waits cannot be shorter:
-
-- **Checks that pass** start a copy of corosync and of the resource agents on each node, to see
-  whether it would work. Some checks also wait, to see that a state lasts.
-- **A check that fails** waits one second, and then watches the cluster for at least three more. It
-  must watch for as long as corosync needs to notice a lost member. Otherwise a correct cluster
-  could fail while it is still changing.
-- **`halab reset`** and a lab that resumes boot the nodes, and wait for a membership, a DC and the
-  resources. Each step needs the one before it, so the cores are often idle. The table shows
-  resets from saved disks.
-- **Chapters 06 and 07** mostly wait for the cluster. Each lost node costs token and consensus, a
-  boot, and a join. With fencing, the node also waits before it starts corosync.
-- **The checks of an incident and of the exam** crash each node, one after the other, because the
-  other two must keep quorum. Each crash costs token and consensus, the fencing, a boot, and a join.
-  Once the cluster knows of the fencing, the check lets corosync start before a plain `sleep` in the
-  node's boot has ended. After the exam's power failure, the election waits for `dc-deadtime`.
+The slowest checks break the cluster to see how it recovers. In chapter 08, the timed checks only
+read the result of an incident's own check. In chapter 09, they cover the items that need no drill.
 
 ## Whole classes
 
@@ -99,68 +56,139 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 {classes}
 
-- *Share of the ceiling*: the ceiling is the number of hand-ins per hour if no core were ever idle.
-  We calculate it, and the *speed-up*, from the first column.
-- *An empty task*: the time to submit a task that does nothing, and to get its result.
-- *Lost a member*: hand-ins in which corosync lost a member more often than the chapters intend.
-- *Got a wrong verdict*: hand-ins in which any check did not pass.
+- The *ceiling* is the number of hand-ins per hour if no core were ever idle. We calculate it, and
+  the *speed-up*, from the first column.
+- *An empty task* is the time to submit a task that does nothing, and to get its result.
+- *Lost a member* counts hand-ins in which corosync lost a member more often than intended.
+- *Got a wrong verdict* counts hand-ins in which any check did not pass.
 
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
-A class with mistakes takes longer: after a chapter with lost points, halab builds a new cluster.
+A class with mistakes takes longer, because halab builds a new cluster after a chapter with lost
+points. By default, halab runs up to two labs per core. The table ends at three labs on two cores,
+so it does not show how many labs it takes until corosync loses members.
 
-By default, halab runs up to two labs per core. The table ends at three labs on two cores, so it
-does not show how many labs it takes until corosync loses members.
+## What the notebooks add
+
+The *floor* of chapters 01 to 05 is the time of their own commands and waits without Jupyter. One
+program sends each shell cell over an open SSH connection, or to the console or the lab host if the
+cell says so. It draws nothing, and keeps no notes for a second try of an exercise. It runs the
+Python cells too, so the floor includes halab's code for power, faults and polling. Neither side
+counts the checks, or the time that `halab run` spends between two notebooks.
+
+{floor}
+
+## Where the time goes
+
+`make bench-profile` samples all cores with `perf` while one command runs. *Chapters* are 01 to 05;
+*all pass* and *one fails* are `halab check 04`.
+
+{profiles}
+
+Some waits cannot be shorter:
+
+- **Checks that pass** start a copy of corosync and of the resource agents on each node, to see
+  whether they would work. Some also wait to see that a state lasts.
+- **A check that fails** waits one second, and then watches for at least three more, as long as
+  corosync needs to notice a lost member. Otherwise a correct cluster could fail while it changes.
+- **A reset or a resume** boots the nodes, and then waits for a membership, a DC and the resources.
+- **In chapters 06 and 07**, each lost node costs the token and consensus timeouts, a boot and a
+  join. With fencing, the node also waits before it starts corosync.
+- **The checks of an incident and of the exam** crash one node at a time, because the other two
+  must keep quorum. Once the cluster knows of the fencing, they cut short a plain `sleep` in the
+  node's boot. After the exam's power failure, the election waits for `dc-deadtime`.
 
 ## Measure it yourself
 
-    make bench                                  # all but the image; writes this page
-    .venv/bin/python -m tests.bench up chain    # only these sections; writes nothing
-    .venv/bin/python -m tests.bench --help      # the other sections and options
-    .venv/bin/python -m tests.bench.verdicts 03 13 --record    # the exercises of these chapters
-    make bench-pairs OTHER=../older             # ratios against another checkout; writes nothing
-    make bench-profile                          # where the time goes
-    make bench-class                            # four hand-ins: in one lab, in two, and with Dask
+Run these commands as root on an otherwise idle machine. All but the last two update this page.
+
+    make bench                                       # commands, floor and chapters
+    make bench IMAGE=1                               # also the image
+    .venv/bin/python -m tests.bench chain --record   # only the floor
+    .venv/bin/python -m tests.bench.verdicts 03 13 --record   # only these chapters
+    make bench-class                                 # four hand-ins
     .venv/bin/python -m tests.bench.classes --students 60 --labs 3
+    make bench-profile
+    make bench-pairs OTHER=../older                  # compare with another checkout
+    .venv/bin/python -m tests.bench --help           # sections and options
 """
 
 
 def text(result: dict[str, Any]) -> str:
     """The page for a result, as `tests.bench` records it."""
-    rows = table.rows(result["figures"])
-    parts = ["No figures were recorded."]
-    if rows:
-        parts = [table.markdown(rows), f"![{plot.sentence(rows)}](images/speed.svg)"]
-    for name, reasons in result["failures"].items():
-        parts.append(f"Failures of the section `{name}`: {len(reasons)}. RESULT.json says why.")
+    runs, classes = verdict_table.load(), class_table.load()
+    profile = json.loads(PROFILE.read_text())
+    floor = "The floor has not been measured yet."
+    if FLOOR.exists():
+        recorded = json.loads(FLOOR.read_text())
+        floor = with_rounds(table.floor(recorded["figures"]), recorded, FLOOR)
     return TEXT.format(
-        **result["about"],
-        result="\n\n".join(parts),
-        profiles=profiles(json.loads(PROFILE.read_text())),
-        chapters=verdict_table.chapters(verdict_table.load()),
-        verdicts=verdict_table.markdown(verdict_table.load()),
-        classes=class_table.markdown(class_table.load()),
+        answers=answers(result["figures"], runs, classes),
+        cores=result["about"]["cores"],
+        result=with_rounds(table.markdown(result["figures"]), result, RESULT),
+        chapters=dated(verdict_table.markdown(runs), *(run.about for run in runs.values())),
+        classes=dated(class_table.markdown(classes), *(run.about for run in classes)),
+        floor=floor,
+        profiles=dated(profiles(profile), profile["about"]),
     )
+
+
+def answers(
+    figures: Figures, runs: dict[str, verdict_table.Run], classes: list[class_table.Run]
+) -> str:
+    """A table of the times that users ask for first, as far as they were measured."""
+    lines = [
+        ("how long does it take to …", "time"),
+        ("get from empty nodes to a graded Apache failover", table.usual(figures, "chain")),
+    ]
+    waits = [one for run in runs.values() for one in run.waits]
+    for kind in ("right", "wrong"):
+        if times := [spent for one in waits if (spent := getattr(one, kind))]:
+            span = f"{table.number(median(times))} s (median), at most {table.number(max(times))} s"
+            lines.append((f"get the verdict on an exercise that is {kind}", span))
+    if resets := [median(figures[name]) for name in figures if name.startswith("reset ")]:
+        span = f"{table.number(min(resets))} to {table.number(max(resets))} s"
+        lines.append(("reset the lab to a chapter up to 07", span))
+    seven = [run.seconds for name, run in runs.items() if name < "08" and run.seconds]
+    if len(seven) == 7:
+        lines.append(
+            ("run chapters 01 to 07", f"{sum(seven) / 60:.0f} minutes (sum of the chapters)")
+        )
+    if largest := max(classes, key=lambda run: run.students, default=None):
+        what = f"grade {largest.students} hand-ins of chapters 01 to 05"
+        lines.append((what, f"{largest.seconds / 60:.0f} minutes in {largest.labs} labs"))
+    return table.grid(lines)
+
+
+def dated(shown: str, *abouts: dict[str, Any]) -> str:
+    """Add to a table when, on which machine and at which commits it was measured."""
+    commits: dict[str, set[str]] = {}
+    for about in abouts:
+        when = "Measured on {date} with {cores} cores and {memory} GB".format(**about)
+        commits.setdefault(when, set()).add(about["commit"])
+    lines = [f"{when}, at {', '.join(sorted(ids))}." for when, ids in commits.items()]
+    return "\n".join([shown, "", *lines])
+
+
+def with_rounds(shown: str, result: dict[str, Any], file: Path) -> str:
+    """Add to a table the date, the rounds and the failures of the result in `file`."""
+    parts = [f"{dated(shown, result['about'])} Rounds: {result['about']['rounds']}."]
+    for name, reasons in result["failures"].items():
+        parts.append(f"Failures of the section `{name}`: {len(reasons)}. {file.name} says why.")
+    return "\n\n".join(parts)
 
 
 def profiles(recorded: dict[str, Any]) -> str:
     """A table of what `tests.bench.profiles` recorded, with one column per command."""
     columns = recorded["profiles"]
-    lines = [[f"commit {recorded['about']['commit']}", *columns]]
+    lines = [["seconds", *columns]]
     for title in columns["up"]:
         lines.append([title, *(column[title] for column in columns.values())])
     return table.grid(lines)
 
 
-def write(result: dict[str, Any]) -> None:
-    """Write the page, and its picture if there is something to draw."""
-    PAGE.write_text(text(result))
-    if rows := table.rows(result["figures"]):
-        PICTURE.write_text(svg(plot.draw(rows)) + "\n")
-
-
 def rewrite() -> None:
     """Write the page from the recorded results."""
-    write(json.loads(RESULT.read_text()))
+    PAGE.write_text(text(json.loads(RESULT.read_text())))
 
 
 if __name__ == "__main__":

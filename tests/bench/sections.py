@@ -1,29 +1,27 @@
 """What `make bench` measures. Each section is a generator of figures: (name, value).
 
-A section makes the lab that it needs, so each one can run alone. It measures the floors too, since
-only figures of the same run can be compared. `table.py` says which figure has which floor.
+A section makes the lab that it needs, so each one can run alone.
 """
 
 import json
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from threading import Event
 
+from halab.core.command import run_here
 from halab.core.errors import LabError
 from halab.core.paths import RUNS
 from halab.core.settings import load
-from halab.course import chapters
 from halab.host import cgroups
+from halab.lab.images.root_file_system import BASE, HEADS
 from tests.bench import chain as chain_run
-from tests.bench import floors
-from tests.bench.measuring import LAB, halab, inside, memory, processor_seconds, timed
+from tests.bench.chain import FIVE
+from tests.bench.measuring import DEADLINE, LAB, halab, inside, memory, processor_seconds, timed
 
 Section = Callable[[], Iterator[tuple[str, float]]]
-#: The chapters of the handbook.
-FIVE = chapters.pick(None, "05")
 #: Seconds for which an idle lab is watched.
 WATCHED = 10
 
@@ -46,13 +44,9 @@ def labs() -> Iterator[tuple[str, float]]:
 
 
 def up_and_down(nodes: int, labs: int = 1) -> Iterator[tuple[str, float]]:
-    """Start labs of so many nodes at the same time, and end them; before that, plain nodes."""
+    """Start labs of so many nodes at the same time, and end them."""
     what = f"{labs} x {nodes}"
     names = [LAB, *(f"{LAB}-{number}" for number in range(2, labs + 1))]
-    with ExitStack() as stack:
-        plain = together(lambda _: stack.enter_context(floors.plain_nodes(nodes)), names)
-        yield f"plain up {what}", plain
-        yield f"plain down {what}", timed(stack.close)
     together(lambda name: halab("down", lab=name), names)  # what an interrupted run left
     try:
         yield f"up {what}", together(lambda name: halab("up", lab=name, nodes=nodes), names)
@@ -70,32 +64,33 @@ def together(work: Callable[[str], object], names: list[str]) -> float:
 def idle() -> Iterator[tuple[str, float]]:
     """What three nodes cost while nobody uses them."""
     halab("down")
-    yield "no lab work", floors.idle_machine(WATCHED)
-    with floors.plain_nodes(3) as process:
-        yield "plain memory", memory(floors.descendants(process))
+    yield "no lab work", idle_machine()
     halab("up")
-    floors.idle_machine(WATCHED)  # the nodes answer before they have started everything
-    yield "idle work", floors.idle_machine(WATCHED)
+    idle_machine()  # the nodes answer before they have started everything
+    yield "idle work", idle_machine()
     yield "idle memory", memory(cgroups.processes(LAB))
 
 
+def idle_machine() -> float:
+    """Wait, and return the processor seconds that the machine worked per minute."""
+    before = processor_seconds()
+    Event().wait(WATCHED)
+    return (processor_seconds() - before) * 60 / WATCHED
+
+
 def chain() -> Iterator[tuple[str, float]]:
-    """Run chapters 01 to 05, and type the same journey over SSH."""
-    halab("down")
-    halab("up", "--empty")
-    for name, value in json.loads(inside("journey")).items():
-        yield f"typed {name}", value
-    yield "empty notebook", timed(floors.empty_notebook)
+    """Run chapters 01 to 05 as notebooks, and then their floor over plain SSH."""
     halab("down")
     halab("up", "--empty")
     before = processor_seconds()
     whole = timed(lambda: halab("run", "--to", FIVE[-1]))
     yield "chain work", processor_seconds() - before
     yield "chain", whole
-    figures = chain_run.figures(RUNS / "latest", FIVE)
-    yield "notebook", (whole - figures.pop("cells")) / len(FIVE)
-    yield from figures.items()
     yield "chain memory", memory(cgroups.processes(LAB))
+    notebooks = chain_run.figures(RUNS / "latest", FIVE)
+    halab("down")
+    halab("up", "--empty")
+    yield from (notebooks | json.loads(inside("floor"))).items()
 
 
 def finish_chapters() -> None:
@@ -118,7 +113,6 @@ def reset() -> Iterator[tuple[str, float]]:
 def checks() -> Iterator[tuple[str, float]]:
     """Grade the chapters, when all is right and after a mistake."""
     finish_chapters()
-    yield "empty test", timed(floors.empty_test)
     yield from json.loads(inside("grading", "right")).items()
     yield from json.loads(inside("grading", "wrong")).items()
 
@@ -134,8 +128,18 @@ def image() -> Iterator[tuple[str, float]]:
     with TemporaryDirectory(prefix="bench-", dir=load().cache.parent) as name:
         folder = Path(name)
         folder.chmod(0o755)  # apt downloads as a user of its own
-        yield "plain image", timed(lambda: floors.plain_image(folder))
+        yield "plain image", timed(lambda: plain_image(folder))
         yield "image", timed(lambda: halab("image", cache=folder / "cache"))
+
+
+def plain_image(folder: Path) -> None:
+    """Let mmdebstrap install the packages of our image, and nothing else."""
+    settings = load()
+    mirror = [settings.mirror] if settings.mirror else []
+    packages = f"--include={','.join(BASE + HEADS)}"
+    argv = ["env", "DEBIAN_FRONTEND=noninteractive", "mmdebstrap", "--mode=root"]
+    argv += ["--variant=minbase", packages, settings.release, str(folder / "rootfs"), *mirror]
+    run_here(*argv, timeout=DEADLINE).check(LabError)
 
 
 #: What every round measures, in this order.

@@ -52,41 +52,21 @@ def record(chapter: str, run: Run) -> None:
 
 
 def markdown(runs: dict[str, Run]) -> str:
-    """The share of quick verdicts, a table of the chapters, and one of the slow exercises."""
+    """A table of the chapters, and the share of quick verdicts."""
     if not runs:
         return "No chapter was measured."
-    usual = [["chapter", "exercises", "right", "wrong", "commit", "cores", "load"]]
-    slow = [["chapter", "exercise", "breaks the cluster", "right", "wrong"]]
+    lines = [["chapter", "time", "download", "right", "wrong", "load"]]
     quiet = []
     for name, run in runs.items():
         right, wrong = [one.right for one in run.waits], [one.wrong for one in run.waits]
-        about = [run.about[key] for key in ("commit", "cores", "load")]
-        usual.append([name, str(len(run.waits)), _usual(right), _usual(wrong), *about])
+        download = f"{number(run.download / 1e6)} MB" if run.download else "none"
+        verdicts = _usual(right), _usual(wrong)
+        lines.append([name, _seconds(run.seconds), download, *verdicts, run.about["load"]])
         for one in run.waits:
-            times = _measured([one.right, one.wrong])
-            quiet += [] if one.breaks else times
-            if max(times) > AIM:
-                breaks = "yes" if one.breaks else "no"
-                slow.append([name, one.exercise, breaks, _seconds(one.right), _seconds(one.wrong)])
+            quiet += [] if one.breaks else _measured([one.right, one.wrong])
     quick = sum(spent <= AIM for spent in quiet)
-    parts = [
-        f"Checks that break nothing gave {quick} of {len(quiet)} verdicts within {AIM} s. "
-        "The table has the median\nof each chapter, and the longest time in brackets.",
-        grid(usual),
-    ]
-    if slow[1:]:
-        parts += [f"These exercises took more than {AIM} s:", grid(slow)]
-    return "\n\n".join(parts)
-
-
-def chapters(runs: dict[str, Run]) -> str:
-    """A table of the chapters whose cells were timed."""
-    lines = [["chapter", "time", "download", "commit"]]
-    for name, run in runs.items():
-        if run.seconds is not None:
-            download = f"{number(run.download / 1e6)} MB" if run.download else "none"
-            lines.append([name, _seconds(run.seconds), download, run.about["commit"]])
-    return grid(lines) if lines[1:] else "No chapter was measured."
+    share = f"Checks that break nothing gave {quick} of {len(quiet)} verdicts within {AIM} s."
+    return f"{grid(lines)}\n\n{share}"
 
 
 def _measured(times: list[float | None]) -> list[float]:

@@ -69,7 +69,7 @@ def main() -> int:
                 page.rewrite()
     finally:
         end_lab()
-    print(verdict_table.chapters(runs), verdict_table.markdown(runs), sep="\n\n")
+    print(verdict_table.markdown(runs))
     return 0 if runs.keys() == set(names) else 3
 
 

@@ -1,27 +1,20 @@
-"""The benchmark, without a lab: its arguments, medians, ratios, table, plot and page."""
+"""The benchmark, without a lab: its arguments, medians, ratios, floor, tables and page."""
 
 import json
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import nbformat
 import pytest
 
 from halab.core.errors import LabError
+from halab.core.shell import ThisMachine
 from tests.bench import __main__ as bench
-from tests.bench import chain, class_table, floors, page, plot, profiles, sections, table
+from tests.bench import chain, class_table, floor, page, profiles, sections, table
 from tests.bench.sections import SECTIONS
-from tests.drawings import faults, words
 
-#: Three runs of two lines, and the floor of a third one that was not measured.
-FIGURES = {
-    "up 1 x 3": [3.0, 2.0, 9.0],
-    "plain up 1 x 3": [1.0, 2.0, 1.5],
-    "reset 03": [14.0],
-    "typed membership": [5.5],
-    "plain down 1 x 3": [0.1],
-}
+FIGURES = {"up 1 x 3": [3.0, 2.0, 9.0], "idle memory": [14.0]}
 ABOUT = {"commit": "abc", "date": "2026-01-01", "cores": 2, "memory": 8, "rounds": 3, "minutes": 9}
 
 
@@ -77,13 +70,13 @@ def test_the_other_sections_go_on_and_the_result_names_the_failure(
         raise LabError("no node answers")
 
     def works() -> Iterator[tuple[str, float]]:
-        yield from (("plain up 1 x 3", 1.0), ("up 1 x 3", 2.0))
+        yield "up 1 x 3", 2.0
 
     monkeypatch.setattr(bench, "conditions", ABOUT.copy)
     monkeypatch.setattr("os.geteuid", lambda: 0)
     monkeypatch.setattr(bench, "end_lab", lambda: None)
     monkeypatch.setattr(bench, "SECTIONS", {"labs": fails, "up": works})
-    for name in ("RESULT", "PAGE", "PICTURE"):
+    for name in ("RESULT", "PAGE", "FLOOR"):
         monkeypatch.setattr(page, name, tmp_path / name)
     monkeypatch.setattr("sys.argv", ["bench", "--repeat", "2", "--record"])
     assert bench.main() == 3
@@ -91,22 +84,16 @@ def test_the_other_sections_go_on_and_the_result_names_the_failure(
     assert result["failures"] == {"labs": ["LabError: no node answers"] * 2}
     assert result["figures"]["up 1 x 3"] == [2.0, 2.0]
     assert "| `halab up`, 3 nodes | 2.0 s |" in capsys.readouterr().out
-    assert "<svg" in (tmp_path / "PICTURE").read_text()
+    assert "The floor has not been measured" in page.PAGE.read_text()
 
 
 # -- the sections, without a lab -------------------------------------------------------------------
 
 
-@contextmanager
-def no_nodes(count: int) -> Iterator[None]:
-    yield
-
-
 def test_the_sections_measure_every_line_of_the_table(monkeypatch: pytest.MonkeyPatch) -> None:
     numbers = ("01", "02", "03", "04", "05")
-    parts = ["waits", "membership", "first DC", *(f"work {number}" for number in numbers)]
     printed = {
-        "journey": [*parts, "failover", "chain", "chain work"],
+        "floor": ["floor all"],
         "grading right": [f"checks {number}" for number in numbers],
         "grading wrong": ["red verdict"],
     }
@@ -115,17 +102,14 @@ def test_the_sections_measure_every_line_of_the_table(monkeypatch: pytest.Monkey
     answers = {name: json.dumps(dict.fromkeys(names, 1)) for name, names in printed.items()}
     monkeypatch.setattr(sections, "inside", lambda *argv: answers[" ".join(argv)])
     monkeypatch.setattr(sections, "memory", lambda pids: 1)
-    times = dict.fromkeys([*parts, "cells"], 1)
-    monkeypatch.setattr(chain, "figures", lambda run, names: times.copy())
-    monkeypatch.setattr(floors, "plain_nodes", no_nodes)
-    monkeypatch.setattr(floors, "descendants", lambda process: [])
-    for name in ("idle_machine", "empty_notebook", "empty_test", "plain_image"):
-        monkeypatch.setattr(floors, name, lambda *given: 1)
+    monkeypatch.setattr(chain, "figures", lambda run, names: {})
+    for name in ("idle_machine", "plain_image"):
+        monkeypatch.setattr(sections, name, lambda *given: 1)
     figures: dict[str, list[float]] = {}
     for section in (*SECTIONS.values(), sections.image):
         for name, _ in section():
             figures[name] = [1.0]
-    assert [row.line for row in table.rows(figures)] == table.LINES
+    assert {*table.LINES, "floor all"} <= set(figures)
     assert {argv[0] for argv in commands} == {
         *("up", "down", "stop", "run", "check", "reset", "drill", "image")
     }
@@ -134,49 +118,93 @@ def test_the_sections_measure_every_line_of_the_table(monkeypatch: pytest.Monkey
 # -- the times in the notebooks of a run -----------------------------------------------------------
 
 
-def cell(duration: float, exercise: str = "", waits: bool = False) -> nbformat.NotebookNode:
-    metadata: dict = {"papermill": {"duration": duration}, "tags": ["waits"] if waits else []}
-    if exercise:
-        metadata["halab"] = {"exercise": exercise}
-    return nbformat.v4.new_code_cell(metadata=metadata)
-
-
-def test_waits_are_counted_apart_from_the_work_of_a_chapter(tmp_path: Path) -> None:
+def test_checks_are_counted_apart_from_the_rest_of_a_chapter(tmp_path: Path) -> None:
     cells = [
-        nbformat.v4.new_markdown_cell("text"),
-        cell(1),
-        cell(2, waits=True),
-        cell(4, exercise="members"),
-        cell(8),
-        cell(16, waits=True),
-        cell(32, waits=True),
+        nbformat.v4.new_code_cell(source, metadata={"papermill": {"duration": 4}})
+        for source in ("lab", 'halab.check("02")')
     ]
-    notebook = nbformat.v4.new_notebook(cells=cells, metadata={"papermill": {"duration": 65}})
+    notebook = nbformat.v4.new_notebook(cells=cells, metadata={"papermill": {"duration": 9}})
     nbformat.write(notebook, tmp_path / "02-corosync.ipynb")
-    assert chain.figures(tmp_path, ["02-corosync"]) == {
-        "work 02": 15,
-        "waits": 50,
-        "cells": 63,
-        "membership": 28,
-        "first DC": 0,
-    }
+    found = chain.figures(tmp_path, ["02-corosync"])
+    assert found == {"notebook 02": 5, "final check 02": 4, "notebook all": 5, "final check all": 4}
+
+
+# -- the floor -------------------------------------------------------------------------------------
+
+
+def lab_of(run) -> MagicMock:
+    """A lab whose host, node and console all pass their commands to `run`."""
+    lab = MagicMock()
+    lab.settings.names = {"NODES": "a b"}
+    node = lab.node()
+    lab.host.run = node.run = node.console().__enter__().run = run
+    lab.each = lambda do, nodes: {"a": do(node)}
+    return lab
+
+
+@pytest.mark.parametrize("chapter", chain.FIVE)
+def test_the_floor_understands_every_cell(chapter: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("heal.quorate_node", "until.served", "until._back", "until.idle", "probe.Probe"):
+        monkeypatch.setattr(f"halab.drills.{name}", MagicMock())
+    run, tools = MagicMock(), MagicMock()
+    tools.spare().name = "a"
+    lab = lab_of(run)
+    for source in floor.cells(chapter):
+        assert "halab.check" not in source and "figures" not in source
+        if not source.startswith("%%"):
+            compile(source, chapter, "exec")
+            continue
+        run.reset_mock()
+        run.return_value.ok = "--fails" not in source
+        names = {"lab": lab, "tools": tools}
+        floor.send(source, names)
+        run.assert_called_once()
+        assert ("probe" in names) == ("--watch" in source)
+
+
+def test_a_cell_of_the_floor_has_its_variables_and_stops_at_an_error(tmp_path: Path) -> None:
+    names = {"lab": lab_of(lambda script, **options: ThisMachine().run(script))}
+    floor.send(f"%%console a --file {tmp_path}/file\nit's 100%", names)
+    assert (tmp_path / "file").read_text() == "it's 100%\n"
+    with pytest.raises(LabError, match=r"exit status 1 .*: a b"):
+        floor.send("%%nodes\nprintf '%s ' $NODES\nfalse\ntrue", names)
+    with pytest.raises(LabError, match="exit status 0"):
+        floor.send("%%host --fails\ntrue", names)
+
+
+def test_the_floor_runs_only_in_a_lab_host(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(floor, "current", lambda: MagicMock(host=MagicMock(inside=False)))
+    monkeypatch.setattr(floor, "FIVE", [])
+    with pytest.raises(SystemExit, match="not a lab host"):
+        floor.main()
+
+
+def test_recording_only_the_floor_keeps_the_other_figures(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    before = page.RESULT.read_text()
+    for name in ("RESULT", "PAGE", "FLOOR"):
+        monkeypatch.setattr(page, name, tmp_path / name)
+    page.RESULT.write_text(before)
+    times = {"notebook all": 30, "floor all": 20, "final check all": 4}
+    monkeypatch.setitem(SECTIONS, "chain", times.items)
+    monkeypatch.setattr(bench, "conditions", ABOUT.copy)
+    monkeypatch.setattr(bench, "end_lab", lambda: None)
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    monkeypatch.setattr("sys.argv", ["bench", "chain", "--record"])
+    assert bench.main() == 0
+    assert page.RESULT.read_text() == before
+    assert "| all | 30 s | 20 s | 1.50 | 4.0 s |" in page.PAGE.read_text()
 
 
 # -- the table -------------------------------------------------------------------------------------
 
 
-def test_a_ratio_is_that_of_the_medians_and_a_floor_may_have_parts() -> None:
-    up, reset = table.rows(FIGURES)
-    assert (up.median, up.low, up.high, up.floor, up.ratio) == (3.0, 2.0, 9.0, 1.5, 2.0)
-    assert (reset.floor, reset.ratio) == (7.0, 2.0)
-
-
-def test_the_table_has_a_line_for_each_ratio() -> None:
-    lines = table.markdown(table.rows(FIGURES)).splitlines()
-    assert len(lines) == 4
-    assert lines[2] == (
-        "| `halab up`, 3 nodes | 3.0 s | 2.0 to 9.0 | as many plain nodes | 1.5 s | 2.0 |"
-    )
+def test_the_table_has_a_line_for_each_figure() -> None:
+    assert table.markdown(FIGURES).splitlines()[2:] == [
+        "| `halab up`, 3 nodes | 3.0 s | 2.0 to 9.0 |",
+        "| idle lab, memory | 14 MiB | one run |",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -186,40 +214,19 @@ def test_numbers_are_short(value: float, text: str) -> None:
     assert table.number(value) == text
 
 
-# -- the plot and the page -------------------------------------------------------------------------
-
-
-def test_the_plot_names_every_line_and_no_text_covers_another() -> None:
-    figures = {}
-    for number, line in enumerate(table.LINES):
-        for name in line.floor.split(" + "):
-            figures[name] = [1.0]
-        figures[line.figure] = [1.2**number, 1.3**number]
-    rows = table.rows(figures)
-    assert len(rows) == len(table.LINES)
-    drawn = plot.draw(rows)
-    assert {line.what.replace("`", "") for line in table.LINES} <= words(drawn)
-    assert faults(drawn) == []
-
-
-def test_the_plot_in_words_names_the_lowest_and_the_highest_ratio() -> None:
-    figures = FIGURES | {"down 1 x 3": [1.0]}
-    assert plot.sentence(table.rows(figures)) == (
-        "The ratios of the table as 3 bars, from 2.0 (halab up, 3 nodes) to 10 (halab down)."
-    )
+# -- the page --------------------------------------------------------------------------------------
 
 
 def test_the_page_has_the_table_and_what_failed() -> None:
     failures = {"labs": ["LabError: no node answers"]}
     text = page.text({"about": ABOUT, "failures": failures, "figures": FIGURES})
-    assert table.markdown(table.rows(FIGURES)) in text
+    assert table.markdown(FIGURES) in text
     assert "\n\nFailures of the section `labs`: 1. RESULT.json says why.\n" in text
 
 
 def test_a_run_without_figures_has_a_page_too() -> None:
     text = page.text({"about": ABOUT, "failures": {}, "figures": {}})
     assert "No figures were recorded." in text
-    assert "![" not in text
 
 
 def test_the_committed_page_shows_the_committed_result() -> None:

@@ -8,7 +8,7 @@ from tests.bench import page, verdict_table, verdicts, waiting
 from tests.bench.verdict_table import Run, Wait
 from tests.exercises.__main__ import edition
 
-ABOUT = {"commit": "abc", "cores": 2, "load": 0.5}
+ABOUT = {"commit": "abc", "date": "2026-01-01", "cores": 2, "memory": 8, "load": 0.5}
 RUN = Run(
     about=ABOUT,
     waits=[
@@ -37,21 +37,12 @@ def test_each_exercise_is_checked_before_its_cell_and_after_it(chapter):
 def test_the_share_counts_only_checks_that_break_nothing():
     text = verdict_table.markdown({"06-drills": RUN})
     assert "gave 2 of 3 verdicts within 10 s" in text
-    assert "| 06-drills | 3 | 3.0 s (40 s) | 8.0 s (12 s) | abc | 2 | 0.5 |" in text
-    assert "| late | no | 3.0 s | 12 s |" in text and "| drill | yes |" in text
-    assert "| quick |" not in text
 
 
-def test_the_table_of_chapters_has_those_that_were_timed():
-    runs = {
-        "06-drills": RUN.model_copy(update={"seconds": 301.4}),
-        "07-fencing": RUN,
-        "12-database": RUN.model_copy(update={"seconds": 159, "download": 66_200_000}),
-    }
-    assert verdict_table.chapters(runs).splitlines()[2:] == [
-        "| 06-drills | 301 s | none | abc |",
-        "| 12-database | 159 s | 66 MB | abc |",
-    ]
+def test_a_chapter_has_its_time_its_download_and_its_verdicts():
+    run = RUN.model_copy(update={"seconds": 159, "download": 66_200_000})
+    text = verdict_table.markdown({"12-database": run})
+    assert "| 12-database | 159 s | 66 MB | 3.0 s (40 s) | 8.0 s (12 s) | 0.5 |" in text
 
 
 def test_a_chapter_that_fails_or_is_left_out_keeps_its_figures(monkeypatch, tmp_path):
@@ -61,8 +52,7 @@ def test_a_chapter_that_fails_or_is_left_out_keeps_its_figures(monkeypatch, tmp_
         return RUN
 
     monkeypatch.setattr(verdict_table, "RESULT", tmp_path / "VERDICTS.json")
-    for name in ("PAGE", "PICTURE"):
-        monkeypatch.setattr(page, name, tmp_path / name)
+    monkeypatch.setattr(page, "PAGE", tmp_path / "PAGE")
     old = Run(about=ABOUT, waits=RUN.waits[:1])
     for chapter in ("05-apache", "04-virtual-ip", "03-pacemaker"):
         verdict_table.record(chapter, old)
@@ -72,4 +62,4 @@ def test_a_chapter_that_fails_or_is_left_out_keeps_its_figures(monkeypatch, tmp_
     monkeypatch.setattr("sys.argv", ["verdicts", "03", "04", "--record"])
     assert verdicts.main() == 3
     assert verdict_table.load() == {"03-pacemaker": old, "04-virtual-ip": RUN, "05-apache": old}
-    assert "| 04-virtual-ip | late |" in page.PAGE.read_text()
+    assert "| 04-virtual-ip | none | none | 3.0 s (40 s) |" in page.PAGE.read_text()
