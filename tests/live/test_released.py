@@ -10,6 +10,9 @@ from halab.desk.jupyterlab import lay_out
 from tests.live.livelab import REPOSITORY, Live
 from tests.released import unpack
 
+#: What each released commit called itself.
+VERSIONS = {"797b6cf": "0.2.0", "3b76499": "0.4.0"}
+
 
 def test_the_disks_of_0_2_boot(new_lab, image, tmp_path):
     live = new_lab(nodes=2)
@@ -28,17 +31,20 @@ def test_the_disks_of_0_2_boot(new_lab, image, tmp_path):
     assert live.halab("ssh", "pacemaker01", "curl -s http://www.example.org/").ok
 
 
-@pytest.fixture
-def code_of_797b6cf(tmp_path):
-    """That commit from git's history. Disks of a lab with keys do not belong into a fixture."""
-    folder = tmp_path / "797b6cf"
+@pytest.fixture(params=VERSIONS)
+def old_code(request, tmp_path):
+    """A release from git's history. Disks of a lab with keys do not belong into a fixture."""
+    commit = request.param
+    folder = tmp_path / commit
     (folder / "halab.egg-info").mkdir(parents=True)
-    (folder / "halab.egg-info" / "PKG-INFO").write_text("Name: halab\nVersion: 0.2.0\n")
+    (folder / "halab.egg-info" / "PKG-INFO").write_text(
+        f"Name: halab\nVersion: {VERSIONS[commit]}\n"
+    )
     parts = ["halab", "checks", "notebooks", "pyproject.toml"]
-    git = ["git", "-C", REPOSITORY, "archive", "797b6cf", *parts]
+    git = ["git", "-C", REPOSITORY, "archive", commit, *parts]
     archive = subprocess.run(git, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip("this clone lacks commit 797b6cf; `git fetch --unshallow` gets it")
+        pytest.skip(f"this clone lacks commit {commit}; `git fetch --unshallow` gets it")
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     return folder
 
@@ -49,12 +55,12 @@ def ok(live, *argv):
     return done.stdout
 
 
-def test_a_lab_that_797b6cf_stopped_resumes_and_restores(new_lab, code_of_797b6cf):
+def test_a_lab_that_a_release_stopped_resumes_and_restores(new_lab, old_code):
     live = new_lab(nodes=2)
-    old = Live(live.env | {"PYTHONPATH": str(code_of_797b6cf)}, folder=code_of_797b6cf)
+    old = Live(live.env | {"PYTHONPATH": str(old_code)}, folder=old_code)
     ok(old, "up")
     which = ok(old, "exec", "--", "python", "-P", "-c", "import halab; print(halab.__file__)")
-    assert which.startswith(str(code_of_797b6cf))
+    assert which.startswith(str(old_code))
     ok(old, "ssh", "pacemaker02", "echo kept > /root/notes")
     ok(old, "reset", "01")
     ok(old, "up")
@@ -89,4 +95,14 @@ def test_solved_work_gets_every_point(new_lab, tmp_path, release, updated):
     if updated:
         lay_out(live.settings, work, "http://127.0.0.1:8888", "student")
     done = live.halab("run", "--notebooks", str(work), timeout=3000)
+    assert done.ok, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("updated", [False, True])
+def test_chapters_01_to_07_of_3b76499_get_every_point(new_lab, tmp_path, updated):
+    live, work = new_lab(), unpack("work-3b76499", tmp_path / "work")
+    if updated:
+        lay_out(live.settings, work, "http://127.0.0.1:8888", "student")
+    done = live.halab("run", "--notebooks", str(work), "--to", "07", timeout=3000)
     assert done.ok, done.stdout + done.stderr

@@ -1,0 +1,79 @@
+"""What commit 3b76499 (0.4.0) stored opens whole. Its stopped lab is in tests/live."""
+
+import json
+import zipfile
+
+import nbformat
+
+from halab.classes import hand_ins, job, pool
+from halab.classes.results import Results
+from halab.cli import class_commands
+from halab.course import chapters, student_edition
+from halab.desk.jupyterlab import lay_out
+from halab.grading import runner
+from halab.grading.report import Report
+from tests.released import unpack
+from tests.unit.cli.invoke import halab
+from tests.unit.released.test_stored_by_797b6cf import BASE, answers, notebooks, sources, table
+
+
+def test_work_keeps_every_answer_and_note_in_an_update(settings, tmp_path):
+    work = unpack("work-3b76499", tmp_path / "work")
+    solved = {path: path.read_bytes() for path in work.glob("0[1-7]-*.ipynb")}
+    assert sum(len(answers(json.loads(old))) for old in solved.values()) == 70
+    lay_out(settings, work, BASE, "student")
+    after = notebooks(work)
+    for path, old in solved.items():
+        assert old in after.values(), path.name
+        own, now = [*answers(json.loads(old)), "A note of my own."], "\n".join(sources(path))
+        # We gave this last line, which now has a cell of its own.
+        own = [text.removesuffix("\ncorosync -t") for text in own]
+        assert [text for text in own if text not in now] == [], path.name
+        assert chapters.MISSING not in now, path.name
+    for chapter in chapters.names():
+        updated = nbformat.read(work / f"{chapter}.ipynb", 4)
+        assert updated.metadata.halab.version == student_edition.SERIES
+    lay_out(settings, work, BASE, "student")
+    assert notebooks(work) == after
+
+
+def test_every_answer_in_a_zip_of_halab_submit_is_graded(tmp_path):
+    path = tmp_path / "ada.zip"
+    with zipfile.ZipFile(unpack("class-3b76499", tmp_path) / "week2.zip") as download:
+        path.write_bytes(download.read("Ada North_21_assignsubmission_file/ada.zip"))
+    (ada,) = hand_ins.find([path])
+    names = ["01-environment", "02-corosync"]
+    prepared = job.prepare(ada, names, {})
+    assert prepared.student == "ada"
+    with zipfile.ZipFile(path) as archive:
+        for name in names:
+            own = answers(json.loads(archive.read(f"{name}.ipynb")))
+            graded = [cell.source for cell in nbformat.reads(prepared.notebooks[name], 4).cells]
+            assert own and set(own) <= set(graded)
+
+
+def test_results_keep_their_verdicts_their_table_and_their_override(tmp_path, monkeypatch):
+    """`--regrade` reads every record and all evidence, and writes the tables again."""
+
+    def same_verdicts(chapters, report, answers, more):
+        assert answers.read_text()
+        asked.extend(chapters)
+        return Report.load(report)
+
+    asked = []
+    monkeypatch.setattr(runner, "again", same_verdicts)
+    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(pool, "grade", None)  # no lab may start
+    out = unpack("class-3b76499", tmp_path) / "results"
+    before, overrides = table(out / "class.csv"), (out / "overrides.csv").read_bytes()
+    verdicts = {name: one.report for name, one in Results(out).known().items()}
+    (out / "class.csv").unlink()
+    done = halab("grade", "--regrade", "--out", "results")
+    assert done.exit_code == 0, done.output
+    assert sorted(asked) == ["01-environment"] * 2 + ["02-corosync"] * 2
+    assert {name: one.report for name, one in Results(out).known().items()} == verdicts
+    now = table(out / "class.csv")
+    assert [row["points"] for row in now.values()] == ["40", "36"]
+    for name, row in before.items():
+        assert row.items() <= now[name].items()
+    assert (out / "overrides.csv").read_bytes() == overrides
