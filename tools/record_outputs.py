@@ -21,8 +21,6 @@ METADATA = {
     "kernelspec": {"display_name": "Python 3 (HA lab)", "language": "python", "name": "halab"},
     "language_info": {"name": "python", "pygments_lexer": "ipython3"},
 }
-#: The tag with which even `--nbval-lax` compares a cell. No cell of ours has it.
-COMPARED = "nbval-check-output"
 #: The metadata of a cell that stays.
 KEPT = ("tags", "deletable", "editable", "halab", "nbgrader")
 #: The first line of a cell whose other lines are commands of a shell.

@@ -84,11 +84,10 @@ def test_a_program_that_does_not_exist_raises_file_not_found() -> None:
 
 
 def test_the_deadline_ends_the_program_and_its_children(tmp_path: Path) -> None:
-    pid = tmp_path / "pid"
-    start = time.monotonic()
+    pid, survived = tmp_path / "pid", tmp_path / "survived"
     with pytest.raises(DeadlinePassed, match=r"within 0\.3 s"):
-        run_here("sh", "-c", f"sleep 60 & echo $! > {pid}; wait", timeout=0.3)
-    assert time.monotonic() - start < 10
+        run_here("sh", "-c", f"(sleep 60 && touch {survived}) & echo $! > {pid}; wait", timeout=0.3)
+    assert not survived.exists()
     with pytest.raises(ProcessLookupError):
         for _ in range(200):  # the kernel may take a moment to reap the orphan
             os.kill(int(pid.read_text()), 0)

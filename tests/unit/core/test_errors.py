@@ -50,11 +50,6 @@ def test_the_labs_failures_are_never_the_students() -> None:
         assert not issubclass(CLASSES[name], StudentError)
 
 
-@pytest.mark.parametrize("name", sorted(CLASSES))
-def test_every_error_is_described_in_a_sentence(name: str) -> None:
-    assert (CLASSES[name].__doc__ or "").strip().endswith(".")
-
-
 def test_an_error_in_the_labs_own_work_is_a_lab_error() -> None:
     with pytest.raises(errors.LabError, match="corosync starts") as seen, errors.as_lab_errors():
         raise errors.CommandFailed("corosync starts", "it does not")

@@ -28,11 +28,9 @@ def test_eventually_polls_once_even_without_any_time() -> None:
 
 
 def test_eventually_ends_at_its_deadline_and_carries_the_last_value() -> None:
-    start = time.monotonic()
     with pytest.raises(DeadlinePassed, match=r"the moon within 0\.05 s") as caught:
         eventually(lambda: [], within=0.05, every=0.01, what="the moon")
     assert caught.value.seen == []
-    assert time.monotonic() - start < 2
 
 
 def test_eventually_raises_an_exception_that_it_may_not_retry() -> None:

@@ -1,4 +1,3 @@
-import time
 from threading import Event
 
 import pytest
@@ -39,10 +38,9 @@ def test_a_long_cell_has_a_line_that_counts_and_disappears(lines: list[str]) -> 
 def test_a_short_cell_has_no_line(lines: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cell_timer, "SILENCE", 60)
     it = counting(lines, Event())
-    before = time.monotonic()
     it.begin()
     it.end()
-    assert (lines, time.monotonic() - before < 5) == ([], True)
+    assert lines == []
 
 
 def test_an_end_without_a_beginning_does_nothing(lines: list[str]) -> None:

@@ -1,5 +1,4 @@
 import subprocess
-import time
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -153,17 +152,17 @@ def test_a_tool_that_reports_its_own_timeout_fails_as_usual() -> None:
 
 
 def test_an_interrupt_ends_a_cell_on_the_lab_host_with_all_its_processes(
-    lab: Lab, monkeypatch: pytest.MonkeyPatch
+    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def run(command: str, *args: str, timeout: float) -> Result:
         return run_here("sh", "-c", quote(command, *args), timeout=0.5)
 
     monkeypatch.setattr(lab.host, "run", run)
     monkeypatch.setattr(magics, "current", lambda: lab)
-    begin = time.monotonic()
+    survived = tmp_path / "survived"
     with pytest.raises(DeadlinePassed):
-        magics.LabMagics(None).host("", "sleep 20; true")
-    assert time.monotonic() - begin < 10  # run_here waits for the processes that it ends
+        magics.LabMagics(None).host("", f"sleep 20 && touch {survived}")
+    assert not survived.exists()  # run_here waits for the processes that it ends
 
 
 def test_the_warning_that_pacemaker_repeats_is_left_out(capsys: pytest.CaptureFixture[str]) -> None:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from halab.core.timeouts import SHORT_WAIT, WAITS
 from halab.grading import runner
 from halab.grading.report import Check, Report
 
@@ -27,6 +28,7 @@ def test_members(): pass
 PACEMAKER = """
 import pytest
 from halab.core.errors import StudentError
+from halab.core.timeouts import WAITS
 from halab.grading.expect import require_soon
 from shared import test_agreement
 
@@ -38,7 +40,9 @@ RESTS_ON = {
 
 @pytest.mark.check(points=3, hint="start it")
 def test_online():
-    require_soon(lambda: False, within="election")
+    with open(WAIT_LOG, "a") as log:
+        print(WAITS["election"], file=log)
+    require_soon(lambda: False, within="now")
 
 @pytest.mark.check(points=2)
 def test_ready(): pass
@@ -61,7 +65,7 @@ def test_resource(): assert False
 
 @pytest.fixture
 def graded(
-    write: Write, path: Path, monkeypatch: pytest.MonkeyPatch
+    write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Callable[..., dict[str, Check]]:
     """Grade the three chapters, where `service` is the body of the first check."""
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.05")
@@ -71,7 +75,7 @@ def graded(
     ) -> dict[str, Check]:
         write("def test_agreement(): assert False\n", "shared")
         write(COROSYNC.format(service=service))
-        write(PACEMAKER, "test_03_pacemaker")
+        write(PACEMAKER.replace("WAIT_LOG", repr(str(tmp_path / "waits"))), "test_03_pacemaker")
         write(ADDRESS, "test_04_virtual_ip")
         return by_id(runner.run(names, path, **options))
 
@@ -118,11 +122,12 @@ def test_a_check_keeps_the_points_that_it_would_earn_alone(
 
 
 def test_a_failure_that_is_explained_does_not_wait_long(
-    graded: Callable[..., dict[str, Check]], monkeypatch: pytest.MonkeyPatch
+    graded: Callable[..., dict[str, Check]], tmp_path: Path
 ) -> None:
-    monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.1")  # the wait is 3.6 s, the short one 0.1 s
-    assert graded()["03-online"].seconds < 1
-    assert graded("pass")["03-online"].seconds > 3
+    graded()
+    graded("pass")
+    waits = [float(line) for line in (tmp_path / "waits").read_text().splitlines()]
+    assert waits == [SHORT_WAIT, WAITS["election"]]
 
 
 def test_one_mistake_in_an_exercise_is_one_finding(

@@ -1,6 +1,5 @@
 """A node: what is observed of it, what its disk carries, and when that may be made anew."""
 
-import time
 from types import SimpleNamespace
 
 import pytest
@@ -55,11 +54,16 @@ def test_a_node_that_booted_without_its_address_is_not_waited_for(
         state=lambda node: "running",
     )
     monkeypatch.setattr(Lab, "engine", engine)
-    monkeypatch.setattr(node, "stays", lambda poll, **_: poll())
-    start = time.monotonic()
+    looks = []
+
+    def stays(poll, **_):
+        looks.append(poll())
+        return looks[-1]
+
+    monkeypatch.setattr(node, "stays", stays)
     with pytest.raises(DeadlinePassed, match=r"addresses 127\.0\.0\.1"):
         lab[1].wait_for_ssh()
-    assert time.monotonic() - start < 10
+    assert looks == [True]
 
 
 def test_a_node_that_is_asked_for_its_files_gets_them_by_path(lab: Lab) -> None:
