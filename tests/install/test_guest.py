@@ -20,6 +20,7 @@ from halab.core.timeouts import eventually
 from tests.browser import desk as pages
 from tests.browser.desk import Desk
 from tests.chromium import chromium
+from tests.install.clean_machine import FIRST
 
 pytestmark = pytest.mark.slow
 USER = pwd.getpwnam("nobody")
@@ -106,3 +107,14 @@ def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, m
         ok(clone, ".ci/guest submit --student ada")
     with zipfile.ZipFile(clone / "work/ada.zip") as packed:
         assert any(answer.encode() in packed.read(name) for name in packed.namelist())
+
+
+def test_root_with_dockers_default_capabilities_gets_a_chapter_graded(engine, project, tmp_path):
+    """This container has neither QEMU nor Python, so make must unpack both."""
+    engine.make_debian("trixie", "plain", "git", "make")
+    options, log = ["--network=host", f"--volume={project}:/project:ro"], tmp_path / "log"
+    with engine.started(*options, "plain", *FIRST) as container:
+        container.type("git clone /project ha-workbook", log, minutes=2, folder="/root")
+        printed = container.type("make run TO=01", log, minutes=120)
+    assert "in a QEMU guest" in printed
+    assert "16 of 16" in printed
