@@ -28,8 +28,8 @@ from tools.book import MARKER, power_cut
 
 ROOT = Path(__file__).parent.parent
 IMAGES = ROOT / "docs" / "images"
-#: The pages that show the pictures.
-PAGES = (ROOT / "README.md", ROOT / "docs" / "index.md")
+#: The pages that describe a picture in full. The README has no room for that.
+PAGES = (ROOT / "docs" / "index.md",)
 #: Largest size of each picture, in bytes.
 LARGEST = {"failover": 100_000, "desk": 150_000}
 #: Size of the browser's window, in pixels.
