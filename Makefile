@@ -28,7 +28,8 @@ run: ## run and grade chapters 01 to 07 without a person (TO=14: up to chapter 1
 	@$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
 
 check: ## grade the lab as it is now
-	$(HALAB) check
+	@if test ! -x $(HALAB) && test -e "$${XDG_DATA_HOME:-$$HOME/.local/share}/halab-guest/disk"; \
+		then sh .ci/guest check; else $(HALAB) check; fi
 
 clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
 	-test ! -x $(PY) || $(HALAB) stop

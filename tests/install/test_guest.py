@@ -4,7 +4,9 @@ import json
 import os
 import pwd
 import re
+import shlex
 import signal
+import socket
 import subprocess
 import tempfile
 import zipfile
@@ -45,7 +47,7 @@ def clone(project):
 def typed(clone, command):
     """Run a command during this block, and end it with Ctrl-C."""
     with subprocess.Popen(
-        [*DROP.split(), *command.split()],
+        [*DROP.split(), *shlex.split(command)],
         cwd=clone,
         env={"HOME": str(clone.parent), "PATH": "/usr/bin:/bin"},
         stdin=subprocess.DEVNULL,
@@ -76,6 +78,23 @@ def address(process):
     pytest.fail("make lab ended without an address")
 
 
+def assert_confined(clone):
+    """A notebook follows no link out of work/, and reaches no server on this machine."""
+    (clone / "work/out").symlink_to(clone.parent)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        # QEMU shows this machine's loopback as 10.0.2.2.
+        tries = f"touch out/escaped inside; curl -sm 5 127.0.0.1:{port} 10.0.2.2:{port}; echo $?"
+        status = ok(clone, f".ci/guest exec -- sh -c '{tries}'")
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
+    (clone / "work/out").unlink()
+    assert status.strip() in ("7", "28")  # curl could not connect, or timed out
+    assert (clone / "work/inside").exists()
+    assert not (clone.parent / "escaped").exists()
+
+
 def test_five_chapters_get_full_points(clone):
     assert "in a QEMU guest" in ok(clone, "make run TO=05")
     chapters = json.loads((clone / "runs/latest/report.json").read_text())["chapters"]
@@ -104,6 +123,7 @@ def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, m
         desk.page.close()
         assert ok(clone, ".ci/guest ssh pacemaker01 cat /root/notes") == "typed-by-me\n"
         assert ok(clone, ".ci/guest exec cat ../notebooks/news") == "updated"
+        assert_confined(clone)
         ok(clone, ".ci/guest submit --student ada")
     with zipfile.ZipFile(clone / "work/ada.zip") as packed:
         assert any(answer.encode() in packed.read(name) for name in packed.namelist())

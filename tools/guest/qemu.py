@@ -9,7 +9,7 @@ from tools.guest import CACHE, DATA, ROOT
 
 QEMU = "qemu-system-x86_64"
 #: With random addresses, QEMU would translate the code of every process anew.
-EMULATED = "mitigations=off norandmaps"
+EMULATED = "mitigations=off norandmaps init_on_alloc=0"
 KERNEL_OPTIONS = "console=ttyS0 quiet panic=-1"
 
 
