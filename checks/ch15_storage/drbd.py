@@ -49,6 +49,11 @@ def state(node: Node) -> State:
     return parse_state(node.run("drbdsetup events2 --now %s", NAME).stdout)
 
 
+def resyncs(node: Node) -> bool:
+    """Whether one copy is catching up right now. A paused resync does not count."""
+    return "replication:Sync" in node.run("drbdsetup events2 --now %s", NAME).stdout
+
+
 def parse_options(text: str) -> dict[str, str]:
     """Option -> value, from the output of `drbdsetup show`. It has one volume."""
     return dict(re.findall(r'(?m)^\s*([a-z][\w-]*)\s+"?([^\s";{}]+)"?;', text))

@@ -24,6 +24,8 @@ from .shop import ADDRESS, DISK, FILES, SERVICE
 #: The fixtures that break the cluster.
 FAULTS = ("partition", "power_cut")
 GUIDE, SBD = "The DRBD 8.4 User's Guide", "sbd(8)"
+#: Seconds. Beside other writes, DRBD may copy our 64 MiB at 250 KiB/s (drbd.conf(5), c-min-rate).
+RESYNC = 300
 
 
 @check(
@@ -110,7 +112,12 @@ def test_copies(lab: Lab) -> None:
         return differs and f"its file differs from what runs: {differs}"
 
     def unequal(node: Node) -> str:
-        return drbd.state(node).problem
+        problem = drbd.state(node).problem
+        # The states stay the same during a resync, which would look like a settled mistake.
+        if problem and drbd.resyncs(node):
+            happens(lambda: not drbd.resyncs(node), RESYNC, patience=RESYNC, every=shop.EVERY)
+            return drbd.state(node).problem
+        return problem
 
     expected = "Connected and UpToDate, with protocol C, as in the file"
     require_no_problem(

@@ -8,7 +8,7 @@ from halab.course import exercises
 from tests import listing
 from tests.journeys import routes
 
-#: These chapters have only wrong answers, and not for every exercise.
+#: These chapters have mostly wrong answers, and not for every exercise.
 ONLY_SLIPS = {"10-operations", "11-load-balancing", "12-database", "15-storage"}
 COMPLETE = set(routes.chapters()) - ONLY_SLIPS
 EXERCISES = [one for one in exercises.known().values() if one.chapter in COMPLETE]
