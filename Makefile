@@ -27,9 +27,10 @@ lab: ## JupyterLab with your own copies of the chapters (in work/), in your brow
 run: ## run and grade chapters 01 to 07 without a person (TO=14: up to chapter 14; LABS=N: at most N labs side by side, by default 3; with 1, the branches run in turn)
 	@$(COURSE) run $(if $(TO),--to $(TO)) $(if $(LABS),--labs $(LABS))
 
+GUEST_DISK = $(wildcard $(or $(XDG_DATA_HOME),$(HOME)/.local/share)/halab-guest/disk)
+IN_GUEST = $(filter 1,$(or $(GUEST),$(if $(wildcard $(HALAB)),0),$(if $(GUEST_DISK),1)))
 check: ## grade the lab as it is now
-	@if test ! -x $(HALAB) && test -e "$${XDG_DATA_HOME:-$$HOME/.local/share}/halab-guest/disk"; \
-		then sh .ci/guest check; else $(HALAB) check; fi
+	$(if $(IN_GUEST),sh .ci/guest,$(HALAB)) check
 
 clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
 	-test ! -x $(PY) || $(HALAB) stop
@@ -114,7 +115,7 @@ test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock
 	$(PY) -m pytest $(SLOWEST) tests/install/test_laptop.py -m slow
 
 test-guest: ## run chapters 01 to 05 in the QEMU guest as a user without any privilege, then kill the guest under an open JupyterLab
-	@sh .ci/setup chromium
+	@sh .ci/setup chromium && $(DOCKER)
 	$(PY) -m pytest $(SLOWEST) tests/install/test_guest.py -m slow
 
 test-class: ## grade many hand-ins: right and wrong ones, of several editors, and hostile ones; also with Dask, and with JupyterHub
