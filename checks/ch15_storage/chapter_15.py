@@ -100,7 +100,10 @@ def ready_pair(lab: Lab) -> None:
 def before_try(lab: Lab, exercise: str) -> None:
     """Remove a constraint that the handlers of the last try have left, if the copies are equal."""
     first = lab[1]
-    if exercise != "handlers" or drbd.state(first).problem:
+    if exercise != "handlers":
+        return
+    drbd.await_resync(first)
+    if drbd.state(first).problem:
         return
     if first.run("cibadmin --query --xpath %s", FENCED).ok:
         first.check_output("cibadmin --delete-all --force --xpath %s", FENCED)

@@ -1,12 +1,17 @@
 """What DRBD says on a node, about the resource of chapter 15."""
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 
+from halab.core.errors import HalabError
+from halab.core.timeouts import eventually
 from halab.lab.node import Node
 
 NAME, PORT, FOLDER = "data", 7790, "/srv/data"
 DEVICE, DISK = "/dev/drbd0", "/dev/disk/by-id/virtio-data"
+#: Seconds. A device in use may copy our 64 MiB at only 250 KiB/s (drbd.conf(5), c-min-rate).
+RESYNC = 360
 
 
 @dataclass(frozen=True)
@@ -49,9 +54,15 @@ def state(node: Node) -> State:
     return parse_state(node.run("drbdsetup events2 --now %s", NAME).stdout)
 
 
-def resyncs(node: Node) -> bool:
-    """Whether one copy is catching up right now. A paused resync does not count."""
-    return "replication:Sync" in node.run("drbdsetup events2 --now %s", NAME).stdout
+def await_resync(node: Node) -> None:
+    """Wait while DRBD connects, and while one copy catches up. The caller judges the result."""
+
+    def none_of(*states: str) -> bool:
+        return not node.run("drbdadm cstate %s", NAME).stdout.startswith(states)
+
+    with suppress(HalabError):
+        eventually(lambda: none_of("Unconnected", "WF"), within="daemon", every=1)
+        eventually(lambda: none_of("Sync"), within=RESYNC, every=1)
 
 
 def parse_options(text: str) -> dict[str, str]:

@@ -4,6 +4,7 @@ import pytest
 
 from halab.cluster import effective, pacemaker, scheduler, stonith
 from halab.cluster.pacemaker import Element
+from halab.core.timeouts import full_waits
 from halab.grading.expect import require, require_soon
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
@@ -24,8 +25,6 @@ from .shop import ADDRESS, DISK, FILES, SERVICE
 #: The fixtures that break the cluster.
 FAULTS = ("partition", "power_cut")
 GUIDE, SBD = "The DRBD 8.4 User's Guide", "sbd(8)"
-#: Seconds. Beside other writes, DRBD may copy our 64 MiB at 250 KiB/s (drbd.conf(5), c-min-rate).
-RESYNC = 300
 
 
 @check(
@@ -93,6 +92,14 @@ def test_fencing(lab: Lab) -> None:
         pair.require_wait(node)
 
 
+@pytest.fixture
+def _resynced(lab: Lab) -> None:
+    """A resync may outlast a check's time limit, and would look like a settled mistake."""
+    with full_waits():
+        drbd.await_resync(lab[1])
+
+
+@pytest.mark.usefixtures("_resynced")
 @check(
     3,
     "`drbdadm status` shows the connection and both disks; `journalctl -k` has DRBD's reasons",
@@ -112,12 +119,7 @@ def test_copies(lab: Lab) -> None:
         return differs and f"its file differs from what runs: {differs}"
 
     def unequal(node: Node) -> str:
-        problem = drbd.state(node).problem
-        # The states stay the same during a resync, which would look like a settled mistake.
-        if problem and drbd.resyncs(node):
-            happens(lambda: not drbd.resyncs(node), RESYNC, patience=RESYNC, every=shop.EVERY)
-            return drbd.state(node).problem
-        return problem
+        return drbd.state(node).problem
 
     expected = "Connected and UpToDate, with protocol C, as in the file"
     require_no_problem(
