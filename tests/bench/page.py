@@ -29,7 +29,7 @@ of a failover itself, see [the measured faults](measured.md).
 
 {result}
 
-- The resets start from kept disks. [Without these](start.md#go-to-any-chapter), a reset takes longer.
+- Resets start from kept disks. [Without these](start.md#go-to-any-chapter), a reset takes longer.
 - *One fails*: the virtual IP has a wrong prefix. The time begins when the cluster is idle.
 - *Processor time* is the sum over all cores of the machine.
 - *Memory* counts a page only once if several processes share it (PSS).
