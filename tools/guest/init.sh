@@ -43,7 +43,7 @@ for folder in work runs; do # without a cache, so a saved file is on the user's 
 done
 install -m 644 /mnt/source/tools/guest/command.sh /mnt/given/key.pub /run
 install -m 600 /mnt/given/host-key /run
-mkdir /run/sshd
+mkdir -p /run/sshd
 /usr/sbin/sshd -f /dev/null -h /run/host-key -o AuthorizedKeysFile=/run/key.pub \
     -o AuthenticationMethods=publickey
 echo "guest: ready"
