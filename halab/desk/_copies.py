@@ -2,12 +2,11 @@
 
 from pathlib import Path
 
-import nbformat
 from nbformat import NotebookNode
 
 from halab.course import student_edition
 from halab.course._merge import stamped
-from halab.course.upgrade import _read, _update
+from halab.course.upgrade import _read, _update, _write
 from halab.course.variant import Variant
 
 
@@ -17,6 +16,7 @@ def provide(folder: Path, name: str, node_name: str, edition: str) -> str:
     An existing copy keeps its edition and the names of its nodes.
     """
     copy = folder / f"{name}.ipynb"
+    _undo_broken_save(copy)
     solved = edition == "solved"
     if old := _read(copy):
         solved = _is_solved(old)
@@ -29,8 +29,16 @@ def provide(folder: Path, name: str, node_name: str, edition: str) -> str:
         fresh = student_edition.student_chapter(complete, name)
     if copy.exists():
         return _update(copy, fresh, complete).note
-    nbformat.write(stamped(fresh), copy)
+    _write(stamped(fresh), copy)
     return ""
+
+
+def _undo_broken_save(copy: Path) -> None:
+    """Jupyter saves in place, beside a hidden backup. Restore that as Jupyter itself would."""
+    backup = copy.with_name(f".~{copy.name}")
+    if _read(backup) and copy.exists() and not _read(copy):
+        copy.replace(f"{copy}.invalid")
+        backup.replace(copy)
 
 
 def _is_solved(copy: NotebookNode) -> bool:

@@ -162,3 +162,13 @@ def test_an_edition_keeps_its_names_and_its_settings(course):
     course.open()
     assert "--write" in course.source("01-09") and variant.node_name in course.source("01-13")
     assert Variant.in_notebook(nbformat.read(course.copy, as_version=4)) == variant
+
+
+@pytest.mark.parametrize(("written", "answer"), [(0, "older"), (999, "older"), (None, "newer")])
+def test_a_save_that_was_cut_short_loses_no_earlier_answer(course, written, answer):
+    course.answer(SHELL, "echo older")
+    saved = course.copy.read_text()
+    course.copy.with_name(f".~{course.copy.name}").write_text(saved)
+    course.copy.write_text(saved.replace("echo older", "echo newer")[:written])
+    assert course.open() == ""
+    assert f"echo {answer}" in course.source(SHELL)
