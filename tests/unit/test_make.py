@@ -35,6 +35,7 @@ def checkout(own_settings: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     program("bin/id", "echo 0")
     program("bin/chown")
     program(".venv/bin/python")
+    program(".venv/bin/activate")
     program(".venv/bin/halab", f'[ "$1" != setup ] || sh {INSTALL}')
 
 

@@ -245,6 +245,7 @@ def project(tmp_path: Path) -> Path:
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(calls.ROOT / path, tmp_path / path)
     fakes = {"bin/dpkg-query": DPKG_QUERY, "bin/apt-get": FAILS, ".venv/bin/python": "#!/bin/sh\n"}
+    fakes[".venv/bin/activate"] = ""
     fakes[".venv/bin/halab"] = HALAB
     for path, text in fakes.items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
