@@ -28,6 +28,11 @@ pytestmark = pytest.mark.slow
 USER = pwd.getpwnam("nobody")
 DROP = f"setpriv --reuid={USER.pw_uid} --regid={USER.pw_gid} --clear-groups --no-new-privs"
 DROP += " --bounding-set=-all --inh-caps=-all"
+NETWORK = {
+    name: os.environ[name]
+    for name in ("http_proxy", "https_proxy", "no_proxy", "PIP_INDEX_URL", "HALAB_MIRROR")
+    if name in os.environ
+}
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +54,7 @@ def typed(clone, command):
     with subprocess.Popen(
         [*DROP.split(), *shlex.split(command)],
         cwd=clone,
-        env={"HOME": str(clone.parent), "PATH": "/usr/bin:/bin"},
+        env={"HOME": str(clone.parent), "PATH": "/usr/bin:/bin", **NETWORK},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         text=True,
@@ -103,11 +108,13 @@ def test_five_chapters_get_full_points(clone):
 
 def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, monkeypatch):
     monkeypatch.setattr(pages, "SOON", pages.CHAPTER)
+    monkeypatch.setattr(pages, "START", pages.CHAPTER)
     notebook, answer = clone / "work/05-apache.ipynb", "echo typed-by-me > /root/notes; sync"
     with chromium() as browser, typed(clone, "make lab") as process:
         desk = Desk.open(browser, address(process))
+        ok(clone, ".ci/guest up")
         desk.chapter("05-apache")
-        desk.answer(desk.code("YOUR"), f"%%node pacemaker01\n{answer}")
+        desk.answer(desk.code("YOUR ANSWER HERE"), f"%%node pacemaker01\n{answer}")
         desk.menu("File", "Save Notebook")
         eventually(lambda: answer in notebook.read_text(), bool, within=120, what="it is saved")
         children = psutil.Process(process.pid).children(recursive=True)

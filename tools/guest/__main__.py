@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from contextlib import suppress
 
 from tools.guest import CACHE, DATA, ROOT, Failure, disk, given, qemu, say, session
 
@@ -75,7 +76,20 @@ def start(words: list[str], forward: int) -> int:
         if status := session.run(port, "update", words[0]):
             return status
         session.READY.write_text(f"{port} {given.lab()}")
-        return session.run(port, "halab", *words, forward=forward)
+        status = session.run(port, "halab", *words, forward=forward)
+        wait_for_others()
+        return status
+
+
+def wait_for_others() -> None:
+    """Keep the guest for those who joined it: a JupyterLab may have unsaved edits."""
+    with (DATA / "joined").open("w") as joined:
+        try:
+            fcntl.flock(joined, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            with suppress(OSError):  # the terminal may be closed
+                say("waiting for your other command in this guest; Ctrl-C ends that one too")
+            fcntl.flock(joined, fcntl.LOCK_EX)
 
 
 def join(words: list[str], forward: int) -> int:
@@ -87,7 +101,9 @@ def join(words: list[str], forward: int) -> int:
         raise Failure(
             "it runs for another checkout, or with other settings; end that command first"
         )
-    return session.run(int(port), "halab", *words, forward=forward)
+    with (DATA / "joined").open("w+") as joined:
+        fcntl.flock(joined, fcntl.LOCK_SH)
+        return session.run(int(port), "halab", *words, forward=forward)
 
 
 def main(words: list[str]) -> int:

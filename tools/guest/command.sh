@@ -18,11 +18,16 @@ case $1 in
         state=$(find .ci halab pyproject.toml requirements.lock -type f ! -name '*.pyc' \
             -printf '%p %s %T@\n' | sort | cat - halab.toml /mnt/given/environment | cksum)
         if [ "$state" != "$(cat .set-up 2>/dev/null)" ]; then
-            if [ -n "$(sudo dpkg --audit)" ]; then # an earlier setup was interrupted
+            # An earlier setup may have been interrupted.
+            [ -e .venv/.lock ] || rm -rf .venv
+            if [ -n "$(sudo dpkg --audit; ls /var/lib/dpkg/updates)" ]; then
                 export DEBIAN_FRONTEND=noninteractive
                 sudo -E sh -c 'dpkg --configure --pending; apt-get -qy install --fix-broken' >&2
             fi
+            # The setup leaves a core idle. If this build fails, halab repeats it and says why.
+            setsid sudo -E python3 -B -m tools.guest.image < /dev/null > /tmp/image.log 2>&1 &
             PYTHON_GROUP=student sh .ci/setup >&2 < /dev/null
+            tail --follow --lines=1 --pid=$! /tmp/image.log >&2
             sync
             echo "$state" > .set-up
         fi

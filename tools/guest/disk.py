@@ -11,12 +11,13 @@ from tools.guest import CACHE, DATA, Failure, debian, say
 #: What the kernel needs for its disk and for shared folders, in the order of loading.
 MODULES = "virtio_blk crc16 crc32c_generic mbcache jbd2 ext4 netfs 9pnet 9pnet_virtio 9p"
 #: All else comes from the checkout, so that an update reaches an existing guest.
+#: Without nodelalloc, a killed guest would find its newest files empty (ext4(5)).
 FIRST = f"""#!/busybox sh
 set -e
 for module in {MODULES}; do /busybox insmod /$module.ko; done
 /busybox mkdir -p /dev /new
 /busybox mount -t devtmpfs dev /dev
-/busybox mount -t ext4 -o noatime,discard /dev/vda /new
+/busybox mount -t ext4 -o noatime,discard,nodelalloc /dev/vda /new
 /busybox mkdir -p /new/mnt/source
 /busybox mount -t 9p -o ro,trans=virtio source /new/mnt/source
 exec /busybox switch_root /new /bin/sh /mnt/source/tools/guest/init.sh

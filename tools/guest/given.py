@@ -32,7 +32,7 @@ def settings() -> str:
 
 
 def _setting(name: str, text: str) -> str:
-    written = re.search(rf"""(?m)^\s*{name}\s*=\s*["']?([\w/]+)""", text)
+    written = re.search(rf"""(?m)^\s*{name}\s*=\s*["']?([\w/.~]+)""", text)
     return os.environ.get(f"HALAB_{name.upper()}", written[1] if written else "")
 
 

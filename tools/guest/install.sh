@@ -13,14 +13,16 @@ chmod 755 /usr/sbin/policy-rc.d
 # The scripts of all others need the users and folders of these two.
 dpkg --force-depends --install /debs/base-passwd.deb
 dpkg --force-depends --install /debs/base-files.deb
+apt-get -q update --error-on=any & # on the second core
 dpkg --force-depends --install /debs/*.deb
 
-echo "guest: installing SSH (step 2 of 3)"
+echo "guest: installing SSH and Python (step 2 of 3)"
 # sshd gets its key from outside, and an emulated processor needs long to make others.
 mkdir -p /etc/ssh
 touch /etc/ssh/ssh_host_rsa_key
-apt-get -q update --error-on=any
-apt-get -qy install --fix-broken --no-install-recommends openssh-server rsync sudo tini
+wait $! || apt-get -q update --error-on=any
+apt-get -qy install --fix-broken --no-install-recommends openssh-server rsync sudo tini \
+    gpg mmdebstrap mount python3-pydantic-settings # for image.py
 
 # The user has the same ids as outside, and so owns the shared folders.
 uid=$(stat --format=%u /mnt/given) gid=$(stat --format=%g /mnt/given)

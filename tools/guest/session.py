@@ -20,7 +20,8 @@ READY = DATA / "ready"
 BOOT, STOP = 3600, 600
 SSH = (
     "BatchMode=yes IdentitiesOnly=yes IdentityAgent=none HostKeyAlias=guest EscapeChar=none "
-    "UserKnownHostsFile=known StrictHostKeyChecking=yes ExitOnForwardFailure=yes LogLevel=QUIET"
+    "UserKnownHostsFile=known StrictHostKeyChecking=yes ExitOnForwardFailure=yes LogLevel=QUIET "
+    "ConnectTimeout=120"
 )
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PR_SET_PDEATHSIG = 1
