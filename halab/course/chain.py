@@ -15,7 +15,7 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import papermill
 from jupyter_client.manager import AsyncKernelManager
@@ -43,6 +43,7 @@ from halab.grading.report import Report, lab_facts
 from halab.host import _saved, student_side
 
 if TYPE_CHECKING:
+    from jupyter_client.asynchronous import AsyncKernelClient
     from nbformat import NotebookNode
 
     from halab.lab.lab import Lab
@@ -300,6 +301,17 @@ class Kernels:
         self._ends[number].close()
 
 
+class _Manager(AsyncKernelManager):
+    """nbclient leaves its client open, which would try to reconnect for the rest of the run."""
+
+    stack: ExitStack
+
+    def client(self, **kwargs: Any) -> AsyncKernelClient:
+        client = super().client(**kwargs)
+        self.stack.callback(client.stop_channels)
+        return client
+
+
 def start_kernel(
     stack: ExitStack, *, safe_path: bool = False, imports: str = _FOR_A_RUN
 ) -> AsyncKernelManager:
@@ -312,9 +324,10 @@ def start_kernel(
     sockets = stack.enter_context(TemporaryDirectory())
     # nbclient awaits the kernel's answers. Without a named file, the paths of the sockets would be
     # relative, and the kernel's working directory is another one than ours.
-    kernel = AsyncKernelManager(
+    kernel = _Manager(
         kernel_name="python3", transport="ipc", connection_file=f"{sockets}/kernel.json"
     )
+    kernel.stack = stack
     # Of an installed package the notebooks' folder is no place to write to.
     folder = NOTEBOOKS if IN_CHECKOUT else Path.cwd()
     options = [f"--IPKernelApp.exec_lines=import {imports}"]

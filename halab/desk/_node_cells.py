@@ -73,13 +73,13 @@ def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
     with node.ssh._unreachable("this cell"), node.ssh._channel(float("inf")) as channel:
         # With 0, timeout(1) sets no limit. It only makes the process group.
         channel.exec_command(ssh._login_line(node.ssh.root, script, 0))
-        last_output = time.monotonic()
+        last_output, key_wait = time.monotonic(), seconds(KEY_WAIT)
         while not (finished := ssh._finished(channel)) and not ended.is_set():
             select.select([channel], [], [], 0.2)
             if channel.recv_ready():
                 printed += channel.recv(ssh.CHUNK)
                 last_output = time.monotonic()
-            still = time.monotonic() - last_output > seconds(KEY_WAIT)
+            still = time.monotonic() - last_output > key_wait
             if still and WAITING.search(printed[-20:].decode(errors="replace")):
                 break
             if channel.recv_stderr_ready():  # the login shell's, not the cell's

@@ -73,3 +73,11 @@ def test_the_guest_is_removed_only_after_a_yes(tmp_path, reply, stays):
     argv, env = [sys.executable, "-S", "-m", "tools.guest", "remove"], {"HOME": str(tmp_path)}
     done = subprocess.run(argv, cwd=ROOT, env=env, input=reply, text=True, check=False)
     assert [done.returncode, *(path.exists() for path in files)] == [stays] * 3
+
+
+@pytest.mark.parametrize("folder", ["/srv/mine", "../mine", "~/mine"])
+def test_a_course_that_the_guest_cannot_see_is_refused(tmp_path, monkeypatch, folder):
+    (tmp_path / "my.toml").write_text(f'course = "{folder}"\n')
+    monkeypatch.setattr(os, "environ", {"HALAB_CONFIG": str(tmp_path / "my.toml")})
+    with pytest.raises(Failure, match="remove the setting course"):
+        given.settings()

@@ -160,3 +160,11 @@ def test_only_a_students_notebooks_import_from_the_working_folder(tmp_path, monk
         NotebookClient(notebook, km=kernel, allow_errors=True, timeout=60).execute()
     errors = [output.get("ename") for output in notebook.cells[0].outputs]
     assert errors == ["ModuleNotFoundError"] * safe_path
+
+
+def test_no_client_outlives_its_kernel():
+    with ExitStack() as stack:
+        client = NotebookClient(nbformat.v4.new_notebook(), km=chain.start_kernel(stack))
+        client.execute()
+        assert client.kc.channels_running
+    assert not client.kc.channels_running
