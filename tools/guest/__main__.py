@@ -83,6 +83,7 @@ def start(words: list[str], forward: int) -> int:
 
 def wait_for_others() -> None:
     """Keep the guest for those who joined it: a JupyterLab may have unsaved edits."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
     with (DATA / "joined").open("w") as joined:
         try:
             fcntl.flock(joined, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -90,6 +91,7 @@ def wait_for_others() -> None:
             with suppress(OSError):  # the terminal may be closed
                 say("waiting for your other command in this guest; Ctrl-C ends that one too")
             fcntl.flock(joined, fcntl.LOCK_EX)
+        session.READY.unlink()
 
 
 def join(words: list[str], forward: int) -> int:

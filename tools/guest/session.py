@@ -113,6 +113,7 @@ def run(port: int, *words: str, forward: int = 0) -> int:
         try:
             process.wait()
         except KeyboardInterrupt:  # without a terminal, ssh passes no signal on
+            signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a closed terminal sends it twice
             interrupted = True
             _quietly(port, "interrupt", caller)
     if process.returncode != 255:
