@@ -12,7 +12,7 @@ from contextlib import suppress
 from tools.guest import CACHE, DATA, ROOT, Failure, disk, given, qemu, say, session
 
 SLOW = """without KVM, QEMU must emulate every instruction.
-  On two cores, expect 40 minutes for a first start, and then an hour for chapters 01 to 05.
+  On two cores, expect half an hour for a first start, and an hour more for chapters 01 to 05.
   It is much faster if you may use /dev/kvm: ask for the group kvm, or give `docker run`
   the option `--device /dev/kvm`. With sudo, or `docker run --privileged`, you need no guest."""
 
