@@ -83,6 +83,12 @@ def address(process):
     pytest.fail("make lab ended without an address")
 
 
+def saved(notebook):
+    """Jupyter writes in place, and removes its backup when the file is whole."""
+    text = notebook.read_text(errors="replace")
+    return "" if notebook.with_name(f".~{notebook.name}").exists() else text
+
+
 def assert_confined(clone):
     """A notebook follows no link out of work/, and reaches no server on this machine."""
     (clone / "work/out").symlink_to(clone.parent)
@@ -116,7 +122,7 @@ def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, m
         desk.chapter("05-apache")
         desk.answer(desk.code("YOUR ANSWER HERE"), f"%%node pacemaker01\n{answer}")
         desk.menu("File", "Save Notebook")
-        eventually(lambda: answer in notebook.read_text(), bool, within=120, what="it is saved")
+        eventually(lambda: answer in saved(notebook), within=120, what="it is saved")
         children = psutil.Process(process.pid).children(recursive=True)
         next(child for child in children if child.name().startswith("qemu")).kill()
         assert process.wait(60) != 0
