@@ -306,7 +306,7 @@ class _Manager(AsyncKernelManager):
 
     stack: ExitStack
 
-    def client(self, **kwargs: Any) -> AsyncKernelClient:
+    def client(self, **kwargs: Any) -> AsyncKernelClient:  # type: ignore[override]
         client = super().client(**kwargs)
         self.stack.callback(client.stop_channels)
         return client
