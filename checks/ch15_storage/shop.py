@@ -4,7 +4,7 @@ import re
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException
 from threading import Event, Thread
@@ -49,6 +49,15 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def is_whole(lab: Lab) -> bool:
     return not missing(lab) and pacemaker.idle(lab[1])
+
+
+def _whole_after_resync(lab: Lab) -> bool:
+    """After a deadline has passed: a copy that is still catching up is slow, not wrong."""
+    with suppress(HalabError):
+        if lab[1].run("drbdadm cstate %s", drbd.NAME).stdout.startswith("Sync"):
+            drbd.await_resync(lab[1])
+            return happens(lambda: is_whole(lab), "resource", every=EVERY)
+    return False
 
 
 def serving(lab: Lab) -> Node:
@@ -198,7 +207,8 @@ def bring_back(node: Node) -> str:
             both.append(f"after its boot, {node.name} mounted {mounted[0]}, as did the other node")
         return bool(both) or is_whole(node.lab)
 
-    if not happens(has_joined, STEP, patience=STEP, every=4 * EVERY):
+    joined = happens(has_joined, STEP, patience=STEP, every=4 * EVERY)
+    if not (joined or _whole_after_resync(node.lab)):
         return f"after its boot, {node.name} did not get an equal copy and join the cluster"
     return both[0] if both else ""
 
@@ -255,7 +265,7 @@ def cut_replication(lab: Lab) -> Verdicts:
         elif could_take_over(spare):
             during = f"an order was acknowledged, and {spare.name} could take over without it"
     _steps.say("replication is back; waiting for the copy")
-    if not happens(lambda: is_whole(lab), "resource", every=EVERY):
+    if not (happens(lambda: is_whole(lab), "resource", every=EVERY) or _whole_after_resync(lab)):
         return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")
     if not happens(lambda: could_take_over(spare), "daemon", every=EVERY):
         return Verdicts(during, f"{spare.name} has an equal copy, but would not be promoted")

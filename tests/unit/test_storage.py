@@ -3,6 +3,7 @@
 import re
 import shlex
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 from hypothesis import given
@@ -149,3 +150,14 @@ def test_the_timeout_of_the_handler_is_read_as_the_script_reads_it(options, time
     line = f'    fence-peer       "/usr/lib/drbd/crm-fence-peer.sh {options}";\n'
     assert timing.parse_handler_timeout(line) == timeout
     assert timing.parse_handler_timeout(f"{line}    fence-peer /bin/true;\n") is None
+
+
+@pytest.mark.parametrize(("state", "good"), [("SyncTarget", True), ("StandAlone", False)])
+def test_a_drill_waits_beyond_its_deadline_only_for_a_resync(monkeypatch, state, good):
+    node, waited = MagicMock(), []
+    node.lab[1].run.return_value.stdout = state
+    monkeypatch.setattr(shop, "happens", lambda poll, *_, **__: bool(poll()))
+    monkeypatch.setattr(shop, "is_whole", lambda _: bool(waited))
+    monkeypatch.setattr(drbd, "await_resync", waited.append)
+    monkeypatch.setattr(drbd, "mounts", lambda _: [])
+    assert (shop.bring_back(node) == "") is good
