@@ -80,6 +80,12 @@ def apache(node: Node, parameters: Mapping[str, str]) -> Result:
     return _trial(node, "WebSite", parameters, APACHE)
 
 
+def lacks_status_page(node: Node, parameters: Mapping[str, str]) -> bool:
+    """Whether a trial Apache answers `statusurl` with 404. With curl, the agent accepts that."""
+    ask = r"""curl -sL -m 5 -o /dev/null -w 'statusurl: %{http_code}' "$OCF_RESKEY_statusurl" """
+    return _trial(node, "WebSite", parameters, APACHE + ask).stdout.endswith("statusurl: 404")
+
+
 def left_after_stop(node: Node, parameters: Mapping[str, str]) -> list[str]:
     """The devices that keep the virtual IP although its agent reports a successful stop."""
     if parameters.get("network_namespace"):

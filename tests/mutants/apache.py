@@ -286,6 +286,20 @@ def a_spare_that_serves_itself(lab: Lab) -> Iterator[None]:
     spare(lab).check_output("sed -i 's/^Listen 127.0.0.1:80$/Listen 80/' /etc/apache2/ports.conf")
 
 
+@mutant("05/resource", AFTER_WEB)
+def a_misspelt_status_page(lab: Lab) -> Iterator[None]:
+    """The monitor fetches /server_status, and the agent is content with Apache's error page."""
+    with configured(lab, set_parameter("WebSite", "statusurl", "http://127.0.0.1/server_status")):
+        yield
+
+
+@alternative
+def a_status_page_with_a_slash(lab: Lab) -> Iterator[None]:
+    """The monitor fetches /server-status/, which is the same page."""
+    with configured(lab, set_parameter("WebSite", "statusurl", "http://localhost/server-status/")):
+        yield
+
+
 @alternative
 def apache_on_the_address(lab: Lab) -> Iterator[None]:
     """Apache listens only on the virtual IP, and the monitor reads its status there."""
