@@ -26,7 +26,7 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import _symptoms, agents, apache_trial
+from ..common import _symptoms, apache_trial
 from ..common._definitions import blamed
 from ..common.facts import STARTS_APACHE, require_managed, service_state, starts_at_boot
 from ..common.invariants import (  # noqa: F401
@@ -68,20 +68,6 @@ RESTS_ON = {
 def test_resource(lab: Lab) -> None:
     """The cluster manages Apache and monitors it"""
     require_managed(lab, "WebSite", {"agent": "ocf:heartbeat:apache"}, define=DEFINE)
-    node = lab.nodes[0]
-    parameters = effective.resources(node, pacemaker.cib(node), node.name)["WebSite"].params
-    url = parameters.get("statusurl")
-    require(
-        not url or url.endswith("/server-status") or not agents.lacks_status_page(node, parameters),
-        expected="a statusurl whose page exists",
-        observed=f"status 404 at {url}",
-        command="crm configure show WebSite",
-        says=lambda: Finding(
-            f"WebSite has `statusurl={url}`, but Apache has no such page.",
-            "correct its path: the status page is /server-status",
-            "`crm resource param WebSite set statusurl http://127.0.0.1/server-status`",
-        ),
-    )
 
 
 @pytest.mark.check(

@@ -3,9 +3,10 @@
 import re
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from http.client import HTTPConnection, HTTPException
 from threading import Event, Thread
 
@@ -51,12 +52,12 @@ def is_whole(lab: Lab) -> bool:
     return not missing(lab) and pacemaker.idle(lab[1])
 
 
-def _whole_after_resync(lab: Lab) -> bool:
-    """After a deadline has passed: a copy that is still catching up is slow, not wrong."""
+def _after_resync(lab: Lab, state: Callable[[], bool]) -> bool:
+    """After a deadline has passed: a copy that catches up late is slow, not wrong."""
     with suppress(HalabError):
-        if lab[1].run("drbdadm cstate %s", drbd.NAME).stdout.startswith("Sync"):
+        if lab[1].run("drbdadm cstate %s", drbd.NAME).stdout.startswith(("Sync", "Connected")):
             drbd.await_resync(lab[1])
-            return happens(lambda: is_whole(lab), "resource", every=EVERY)
+            return happens(state, "resource", every=EVERY)
     return False
 
 
@@ -208,7 +209,7 @@ def bring_back(node: Node) -> str:
         return bool(both) or is_whole(node.lab)
 
     joined = happens(has_joined, STEP, patience=STEP, every=4 * EVERY)
-    if not (joined or _whole_after_resync(node.lab)):
+    if not (joined or _after_resync(node.lab, has_joined)):
         return f"after its boot, {node.name} did not get an equal copy and join the cluster"
     return both[0] if both else ""
 
@@ -265,7 +266,8 @@ def cut_replication(lab: Lab) -> Verdicts:
         elif could_take_over(spare):
             during = f"an order was acknowledged, and {spare.name} could take over without it"
     _steps.say("replication is back; waiting for the copy")
-    if not (happens(lambda: is_whole(lab), "resource", every=EVERY) or _whole_after_resync(lab)):
+    whole = partial(is_whole, lab)
+    if not (happens(whole, "resource", every=EVERY) or _after_resync(lab, whole)):
         return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")
     if not happens(lambda: could_take_over(spare), "daemon", every=EVERY):
         return Verdicts(during, f"{spare.name} has an equal copy, but would not be promoted")

@@ -12,6 +12,7 @@ from .trouble import _planted
 MAIN = "/etc/apache2/apache2.conf"
 PAGE = "/var/www/html/index.html"
 START_FAILS = "the agent's start fails: "
+NO_STATUS_PAGE = "its statusurl gives status 404"
 LISTEN = "grep -Ri '^Listen' /etc/apache2/ports.conf /etc/apache2/*-enabled"
 #: Debian's own rules are in apache2.conf and in mods-enabled.
 ACCESS = r"grep -RiE '^\s*(Require|Deny) ' /etc/apache2/conf-enabled /etc/apache2/sites-enabled"
@@ -79,6 +80,13 @@ def cannot_serve(node: Node, parameters: Mapping[str, str], obstacle: str) -> Fi
     name = node.name
     if obstacle.startswith(START_FAILS):
         return not_started(node, parameters, obstacle.removeprefix(START_FAILS))
+    if obstacle == NO_STATUS_PAGE:
+        return Finding(
+            f"WebSite has `statusurl={parameters['statusurl']}`, but {name} has no such page.",
+            "correct its path: the status page is /server-status",
+            "`crm resource param WebSite set statusurl http://127.0.0.1/server-status`",
+            SHOW,
+        )
     if _planted(node.lab):
         return Finding(
             f"If {name} started Apache now, clients would get no page at the virtual IP.",

@@ -4,6 +4,7 @@ A trial has its own network, processes and /run. So it disturbs no running resou
 starts ends with it.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -82,6 +83,9 @@ def apache(node: Node, parameters: Mapping[str, str]) -> Result:
 
 def lacks_status_page(node: Node, parameters: Mapping[str, str]) -> bool:
     """Whether a trial Apache answers `statusurl` with 404. With curl, the agent accepts that."""
+    url = parameters.get("statusurl")
+    if not url or re.fullmatch(r"http://[^/]+/server-status", url):
+        return False
     ask = r"""curl -sL -m 5 -o /dev/null -w 'statusurl: %{http_code}' "$OCF_RESKEY_statusurl" """
     return _trial(node, "WebSite", parameters, APACHE + ask).stdout.endswith("statusurl: 404")
 

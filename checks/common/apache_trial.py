@@ -94,6 +94,8 @@ def test_every_node_could_serve(lab: Lab) -> None:
             return "it drops requests to port 80"
         answer = agents.apache(node, parameters[node.name])
         status = answer.stdout.partition("\n")[0]
+        if status == "200" and agents.lacks_status_page(node, parameters[node.name]):
+            return _apache.NO_STATUS_PAGE
         if status:
             return "" if status == "200" else f"status {status}"
         said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"

@@ -286,7 +286,7 @@ def a_spare_that_serves_itself(lab: Lab) -> Iterator[None]:
     spare(lab).check_output("sed -i 's/^Listen 127.0.0.1:80$/Listen 80/' /etc/apache2/ports.conf")
 
 
-@mutant("05/resource", AFTER_WEB)
+@mutant("05/every_node_could_serve")
 def a_misspelt_status_page(lab: Lab) -> Iterator[None]:
     """The monitor fetches /server_status, and the agent is content with Apache's error page."""
     with configured(lab, set_parameter("WebSite", "statusurl", "http://127.0.0.1/server_status")):
