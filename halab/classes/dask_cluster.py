@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import cache
+from importlib.metadata import version
 
 import dask
 from distributed import Client, Reschedule, get_worker
@@ -120,7 +121,7 @@ def _settings() -> dict[str, object]:
 @cache
 def _version() -> str:
     """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
-    digest = hashlib.sha256(course().encode())
+    digest = hashlib.sha256(f"{version('halab')} {course()}".encode())
     for path in sorted(PACKAGE.rglob("*.py")):
         digest.update(path.read_bytes())
     for record in _course.records().values():

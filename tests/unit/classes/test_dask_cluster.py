@@ -79,3 +79,10 @@ def test_a_scheduler_without_encryption_is_refused() -> None:
         dask_cluster.connected("tcp://192.0.2.1:8786"),
     ):
         pass
+
+
+def test_a_worker_that_was_updated_without_its_setup_differs(monkeypatch):
+    """Its outcomes would have a digest that no job has."""
+    ours = dask_cluster._version()
+    monkeypatch.setattr(dask_cluster, "version", lambda _: "0.4.0")
+    assert dask_cluster._version.__wrapped__() != ours
