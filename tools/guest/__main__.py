@@ -13,6 +13,7 @@ from tools.guest import CACHE, DATA, ROOT, Failure, disk, given, qemu, say, sess
 
 SLOW = """without KVM, QEMU must emulate every instruction.
   On two cores, expect half an hour for a first start, and an hour more for chapters 01 to 05.
+  Later starts take some minutes.
   It is much faster if you may use /dev/kvm: ask for the group kvm, or give `docker run`
   the option `--device /dev/kvm`. With sudo, or `docker run --privileged`, you need no guest."""
 
@@ -76,6 +77,9 @@ def start(words: list[str], forward: int) -> int:
         if status := session.run(port, "update", words[0]):
             return status
         session.READY.write_text(f"{port} {given.lab()}")
+        if words[0] == "lab":
+            say("here, the lab stops with JupyterLab, and the next start resumes it")
+            say("where a message names the command `halab`, type `.ci/guest` instead")
         status = session.run(port, "halab", *words, forward=forward)
         wait_for_others()
         return status
