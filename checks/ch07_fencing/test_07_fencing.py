@@ -30,6 +30,7 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
+from ..common.recovery import HASTY
 from . import _findings, fence_drill
 from .fence_drill import Drill
 
@@ -347,6 +348,30 @@ def test_enabled(lab: Lab) -> None:
         command="crm_simulate --live-check --run --quorum true --node-fail NAME",
         says=lambda node, _: _findings.fencing_off(node),
     )
+    hasty = _hasty_timeout(lab.nodes[0])
+    require(
+        not hasty,
+        expected=f"a fencing may take more than {HASTY / 1000:g} s",
+        observed=hasty,
+        command="crm configure show type:property type:primitive",
+        says=lambda: Finding(
+            f"With `{hasty}`, the cluster may give up before the device has answered.",
+            "raise this timeout, or delete it",
+        ),
+    )
+
+
+def _hasty_timeout(node: Node) -> str:
+    """A setting with which the machine's speed would decide the drill; empty if there is none."""
+    options = effective.options(node, pacemaker.cib(node))
+    for device in stonith.devices(node).values():
+        values = options | device.params
+        for name in ("pcmk_reboot_timeout", "fencing-timeout", "stonith-timeout"):
+            if 0 < pacemaker.milliseconds(values.get(name, "")) <= HASTY:
+                return f"{name}={values[name]}"
+            if name in values:  # it overrides the next ones
+                break
+    return ""
 
 
 @pytest.mark.check(

@@ -12,8 +12,10 @@ from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.errors import Unobserved
 from halab.cluster.pacemaker import Element
 from halab.core import answers
+from halab.core.errors import HalabError
 from halab.grading.expect import Finding, holder_names, require
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 from ._definitions import blamed
 from .diagnosis import cloned
@@ -53,13 +55,13 @@ class Case:
     works: Callable[[Element], bool]
 
 
-def _recoveries(lab: Lab, cib: Element, resource: str) -> list[Case]:
+def _recoveries(node: Node, cib: Element, resource: str) -> list[Case]:
     """The cases in which the cluster must start a resource again.
 
     Every node must be able to run it, as far as the configuration decides. Other checks find
     location constraints and unmanaged resources, so these play no part here.
     """
-    node, status = lab.nodes[0], pacemaker.status(lab.nodes[0])
+    lab, status = node.lab, pacemaker.status(node)
     home = status.places.get(resource) or ""
 
     def free(cib: Element) -> Element:
@@ -143,7 +145,8 @@ def require_recovery(lab: Lab, cib: Element, resource: str) -> None:
 
     If it cannot be stopped, the cluster does not start it elsewhere.
     """
-    cases = _recoveries(lab, cib, resource)
+    node, cib = _with_quorum(lab, cib)
+    cases = _recoveries(node, cib, resource)
     with ThreadPoolExecutor() as pool:
         right = pool.map(lambda case: case.works(cib), cases)
         wrong = [case for case, works in zip(cases, right, strict=True) if not works]
@@ -157,12 +160,21 @@ def require_recovery(lab: Lab, cib: Element, resource: str) -> None:
             causes.advice(cib, lambda cib: all(case.works(cib) for case in wrong)),
         ),
     )
-    _require_one_place(lab, cib, resource)
+    _require_one_place(node, cib, resource)
 
 
-def _require_one_place(lab: Lab, cib: Element, resource: str) -> None:
+def _with_quorum(lab: Lab, cib: Element) -> tuple[Node, Element]:
+    """The first node and its CIB, unless it is cut off: then the majority runs the resources."""
+    if not pacemaker.truth(cib.get("have-quorum", "true")):
+        for node in lab.nodes[1:]:
+            with suppress(HalabError):
+                if pacemaker.status(node).quorum:
+                    return node, pacemaker.cib(node)
+    return lab.nodes[0], cib
+
+
+def _require_one_place(node: Node, cib: Element, resource: str) -> None:
     """A resource that could not be stopped is not started elsewhere, and a stop has time to end."""
-    node = lab.nodes[0]
     home = pacemaker.status(node).places.get(resource) or ""
     failure = f"{resource}_stop_0@{home}=1"
 
@@ -174,7 +186,7 @@ def _require_one_place(lab: Lab, cib: Element, resource: str) -> None:
         return [op.node for op in done if (op.resource, op.task) == (resource, "start")]
 
     # A clone is meant to run on several nodes. Chapter 04 refuses that for the address.
-    others = [] if cloned(lab, resource) else started(cib)
+    others = [] if cloned(node.lab, resource) else started(cib)
     require(
         not others,
         expected=f"{resource} is not started elsewhere while its old node may still run it",

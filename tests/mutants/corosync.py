@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from halab.cluster import corosync
+from halab.cluster import corosync, pacemaker
 from halab.core.command import quote
-from halab.core.errors import StudentError
+from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually, stays
 from halab.drills import heal, token_timeout
 from halab.lab.lab import Lab
@@ -591,6 +591,19 @@ def a_port_blocked_for_one_node(lab: Lab) -> Iterator[None]:
     node = spare(lab)
     other = next(one for one in lab if one is not node)
     with filtered(lab, node, f"input ip saddr {other.address} udp dport 5405 drop"):
+        yield
+
+
+@mutant(CUT_OFF, AFTER_CUT_OFF)
+def a_port_blocked_on_the_first_node(lab: Lab) -> Iterator[None]:
+    """The node that most checks ask drops corosync's packets. That costs no further points."""
+    with filtered(lab, lab[1], "input udp dport 5405 drop"):
+        eventually(
+            lambda: lab.holder() not in (None, lab[1].name) and pacemaker.idle(lab[2]),
+            within="failover",
+            retry=(HalabError,),
+            what="the majority serves",
+        )
         yield
 
 

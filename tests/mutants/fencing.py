@@ -397,7 +397,7 @@ def a_delay_longer_than_anyone_waits(lab: Lab) -> Iterator[None]:
         yield
 
 
-@mutant("07/fences", AFTER_FENCES)
+@mutant("07/enabled", DRILL)
 def a_timeout_that_no_device_meets(lab: Lab) -> Iterator[None]:
     """stonith-timeout=1ms: the cluster gives up before the device has answered."""
     with configured(lab, "crm configure property stonith-timeout=1ms"):
