@@ -404,6 +404,13 @@ def a_timeout_that_no_device_meets(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("07/enabled", DRILL)
+def a_device_with_a_hasty_timeout(lab: Lab) -> Iterator[None]:
+    """pcmk_reboot_timeout=1s overrides the cluster's timeout, and only a fast machine meets it."""
+    with configured(lab, set_parameter("Fencing", "pcmk_reboot_timeout", "1s")):
+        yield
+
+
 @mutant("07/returns")
 def nodes_that_stay_off(lab: Lab) -> Iterator[None]:
     """stonith-action=off: a fenced node is switched off and stays off until somebody comes."""
