@@ -364,13 +364,14 @@ def test_enabled(lab: Lab) -> None:
 def _hasty_timeout(node: Node) -> str:
     """A setting with which the machine's speed would decide the drill; empty if there is none."""
     options = effective.options(node, pacemaker.cib(node))
+    option = "fencing-timeout" if "fencing-timeout" in options else "stonith-timeout"
     for device in stonith.devices(node).values():
-        values = options | device.params
-        for name in ("pcmk_reboot_timeout", "fencing-timeout", "stonith-timeout"):
-            if 0 < pacemaker.milliseconds(values.get(name, "")) <= HASTY:
-                return f"{name}={values[name]}"
-            if name in values:  # it overrides the next ones
-                break
+        name, values = "pcmk_reboot_timeout", device.params
+        if name not in values:
+            name, values = option, options
+        # The fencer rounds a timeout to whole seconds.
+        if 0 < pacemaker.milliseconds(values.get(name, "")) < HASTY + 500:
+            return f"{name}={values[name]}"
     return ""
 
 

@@ -1,5 +1,7 @@
 """Chapter 13: two links, a new member, a retired one, and a quorum device."""
 
+from functools import partial, wraps
+
 import pytest
 
 from halab.cluster import corosync, pacemaker
@@ -275,7 +277,9 @@ def split(lab: Lab) -> Split:
     expected = "each member could fence the other one, and then serve the page"
     command = "fence_xvm -o status -H NAME; crm configure show"
     require_no_problem(members(lab), problem, expected, command, "membership", says=_findings.alone)
-    require_invariant(could_serve, only(*members(lab)))
+    # A wrong statusurl has cost its point in chapter 05, and the survivor serves with it.
+    serves = wraps(could_serve)(partial(could_serve, status_page=False))
+    require_invariant(serves, only(*members(lab)))
     return drilled(chapter_13.lose_each_other, lab, Split)
 
 

@@ -12,7 +12,7 @@ from .trouble import _planted
 MAIN = "/etc/apache2/apache2.conf"
 PAGE = "/var/www/html/index.html"
 START_FAILS = "the agent's start fails: "
-NO_STATUS_PAGE = "its statusurl gives status 404"
+NO_STATUS_PAGE = "its statusurl gives no status page"
 LISTEN = "grep -Ri '^Listen' /etc/apache2/ports.conf /etc/apache2/*-enabled"
 #: Debian's own rules are in apache2.conf and in mods-enabled.
 ACCESS = r"grep -RiE '^\s*(Require|Deny) ' /etc/apache2/conf-enabled /etc/apache2/sites-enabled"
@@ -82,7 +82,7 @@ def cannot_serve(node: Node, parameters: Mapping[str, str], obstacle: str) -> Fi
         return not_started(node, parameters, obstacle.removeprefix(START_FAILS))
     if obstacle == NO_STATUS_PAGE:
         return Finding(
-            f"WebSite has `statusurl={parameters['statusurl']}`, but {name} has no such page.",
+            f"WebSite has `statusurl={parameters['statusurl']}`, where {name} has no status page.",
             "correct its path: the status page is /server-status",
             "`crm resource param WebSite set statusurl http://127.0.0.1/server-status`",
             SHOW,

@@ -82,12 +82,14 @@ def apache(node: Node, parameters: Mapping[str, str]) -> Result:
 
 
 def lacks_status_page(node: Node, parameters: Mapping[str, str]) -> bool:
-    """Whether a trial Apache answers `statusurl` with 404. With curl, the agent accepts that."""
+    """Whether a trial Apache has no page at `statusurl`, or another one. The agent accepts both."""
     url = parameters.get("statusurl")
     if not url or re.fullmatch(r"http://[^/]+/server-status", url):
         return False
-    ask = r"""curl -sL -m 5 -o /dev/null -w 'statusurl: %{http_code}' "$OCF_RESKEY_statusurl" """
-    return _trial(node, "WebSite", parameters, APACHE + ask).stdout.endswith("statusurl: 404")
+    ask = r"""curl -sL -m 5 -w 'statusurl: %{http_code}' "$OCF_RESKEY_statusurl" """
+    said = _trial(node, "WebSite", parameters, APACHE + ask).stdout
+    of_mod_status = re.search("Server ?Version: ", said)  # without the blank for `?auto`
+    return said.endswith(("statusurl: 200", "statusurl: 404")) and not of_mod_status
 
 
 def left_after_stop(node: Node, parameters: Mapping[str, str]) -> list[str]:

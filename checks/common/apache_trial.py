@@ -80,7 +80,7 @@ def test_pages_differ(lab: Lab) -> None:
     ),
     read="httpd(8)",
 )
-def test_every_node_could_serve(lab: Lab) -> None:
+def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
     """Every node could serve: a test Apache, isolated on that node, answers at the virtual IP"""
     held = holder_names(lab)
     parameters = _parameters(lab)
@@ -94,7 +94,11 @@ def test_every_node_could_serve(lab: Lab) -> None:
             return "it drops requests to port 80"
         answer = agents.apache(node, parameters[node.name])
         status = answer.stdout.partition("\n")[0]
-        if status == "200" and agents.lacks_status_page(node, parameters[node.name]):
+        if (
+            status == "200"
+            and status_page
+            and agents.lacks_status_page(node, parameters[node.name])
+        ):
             return _apache.NO_STATUS_PAGE
         if status:
             return "" if status == "200" else f"status {status}"

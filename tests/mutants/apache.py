@@ -293,6 +293,13 @@ def a_misspelt_status_page(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("05/every_node_could_serve")
+def the_home_page_as_status_page(lab: Lab) -> Iterator[None]:
+    """statusurl lacks its path, so the monitor fetches the home page."""
+    with configured(lab, set_parameter("WebSite", "statusurl", "http://127.0.0.1/")):
+        yield
+
+
 @alternative
 def a_status_page_with_a_slash(lab: Lab) -> Iterator[None]:
     """The monitor fetches /server-status/, which is the same page."""

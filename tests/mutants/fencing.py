@@ -614,6 +614,13 @@ def an_address_that_requires_nothing(lab: Lab) -> Iterator[None]:
 
 
 @alternative
+def a_timeout_that_pacemaker_ignores(lab: Lab) -> Iterator[None]:
+    """stonith-timeout=1s is a parameter of the device, where it has no effect."""
+    with configured(lab, set_parameter("Fencing", "stonith-timeout", "1s")):
+        yield
+
+
+@alternative
 def machines_by_their_uuid(lab: Lab) -> Iterator[None]:
     """The host map names the machines by their UUIDs."""
     uuids = ";".join(f"{node.name}:{node.identity.uuid}" for node in lab)

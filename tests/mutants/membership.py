@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from halab.core import _course
 from halab.core.paths import CHECKS
 from tests.mutants import alternative, edited, mutant
-from tests.mutants.pacemaker import configured
+from tests.mutants.pacemaker import configured, set_parameter
 
 STAGE = "13"
 FILE = "/etc/corosync/corosync.conf"
@@ -266,6 +266,13 @@ def a_server_that_cannot_read_its_key(lab):
     lab[2].check_output("chmod g+r /etc/corosync/qnetd/nssdb/*.db")
     lab[2].check_output("systemctl restart corosync-qnetd")
     chapter().until_whole(lab)
+
+
+@alternative
+def a_misspelt_status_page_from_before(lab):
+    """A slip from chapter 05 costs nothing here, because the survivor serves all the same."""
+    with configured(lab, set_parameter("WebSite", "statusurl", "http://127.0.0.1/server_status")):
+        yield
 
 
 @alternative
