@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 from halab.classes import (
@@ -41,6 +41,8 @@ def grade(request: Request, terminal: Terminal) -> int:
     grading.check_chapters()
     book = book and grading.checked(book)
     if request.dry_run:
+        if request.regrade:
+            terminal.warn("warning: --regrade has no preview, and reads no download")
         terminal.preview(grading.preview())
         return 0
     terminal.as_root()
@@ -107,11 +109,18 @@ class Grading:
             fix = "correct --only, or name the download of that week"
             raise UsageError(f"{where} chapter {', '.join(missing)}", fix=fix)
         left = {seen.chapter for seen, new in found if new.answered} - set(self.assigned)
-        if left and not (week or request.first or request.last or request.listed):
-            numbers = ",".join(sorted(name[:2] for name in left))
+        if week or request.first or request.last or request.listed:
+            return
+        if left:
             self.terminal.warn(
-                f"note: handed in, but not assigned: {numbers}; add --only {numbers} for a week's "
-                f"own grade, or --chapters {numbers} to count earlier chapters' corrections, too"
+                f"note: handed in, but not assigned: {_numbers(left)}; add --only {_numbers(left)} "
+                f"for a week's own grade, or --chapters {_numbers({*self.assigned, *left})} for all"
+            )
+        before = self.record.assigned
+        if before and (added := set(self.assigned) - set(before)):
+            self.terminal.warn(
+                f"warning: without --to or --chapters, {_numbers(added)} will count, too; if they "
+                f"should not, run: halab grade --chapters {_numbers(before)} --out {request.out}"
             )
 
     def checked(self, book: _gradebooks.Gradebook) -> _gradebooks.Gradebook | None:
@@ -124,7 +133,7 @@ class Grading:
             self.terminal.warn(f"warning: {message}, so it belongs to another assignment")
         if not week or _worksheets.fits_the_week(book, self.record, self.planned, week):
             return book
-        numbers = ",".join(name[:2] for name in week)
+        numbers = _numbers(week)
         message = f"{path} belongs to another assignment than the uploads of {numbers}"
         fix = f"name the worksheet of {numbers} with --fill"
         if request.fill or not request.hand_ins:
@@ -348,6 +357,10 @@ class Grading:
         if short := [one.entry.student for one in grades if (one.total or 0) < least]:
             self.terminal.warn(f"fewer than {least:g} points: {', '.join(short)}")
         return StudentError.exit_code if short else 0
+
+
+def _numbers(names: Iterable[str]) -> str:
+    return ",".join(sorted(name[:2] for name in names))
 
 
 def what_is_outdated(kept: Results) -> list[str]:

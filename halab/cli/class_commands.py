@@ -98,7 +98,7 @@ def grade(*, as_json: bool = False, **options: Any) -> int:
     --dry-run, which shows what halab makes of them. Each download adds its chapters to the results.
     Without HAND_INS, halab writes the tables and pages again, and --chapters says what counts.
 
-    Example: halab grade hand-ins --to 05 --out results
+    Example: halab grade hand-ins --chapters 01-05 --out results
     """
     from halab.classes import _grading  # slow to import
     from halab.classes._request import Request, Terminal

@@ -439,7 +439,7 @@ def student(
 ) -> int:
     """Write the student edition of the chapters, as a Git repository.
 
-    FOLDER must be new or empty.
+    FOLDER must be new or empty. With --roster, this applies to each student's FOLDER/ID.
 
     Example: halab student ~/workbook
     """
@@ -448,7 +448,13 @@ def student(
 
     only = None if listed is None else chapters._chosen(None, None, listed)
     github = github or repository.origin()
+    if github and (roster or not course):
+        repository._name_and_ref(github)  # half an edition would block the corrected command
+    elif pass_points:
+        click.echo("warning: --pass-points has an effect only in an edition for GitHub", err=True)
     if roster:
+        if course:
+            click.echo("warning: --nbgrader has no effect with --roster", err=True)
         count = _write_editions(folder, roster, github, pass_points, only)
         screen.print(f"{count} editions in {folder}", markup=False)
         return 0

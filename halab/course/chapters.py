@@ -163,7 +163,7 @@ def _chosen(first: str | None, last: str | None, listed: str | None) -> list[str
         ends = span.groups() if span else [word.strip()] * 2
         begin, end = (known.index(named(one)) for one in ends)
         if begin > end:
-            raise UsageError(f"--chapters {word} runs backwards", fix="write it like 01-07,12")
+            raise UsageError(f"the chapters {word} run backwards", fix="write it like 01-07,12")
         found.update(known[begin : end + 1])
     return [name for name in known if name in found]
 

@@ -53,11 +53,7 @@ def make(
     count. Raises UsageError if `course` has another form.
     """
     if course:
-        name, has_ref, ref = course.partition("@")
-        if not NAME.fullmatch(name) or (has_ref and not _REF.fullmatch(ref)):
-            raise UsageError(
-                f'invalid repository name "{course}"', fix="write OWNER/NAME or OWNER/NAME@BRANCH"
-            )
+        name, ref = _name_and_ref(course)
         path = folder / ".github" / "workflows" / "grade.yml"
         path.parent.mkdir(parents=True)
         text = WORKFLOW.format(course=name, ref=ref or _default_ref(name))
@@ -70,6 +66,16 @@ def make(
         _git(folder, "add", "--all")
         author = ("-c", "user.name=halab", "-c", "user.email=halab@localhost")
         _git(folder, *author, "commit", "--quiet", "--no-gpg-sign", "--message=Add the chapters")
+
+
+def _name_and_ref(course: str) -> tuple[str, str]:
+    """Split OWNER/NAME[@REF]. Raises UsageError for another form."""
+    name, has_ref, ref = course.partition("@")
+    if not NAME.fullmatch(name) or (has_ref and not _REF.fullmatch(ref)):
+        raise UsageError(
+            f'invalid repository name "{course}"', fix="write OWNER/NAME or OWNER/NAME@BRANCH"
+        )
+    return name, ref
 
 
 def origin() -> str | None:

@@ -54,6 +54,9 @@ Begin with [01-environment](01-environment.ipynb), and do the chapters in order.
 
 The [glossary](glossary.md) explains the terms, and the [map](map.md) shows the way through the
 chapters.
+
+The notebooks need the course's software. If you do not have it yet, clone the course's repository,
+run `make setup-student` there, and then open this folder with `.venv/bin/halab lab FOLDER`.
 """
 _GAPS = """
 Your teacher has chosen these chapters. If one builds on a chapter that you have not done, run
@@ -62,7 +65,7 @@ Your teacher has chosen these chapters. If one builds on a chapter that you have
 #: For an edition with settings of its own.
 OWN_SETTINGS = """
 Your cluster has its own names and addresses. Before you start a lab, copy `halab.toml` into the
-folder of the course. Then open this folder with `halab lab FOLDER`.
+folder of the course.
 """
 
 

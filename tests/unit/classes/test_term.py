@@ -474,6 +474,7 @@ def test_a_list_excludes_a_range():
 
 def test_an_edition_has_only_the_chosen_chapters(tmp_path):
     folder = tmp_path / "edition"
+    assert halab("student", str(folder), "--github", "https://github.com/a/b").exit_code == 2
     assert not halab("student", str(folder), "--chapters", "3,12", "--github", "a/b").exit_code
     assert sorted(path.stem[:2] for path in folder.glob("*.ipynb")) == ["03", "12"]
     assert f"({THREE}.ipynb)" in (folder / "README.md").read_text()
