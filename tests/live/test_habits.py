@@ -47,7 +47,18 @@ def test_a_cell_waits_its_turn_at_the_console_and_suspends_a_forgotten_editor(li
     assert run("console", "hostname").endswith("pacemaker01\n")
 
 
+@pytest.mark.inside
+@pytest.mark.parametrize("kind", ["console", "node", "nodes"])
+def test_a_cell_holds_a_file(live, kind):
+    write, text = getattr(LabMagics(None), kind), "\t$(reboot) 100% 'é\nEOF\n"
+    write(f"pacemaker01 --file '/root/by {kind}'", f"$VIP{text}")
+    assert live.lab[1].get(f"/root/by {kind}").decode() == f"{live.lab.virtual_ip}{text}"
+    with pytest.raises(CommandFailed, match="cannot write /no/such: No such file"):
+        write("pacemaker01 --file /no/such", text)
+
+
 def test_a_wait_that_an_answer_ends_is_graded(live, tmp_path):
+    """This test comes last, because it leaves the first node with a wrong address."""
     notebook = nbformat.read(chapters.path("01-environment"), as_version=4)
     for cell in notebook.cells:
         if cell.id == "01-29":
@@ -58,13 +69,3 @@ def test_a_wait_that_an_answer_ends_is_graded(live, tmp_path):
     said = " ".join((done.stdout + done.stderr).split())
     for words in ("of 16 points", "`pacemaker01.reboot()`", "01-environment/addresses fails"):
         assert words in said
-
-
-@pytest.mark.inside
-@pytest.mark.parametrize("kind", ["console", "node", "nodes"])
-def test_a_cell_holds_a_file(live, kind):
-    write, text = getattr(LabMagics(None), kind), "\t$(reboot) 100% 'é\nEOF\n"
-    write(f"pacemaker01 --file '/root/by {kind}'", f"$VIP{text}")
-    assert live.lab[1].get(f"/root/by {kind}").decode() == f"{live.lab.virtual_ip}{text}"
-    with pytest.raises(CommandFailed, match="cannot write /no/such: No such file"):
-        write("pacemaker01 --file /no/such", text)

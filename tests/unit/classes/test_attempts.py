@@ -402,11 +402,11 @@ def test_a_slip_is_refused_with_its_cause_and_changes_nothing(term, weeks):
 def test_a_forgotten_range_gives_a_warning_whose_command_restores_the_maximum(term, tmp_path):
     download = tmp_path / "late.zip"
     download.write_bytes(zipped({f"ada/{ONE}.ipynb": answered(ONE)}))
-    assert "will count" not in grade(term, download, "--to", "01")
-    said = grade(term, download)
+    assert "will count" not in grade(term, str(download), "--to", "01")
+    said = grade(term, str(download))
     assert "02,03,04,05,06,07 will count" in said and "grade --chapters 01 --out" in said
     assert "maximum: 16 points" in grade(term, "--chapters", "01")
-    assert "maximum: 16 points" in grade(term, download)
+    assert "maximum: 16 points" in grade(term, str(download))
 
 
 def test_the_second_week_says_what_is_missing_and_what_its_worksheet_holds(term, weeks):
