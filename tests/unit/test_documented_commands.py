@@ -21,7 +21,7 @@ PAGES = [
 FENCE = re.compile(r"(?ms)^```(\S*)\n(.*?)^```")
 COMMAND = re.compile(r"(?:^|&& |; )(?:sudo |\w+=\S+ )*(?:(?:\S*bin/)?halab|\.ci/guest) (?=(.+))")
 #: Real values for placeholders, and for the teacher's own chapter in docs/chapters.md.
-EXAMPLES = {"N": "1", "NUMBER": "1", "50": "05"}
+EXAMPLES = {"N": "1", "NUMBER": "1", "50": "05", "01-07,50": "01-07,12"}
 
 
 def commands(text):
