@@ -302,7 +302,8 @@ def _require_clean_stop(lab: Lab, cib: Element) -> None:
         note = f"/run/resource-agents/{lab.virtual_ip}"
         if "lvs_support" in effective.resources(node, cib, node.name)["ClusterIP"].params:
             hint = f"with `lvs_support`, the agent restores what {note} notes: remove that file"
-            return Finding(sentence, hint, command=f"cat {note}, on {node.name}")
+            more = f"run `rm {note}` on {node.name}"
+            return Finding(sentence, hint, more, f"cat {note}, on {node.name}")
         return Finding(sentence, "compare the agent IPaddr2 there with that of another node")
 
     require_on_every_node(
