@@ -407,6 +407,7 @@ def test_a_forgotten_range_gives_a_warning_whose_command_restores_the_maximum(te
     assert "02,03,04,05,06,07 will count" in said and "grade --chapters 01 --out" in said
     assert "maximum: 16 points" in grade(term, "--chapters", "01")
     assert "maximum: 16 points" in grade(term, str(download))
+    assert "--regrade has no preview" in grade(term, str(download), "--regrade", "--dry-run")
 
 
 def test_the_second_week_says_what_is_missing_and_what_its_worksheet_holds(term, weeks):

@@ -472,6 +472,16 @@ def test_a_list_excludes_a_range():
     assert "excludes" in halab("run", "--chapters", "01", "--to", "02").output
 
 
+def test_an_edition_names_the_options_that_it_ignores(tmp_path, monkeypatch):
+    monkeypatch.setattr("halab.course.repository.origin", lambda: None)
+    roster = tmp_path / "roster.csv"
+    roster.write_text("id,name\nada,Ada\n")
+    command = ["student", "--chapters", "3", "--roster", str(roster)]
+    assert "warning" not in halab(*command, str(tmp_path / "plain")).output
+    said = halab(*command, str(tmp_path / "other"), "--pass-points", "5", "--nbgrader").output
+    assert "warning: --pass-points" in said and "warning: --nbgrader" in said
+
+
 def test_an_edition_has_only_the_chosen_chapters(tmp_path):
     folder = tmp_path / "edition"
     assert halab("student", str(folder), "--github", "https://github.com/a/b").exit_code == 2
