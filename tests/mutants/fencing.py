@@ -411,6 +411,13 @@ def a_device_with_a_hasty_timeout(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("07/enabled", DRILL)
+def a_timeout_that_is_rounded_down(lab: Lab) -> Iterator[None]:
+    """stonith-timeout=1400ms, which the fencer rounds to one second."""
+    with configured(lab, "crm configure property stonith-timeout=1400ms"):
+        yield
+
+
 @mutant("07/returns")
 def nodes_that_stay_off(lab: Lab) -> Iterator[None]:
     """stonith-action=off: a fenced node is switched off and stays off until somebody comes."""
