@@ -12,7 +12,7 @@ from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
 from halab.core.timeouts import eventually, seconds
-from halab.course import _batch, _clusters, _packages, _texts, chapters, prerequisites
+from halab.course import _batch, _clusters, _packages, _texts, chapters, exercises, prerequisites
 from halab.course.prerequisites import Prerequisite
 from halab.grading.expect import describe
 from halab.host import _saved
@@ -52,6 +52,7 @@ def begin(
 
 def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None) -> Lab:
     *before, own = chapters._way_to(str(chapter))
+    exercises._kernel.chapter = own.name
     lab = current(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
         print(SLOW)

@@ -12,9 +12,11 @@ they run after the exercise itself. docs/chapters.md explains the other fields.
 
 import json
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Literal
 
 import nbformat
@@ -26,6 +28,8 @@ from halab.core.validation import first_problem
 from halab.course import chapters
 
 BEGIN, END = "### BEGIN SOLUTION", "### END SOLUTION"
+#: `halab.begin` notes here which chapter this kernel runs.
+_kernel = SimpleNamespace(chapter="")
 
 
 @dataclass(frozen=True)
@@ -101,28 +105,58 @@ def _marker(about: dict, where: str) -> Marker:
 
 @cache
 def known() -> dict[str, Exercise]:
-    """Return name -> exercise, of all chapters."""
+    """Return name -> exercise, of all chapters, in order.
+
+    If an earlier chapter has the name too, the key is `CHAPTER.NAME`. A chapter that cannot be read
+    is left out, so that the others still work; `find` says what is wrong with it.
+    """
     found: dict[str, Exercise] = {}
     for chapter in chapters.names():
-        # Without validation, which would take longer than most cells.
-        notebook = nbformat.v4.to_notebook(json.loads(chapters.path(chapter).read_bytes()))
-        for exercise in in_notebook(notebook, chapter):
-            if exercise.name in found:
-                other = found[exercise.name].chapter
-                message = f'{chapter} and {other} both have an exercise "{exercise.name}"'
-                raise UsageError(message, fix="give one of them another name")
-            found[exercise.name] = exercise
+        with suppress(UsageError):
+            for one in _read(chapter):
+                found[f"{chapter}.{one.name}" if one.name in found else one.name] = one
     return found
 
 
-def find(name: str) -> Exercise:
-    """Return the exercise of this name. Raises UsageError if there is none."""
+def _read(chapter: str) -> list[Exercise]:
+    # Without validation, which would take longer than most cells.
+    notebook = nbformat.v4.to_notebook(json.loads(chapters.path(chapter).read_bytes()))
+    return in_notebook(notebook, chapter)
+
+
+def _of_chapter(chapter: str) -> list[Exercise]:
+    """The exercises of one chapter, in order."""
+    return [one for one in known().values() if one.chapter == chapter]
+
+
+def find(name: str, chapter: str | None = None) -> Exercise:
+    """Return the exercise of this name. Raises UsageError if there is none.
+
+    Chapters may use the same name. The search begins in `chapter`, by default in the one that this
+    kernel has begun, and goes on from the first chapter.
+    """
+    records = chapters._records()
+    chapter = chapter or _kernel.chapter
+    if chapter in records:
+        own = {one.name: one for one in _of_chapter(chapter) or _read(chapter)}
+        if found := own.get(name) or own.get(records[chapter].renamed.get(name, "")):
+            return found
     if name not in known():  # an older copy of a chapter may ask
-        for record in chapters._records().values():
-            name = record.renamed.get(name, name)
+        for record in records.values():
+            if name in record.renamed:
+                for one in _of_chapter(record.name):
+                    if one.name == record.renamed[name]:
+                        return one
+                name = record.renamed[name]
     if name not in known():
         raise unknown("exercise", name, known())
     return known()[name]
+
+
+def _key(exercise: Exercise) -> str:
+    """A name that no other exercise has: its key in `known`."""
+    long = f"{exercise.chapter}.{exercise.name}"
+    return long if long in known() else exercise.name
 
 
 def _answered(chapter: str, cells: Collection[str]) -> list[str]:
@@ -134,19 +168,26 @@ def _answered(chapter: str, cells: Collection[str]) -> list[str]:
     return found
 
 
-def tried(name: str, settings: Settings) -> bool:
-    """Has this exercise been checked in the running lab? A wrong try counts too."""
-    return _mark(name, settings).exists()
+def tried(name: str, settings: Settings, chapter: str | None = None) -> bool:
+    """Has this exercise been checked in the running lab? A wrong try counts too.
+
+    `chapter` tells exercises of the same name apart, as in `find`.
+    """
+    return _mark(name, settings, chapter).exists()
 
 
-def keep_attempt(name: str, settings: Settings) -> None:
-    """Record that this exercise was checked in the lab; the record is removed with the lab."""
-    mark = _mark(name, settings)
+def keep_attempt(name: str, settings: Settings, chapter: str | None = None) -> None:
+    """Record that this exercise was checked in the lab; the record is removed with the lab.
+
+    `chapter` tells exercises of the same name apart, as in `find`.
+    """
+    mark = _mark(name, settings, chapter)
     if settings.paths.progress.exists():
         mark.parent.mkdir(exist_ok=True)
         mark.touch()
 
 
-def _mark(name: str, settings: Settings) -> Path:
+def _mark(name: str, settings: Settings, chapter: str | None) -> Path:
     """An empty file in the folder of the lab that its owner may write to."""
-    return settings.paths.exercises / name
+    long = f"{chapter or _kernel.chapter}.{name}"
+    return settings.paths.exercises / (long if long in known() else name)
