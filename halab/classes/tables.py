@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from halab.classes._entries import Entry
 from halab.classes._grades import Grade
 from halab.classes.job import Outcome
-from halab.course import chapters
+from halab.course._worth import points as _points_of_checks
 from halab.grading.report import Report
 
 #: Canvas adds its assignments up. This one has what overrides add to the chapters, or take away.
@@ -44,7 +44,7 @@ def _worth(grades: list[Grade]) -> dict[str, float]:
     """Each assigned chapter -> the points that it is worth, also if nobody handed it in."""
     found = worth(grade.outcome for grade in grades)
     due = {chapter for grade in grades for chapter in grade.entry.due} or set(found)
-    return {name: found.get(name) or chapters._points(name) for name in sorted(due)}
+    return {name: found.get(name) or _points_of_checks(name) for name in sorted(due)}
 
 
 def _class_csv(grades: list[Grade]) -> str:

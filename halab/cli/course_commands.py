@@ -439,11 +439,12 @@ def student(
 ) -> int:
     """Write the student edition of the chapters, as a Git repository.
 
-    FOLDER must be new or empty. With --roster, this applies to each student's FOLDER/ID.
+    FOLDER must be new or empty. With --roster, this applies to each student's FOLDER/ID. halab
+    first examines the chapters, and writes nothing if it finds a mistake.
 
     Example: halab student ~/workbook
     """
-    from halab.course import chapters, repository
+    from halab.course import _examination, chapters, repository
     from halab.course.student_edition import write_course, write_student
 
     only = None if listed is None else chapters._chosen(None, None, listed)
@@ -452,6 +453,7 @@ def student(
         repository._name_and_ref(github)  # half an edition would block the corrected command
     elif pass_points:
         click.echo("warning: --pass-points has an effect only in an edition for GitHub", err=True)
+    _examination.examine(only or chapters.names())
     if roster:
         if course:
             click.echo("warning: --nbgrader has no effect with --roster", err=True)

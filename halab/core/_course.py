@@ -25,6 +25,8 @@ from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import Settings, load
 from halab.core.validation import first_problem
 
+#: The name of a chapter. It becomes part of file names and of commands.
+NAME = r"[0-9]{2}-[A-Za-z0-9_-]{1,60}"
 #: A package, a unit or a resource. Shell commands get these words as they are.
 Word = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9+._-]*$")]
 #: The value of a setting.

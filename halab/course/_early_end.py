@@ -54,7 +54,7 @@ class EarlyEnd:
             return "a cell"
         cell = self._ran[-1]
         name = f"cell {cell.execution_count}"
-        for exercise in exercises.known().values():
+        for exercise in exercises._of_chapter(self.chapter):
             if exercise.cell == cell.get("id"):
                 return f'{name}, the exercise "{exercise.name}"'
         lines = [line for line in cell.source.splitlines() if line.strip()[:1] not in "%#"]
@@ -101,7 +101,7 @@ class EarlyEnd:
 
     @property
     def _in_an_answer(self) -> bool:
-        cells = {exercise.cell for exercise in exercises.known().values()}
+        cells = {exercise.cell for exercise in exercises._of_chapter(self.chapter)}
         return bool(self._ran) and self._ran[-1].get("id") in cells
 
     def _grade(self, *only: str) -> Report:

@@ -79,7 +79,7 @@ def facts(name: str, notebook: NotebookNode) -> Facts:
     paragraphs = dict(re.findall(r"^\*\*(.+?)\.\*\* *(.*)", first, re.M))
     return Facts(
         name=name,
-        title=first.splitlines()[0].lstrip("# "),
+        title=first.partition("\n")[0].lstrip("# ") or name,
         goal=paragraphs.get("Goal", ""),
         needs=paragraphs.get("What you need", ""),
         minutes=round(60 * record.hours) if record and record.hours else _minutes(notebook),
@@ -94,9 +94,14 @@ def _minutes(notebook: NotebookNode) -> int:
 
 
 def _points(name: str) -> float:
-    """What a chapter is worth, as its last cell tells nbgrader; 0 if it does not."""
-    cells = json.loads(path(name).read_bytes())["cells"] if path(name).exists() else []
-    return sum(cell["metadata"].get("nbgrader", {}).get("points", 0) for cell in cells)
+    """What a chapter is worth, as its notebook says; 0 if it does not. `_worth` asks its checks."""
+    try:
+        notebook = json.loads(path(name).read_bytes())
+        cells = [cell["metadata"].get("nbgrader", {}) for cell in notebook["cells"]]
+        stated = notebook["metadata"].get("halab", {}).get("points")
+        return stated or sum(about.get("points", 0) for about in cells)
+    except (OSError, ValueError, TypeError, AttributeError, LookupError):
+        return 0
 
 
 def up_to(name: str) -> list[Path]:

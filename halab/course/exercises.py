@@ -10,7 +10,7 @@ they run after the exercise itself. docs/chapters.md explains the other fields.
 `halab.course.student_edition` removes the solutions.
 """
 
-import json
+import re
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
@@ -25,9 +25,11 @@ from pydantic import BaseModel, ValidationError
 from halab.core.errors import UsageError, unknown
 from halab.core.settings import Settings
 from halab.core.validation import first_problem
-from halab.course import chapters
+from halab.course import _markers, _notebook_file, chapters
 
-BEGIN, END = "### BEGIN SOLUTION", "### END SOLUTION"
+BEGIN, END = _markers.BEGIN, _markers.END
+#: The name of an exercise becomes part of a cell's id and of file names.
+_NAME = re.compile(r"[A-Za-z0-9_-]{1,54}")
 #: `halab.begin` notes here which chapter this kernel runs.
 _kernel = SimpleNamespace(chapter="")
 
@@ -51,7 +53,8 @@ class Exercise:
     @property
     def solution(self) -> str:
         """The complete cell without the markers."""
-        lines = [line for line in self.text.splitlines() if line.strip() not in (BEGIN, END)]
+        text = _markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", self.text)
+        lines = [line for line in text.splitlines() if line.strip() not in (BEGIN, END)]
         return "\n".join(lines)
 
 
@@ -80,7 +83,7 @@ def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]
                 chapter=chapter,
                 cell=cell.id,
                 after=marker.after or cell.id,
-                checks=marker.checks,
+                checks=tuple(_check_id(check, chapter) for check in marker.checks),
                 text=cell.source,
                 kind=marker.kind,
                 undo=marker.undo,
@@ -92,10 +95,17 @@ def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]
     return found
 
 
+def _check_id(check: str, chapter: str) -> str:
+    """The id of a check, which an exercise may also name as `unit` or `test_unit`."""
+    return check if re.match(r"\d\d-", check) else f"{chapter}/{check.removeprefix('test_')}"
+
+
 def _marker(about: dict, where: str) -> Marker:
     """Read the description of an exercise. Raises UsageError with the place of a wrong one."""
+    lists = ("checks", "changes", "creates")
+    single = {key: [about[key]] for key in lists if isinstance(about.get(key), str)}
     try:
-        return Marker.model_validate(about)
+        return Marker.model_validate({**about, **single})
     except ValidationError as error:
         raise UsageError(
             f"{where} has a wrong description of its exercise: {first_problem(error)}",
@@ -119,8 +129,7 @@ def known() -> dict[str, Exercise]:
 
 
 def _read(chapter: str) -> list[Exercise]:
-    # Without validation, which would take longer than most cells.
-    notebook = nbformat.v4.to_notebook(json.loads(chapters.path(chapter).read_bytes()))
+    notebook, _ = _notebook_file.load(chapters.path(chapter))
     return in_notebook(notebook, chapter)
 
 
@@ -162,8 +171,8 @@ def _key(exercise: Exercise) -> str:
 def _answered(chapter: str, cells: Collection[str]) -> list[str]:
     """The ids of the checks that can pass once these cells of a chapter have run."""
     found: list[str] = []
-    for exercise in known().values():
-        if exercise.chapter == chapter and exercise.after in cells:
+    for exercise in _of_chapter(chapter):
+        if exercise.after in cells:
             found += [check for check in exercise.checks if check not in found]
     return found
 

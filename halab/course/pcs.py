@@ -17,7 +17,7 @@ from nbformat import NotebookNode
 from nbformat.v4 import new_markdown_cell
 
 from halab.core import _course
-from halab.course.exercises import BEGIN, END
+from halab.course import _markers
 
 #: A crm command in a shell cell, up to a pipe or a redirection, or one that Python sends to a node.
 COMMAND = re.compile(r'^(crm .+?)(?: (?:[|>]|2>).*)?$|check_output\("(crm .+?)"', re.M)
@@ -130,11 +130,12 @@ def _text(cell: NotebookNode, solved: bool) -> str:
     is_diagnosis = cell.metadata.get("halab", {}).get("kind") in ("diagnose", "incident", "exam")
     if cell.cell_type != "code" or (is_diagnosis and not solved):  # a form would name the cause
         return ""
-    solution = cell.source.partition(BEGIN)[2].partition(END)[0]
-    hidden = [] if solved else commands(solution)
-    shown = cell.source if solved else cell.source.replace(solution, "")
+    source = _markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
+    shown = source if solved else _markers.part("SOLUTION").sub("", source)
+    solutions = [] if solved else _markers.part("SOLUTION").finditer(source)
+    hidden = commands("".join(found[0] for found in solutions))
     lines, notes = [], []
-    for command in commands(cell.source):
+    for command in commands(source):
         try:
             pair = find(command)
         except LookupError:

@@ -7,13 +7,14 @@ batch run, only the comparison after the drill finds a wrong name.
 from __future__ import annotations
 
 import ast
-import json
+from contextlib import suppress
 from functools import cache
 
 from IPython import get_ipython
+from nbformat import NotebookNode
 
 from halab.core.errors import UsageError, unknown
-from halab.course import chapters
+from halab.course import _notebook_file, chapters, exercises
 from halab.drills import prediction
 from halab.drills.prediction import Prediction
 
@@ -62,10 +63,15 @@ def running_cell() -> str:
 @cache
 def _cells() -> dict[str, list[str]]:
     """Return each chapter -> the ids of its cells, in order."""
+    return {name: [cell.id for cell in one.cells] for name, one in _notebooks().items()}
+
+
+def _notebooks() -> dict[str, NotebookNode]:
+    """The chapters that can be read. This kernel's comes last: a copied cell keeps its id."""
     found = {}
-    for chapter in chapters.names():
-        cells = json.loads(chapters.path(chapter).read_text())["cells"]
-        found[chapter] = [cell["id"] for cell in cells if "id" in cell]
+    for chapter in sorted(chapters.names(), key=lambda name: name == exercises._kernel.chapter):
+        with suppress(UsageError):
+            found[chapter], _ = _notebook_file.load(chapters.path(chapter))
     return found
 
 
@@ -73,8 +79,8 @@ def _cells() -> dict[str, list[str]]:
 def _asked() -> dict[str, tuple[str, ...]]:
     """Return the id of each cell that predicts -> the names of its questions."""
     found = {}
-    for chapter in chapters.names():
-        for cell in json.loads(chapters.path(chapter).read_text())["cells"]:
+    for notebook in _notebooks().values():
+        for cell in notebook.cells:
             text = "".join(cell["source"])
             if cell["cell_type"] == "code" and "halab.predict(" in text:
                 found[cell["id"]] = _names(text)

@@ -7,24 +7,37 @@ takes as partial credit. A stub stands in place of each solution.
 
 import re
 import textwrap
+from contextlib import suppress
 from copy import deepcopy
 from importlib.metadata import version
 from pathlib import Path
 
 import nbformat
-from nbformat.v4 import new_code_cell
+from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
 from halab.core.errors import UsageError
-from halab.core.files import make_folder, write_text
+from halab.core.files import make_folder, write_bytes, write_text
 from halab.core.paths import NOTEBOOKS
-from halab.course import _lessons, chapters, pcs
+from halab.course import (
+    _examination,
+    _lessons,
+    _markers,
+    _nbgrader,
+    _notebook_file,
+    _own_files,
+    _pictures,
+    _worth,
+    chapters,
+    exercises,
+    pcs,
+)
 from halab.course._merge import stamped
 from halab.course.callouts import add_boxes
 from halab.course.exercises import BEGIN, END, in_notebook
 from halab.course.variant import Variant, adapted, renamed
 
 #: Stands where the solution was. `halab.desk.magics` gives it a clear message.
-STUB = f"# YOUR ANSWER HERE, in place of the next line\n{chapters.MISSING}"
+STUB = _notebook_file.STUB
 #: Which halab made a copy: copies of the same 0.x work with each other.
 SERIES = ".".join(version("halab").split(".")[:2])
 SOLUTION = re.compile(rf"(?ms)^([ \t]*){BEGIN}\n.*?^[ \t]*{END}$")
@@ -67,6 +80,7 @@ OWN_SETTINGS = """
 Your cluster has its own names and addresses. Before you start a lab, copy `halab.toml` into the
 folder of the course.
 """
+_Files = dict[str, nbformat.NotebookNode | str | bytes]
 
 
 def write_student(
@@ -76,20 +90,27 @@ def write_student(
 
     With a `variant`, the edition is for a cluster with these names and addresses, and `halab.toml`
     has its settings. `only` leaves out all other chapters. Raises UsageError when the folder is not
-    empty.
+    empty, or when a teacher's chapter has a slip.
     """
     _require_empty(folder)
     names = only or chapters.names()
     readme = README.replace("01-environment", names[0]) + (_GAPS if only else "")
-    files: dict[str, nbformat.NotebookNode | str] = {"README.md": readme}
+    own = _teachers(names)
+    _examination.examine(own)
+    if own:
+        readme += _own_steps(own, variant)
+    elif variant:
+        readme += OWN_SETTINGS
+    files: _Files = {"README.md": readme, **_own_folder(own)}
     if variant:
-        files = {"README.md": readme + OWN_SETTINGS, "halab.toml": variant.toml}
+        files["halab.toml"] = variant.toml
     node_name = variant.node_name if variant else None
     for name in names:
         made = student_chapter(read(name, node_name), name)
         if variant:
             made.metadata["halab"] |= variant.model_dump()
         files[f"{name}.ipynb"] = stamped(made)
+        files |= _pictures.of(made, name)
     for page in NOTEBOOKS.glob("*.md"):
         files[page.name] = renamed(page.read_text(), node_name or "pacemaker")
     return _write(folder, files)
@@ -98,18 +119,59 @@ def write_student(
 def write_course(folder: Path, only: list[str] | None = None) -> list[Path]:
     """Write a course for nbgrader into a new or empty folder, and return the files.
 
-    `only` leaves out all other chapters. Raises UsageError when the folder is not empty.
+    `only` leaves out all other chapters. Raises UsageError as `write_student` does.
     """
     _require_empty(folder)
-    files: dict[str, nbformat.NotebookNode | str] = {"nbgrader_config.py": CONFIG}
-    for name in only or chapters.names():
-        files[f"source/{name}/{name}.ipynb"] = with_check_cells(read(name), name)
+    names = only or chapters.names()
+    _examination.examine(_teachers(names))
+    files: _Files = {"nbgrader_config.py": CONFIG}
+    for name in names:
+        made = with_check_cells(read(name), name)
+        _nbgrader.complete(made, _worth.points(name))
+        assignment: _Files = {f"{name}.ipynb": made, **_pictures.of(without_solutions(made), name)}
+        if own := _teachers([name]):
+            assignment["README.md"] = _own_steps(own, first=_own_files.RENAME).lstrip()
+            assignment |= _own_folder(own, suffix=".ipynb.txt")
+        files |= {f"source/{name}/{path}": content for path, content in assignment.items()}
     return _write(folder, files)
 
 
+def _teachers(names: list[str]) -> list[str]:
+    """A teacher's chapters among these, and among those that they build on."""
+    records = [record for name in names for record in chapters._way_to(name)]
+    return sorted({record.name for record in records if record.folder != NOTEBOOKS})
+
+
+def _own_steps(names: list[str], variant: Variant | None = None, first: str = "") -> str:
+    """The part of a README that installs a teacher's chapters."""
+    settings = "cp FOLDER/halab.toml halab.toml" if variant else "echo >> halab.toml"
+    return _own_files.README.format(names=", ".join(names), steps=first + settings)
+
+
+def _own_folder(names: list[str], suffix: str = ".ipynb") -> _Files:
+    """What students get in place of the teacher's folder."""
+    files: _Files = {}
+    for name in names:
+        made = student_chapter(read(name), name)
+        made.metadata["halab"] |= {"solutions": False, "points": _worth.points(name)}
+        files[name + suffix] = made
+        files |= _own_files.of(chapters._records()[name], made) | _pictures.of(made, name)
+    return {f"{_own_files.FOLDER}/{path}": content for path, content in files.items()}
+
+
 def read(name: str, node_name: str | None = None) -> nbformat.NotebookNode:
-    """Return a complete chapter, with nodes of this name instead of `pacemaker01` and so on."""
-    notebook = nbformat.read(chapters.path(name), as_version=4)
+    """Return a complete chapter, with nodes of this name instead of `pacemaker01` and so on.
+
+    For a damaged file, return a notebook that says so, because the other chapters must still open.
+    """
+    path = chapters.path(name)
+    path.stat()  # an unknown chapter is the caller's mistake
+    try:
+        notebook, _ = _notebook_file.load(path)
+    except UsageError as error:
+        title = new_markdown_cell(f"# {name}\n\nTell your teacher that this chapter is damaged.")
+        stop = new_code_cell(f"raise RuntimeError({error.expected!r})")
+        notebook = new_notebook(cells=[title, stop], metadata={"unreadable": error.expected})
     return adapted(notebook, node_name) if node_name else notebook
 
 
@@ -132,9 +194,14 @@ def student_chapter(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.N
 def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
     """Return a complete chapter, not executed, with a cell that checks each exercise."""
     made = unexecuted(notebook)
+    if _notebook_file.is_handed_out(notebook):
+        return made
+    found = []
+    with suppress(UsageError):  # the exercise's own cell says what is wrong
+        found = [one for one in in_notebook(made, chapter) if exercises._NAME.fullmatch(one.name)]
     ids = {cell.id for cell in made.cells}
     checks: dict[str, list[nbformat.NotebookNode]] = {}
-    for exercise in in_notebook(made, chapter):
+    for exercise in found:
         fold = f"pcs-{exercise.after}"  # the pcs commands stay right below their cell
         place = fold if fold in ids else exercise.after
         checks.setdefault(place, []).append(_check_cell(chapter, exercise.name))
@@ -142,8 +209,9 @@ def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.
     for cell in made.cells:
         cells += [cell, *checks.get(cell.id, [])]
     made.cells = cells
-    last = [cell for cell in cells if cell.cell_type == "code"][-1]
-    last.source = last.source.replace("halab.check(", "halab.points(")
+    code = [cell for cell in cells if cell.cell_type == "code" and cell.source.strip()]
+    if code and "only=" not in code[-1].source:
+        code[-1].source = code[-1].source.replace("halab.check(", "halab.points(")
     return made
 
 
@@ -154,10 +222,18 @@ def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbforma
     """
     made = deepcopy(notebook)
     _lessons.remove_tags(made)
-    add_boxes(made)
-    made = pcs.add_folds(made, solved)
+    if not _notebook_file.is_handed_out(notebook):
+        _markers.tidy(made)
+        add_boxes(made)
+        made = pcs.add_folds(made, solved)
+    for key in ("widgets", "unreadable"):  # widgets keep their outputs here
+        made.metadata.pop(key, None)
     made.metadata["halab"] = {"version": SERIES}
     for cell in made.cells:
+        about = cell.metadata.get("halab", {})
+        if "exercise" in about:
+            for note in about.keys() - exercises.Marker.model_fields.keys():
+                del about[note]  # the author's own, and not for students
         if cell.cell_type == "code":
             cell.outputs = []
             cell.execution_count = None
@@ -172,8 +248,11 @@ def without_solutions(notebook: nbformat.NotebookNode) -> nbformat.NotebookNode:
     Locked cells cannot be changed or deleted by accident.
     """
     made = deepcopy(notebook)
+    _markers.tidy(made, complete=False)
     for cell in made.cells:
-        cell.source = SOLUTION.sub(_stub, cell.source)
+        _pictures.drop_attachments(cell)
+        shown = _markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
+        cell.source = SOLUTION.sub(_stub, shown)
         if cell.metadata.get("nbgrader", {}).get("locked"):
             cell.metadata.update(deletable=False, editable=False)
     return made
@@ -211,13 +290,15 @@ def _require_empty(folder: Path) -> None:
         )
 
 
-def _write(folder: Path, files: dict[str, nbformat.NotebookNode | str]) -> list[Path]:
+def _write(folder: Path, files: _Files) -> list[Path]:
     written = []
     for name, content in files.items():
         path = folder / name
         make_folder(path.parent)
         if isinstance(content, str):
             write_text(path, content)  # halab refuses a halab.toml that others may change
+        elif isinstance(content, bytes):
+            write_bytes(path, content)
         else:
             nbformat.write(content, path)
         written.append(path)

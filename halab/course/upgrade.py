@@ -17,6 +17,7 @@ from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
 from halab.core.files import make_folder, write_bytes
+from halab.course import _pictures
 from halab.course._merge import Merged, Stamp, merge
 from halab.course.student_edition import SERIES, SOLUTION
 
@@ -49,6 +50,9 @@ def upgrade(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> Path | N
 
 def _update(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> _Update:
     """Do what `upgrade` says, and tell the student."""
+    if why := complete.metadata.get("unreadable"):
+        return _Update(f"`{copy.name}` stays as it is, because {why}.")
+    _pictures.put_beside(fresh, copy)
     old = _read(copy)
     if old is None:
         return _Update(f"halab cannot read `{copy.name}`. Rename it to get a new copy.")
@@ -132,6 +136,8 @@ def _keep(copy: Path, version: str) -> Path:
 
 
 def _write(notebook: NotebookNode, path: Path) -> None:
+    if not path.exists():  # a later copy has the student's text, which may name any picture
+        _pictures.put_beside(notebook, path)
     # Half of a character has no form in UTF-8, but it has an escape in JSON.
     write_bytes(path, f"{nbformat.writes(notebook)}\n".encode(errors="backslashreplace"))
 

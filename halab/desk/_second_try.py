@@ -52,7 +52,7 @@ def fresh(
     with ExitStack() as notes:
         files = [path for path in exercise.changes if path != CIB]
         if files and not keep:
-            notes.enter_context(_fresh_files(lab, exercise.name, files))
+            notes.enter_context(_fresh_files(lab, exercises._key(exercise), files))
         if CIB in exercise.changes:
             notes.enter_context(_fresh_cib(lab, exercise, undo, keep))
         else:
@@ -108,7 +108,7 @@ def _fresh_cib(
         yield
         return
     tries = _tries(first)
-    last = tries.get(exercise.name)
+    last = tries.get(exercises._key(exercise))
     undo()
     present = _configuration.read(first) if exercise.undo else found
     start = deepcopy(present)
@@ -124,10 +124,10 @@ def _fresh_cib(
         yield
     finally:
         with suppress(HalabError):  # the cell may have ended the cluster
-            note = etree.Element("try", exercise=exercise.name)
+            note = etree.Element("try", exercise=exercises._key(exercise))
             note.extend([last[0] if last and keep else start, _configuration.read(first)])
             write = f"mkdir -p -m 700 {NOTES}; cd {NOTES} && cat > new && mv new %s.xml"
-            first.run(write, exercise.name, input=etree.tostring(note))
+            first.run(write, exercises._key(exercise), input=etree.tostring(note))
 
 
 def _tries(node: Node) -> dict[str, Try]:
@@ -175,7 +175,7 @@ def told(exercise: Exercise, found: Element, start: Element, tries: dict[str, Tr
 
 def _work_of(exercise: Exercise, tries: dict[str, Try]) -> set[str]:
     """The ids that an exercise's task names, and those that its last try has changed."""
-    last = tries.get(exercise.name)
+    last = tries.get(exercises._key(exercise))
     return {*exercise.creates, *(_configuration.changed(*last) if last else ())}
 
 

@@ -199,7 +199,7 @@ class LabMagics(Magics):
         if not args.exercise:
             return nullcontext()
         _clusters.refuse_tour(lab)
-        self.last_exercise = exercises.find(args.exercise)
+        self.last_exercise = _running(args.exercise) or exercises.find(args.exercise)
         return _second_try.fresh(lab, self.last_exercise, run, args.keep)
 
     @contextmanager
@@ -258,11 +258,10 @@ class Unanswered:
         """Replace the text of a blank cell (IPython, "Custom input transformation")."""
         if MISSING not in (line.strip() for line in lines):
             return lines
-        running = questions.running_cell()
-        exercise = None
-        for one in exercises.known().values():
-            if one.cell == running or lines[0].split()[-2:] == ["--exercise", one.name]:
-                exercise = one
+        exercise = _running()
+        if not exercise and (option := re.search(r"--exercise[ =]+(\S+)", lines[0])):
+            with suppress(UsageError):
+                exercise = exercises.find(option[1])
         name = f'the exercise "{exercise.name}"' if exercise else "this exercise"
         if exercise and exercise.optional and not questions._interactive():
             return [f"print({f'{name} has no answer; it is optional'!r})\n"]
@@ -275,11 +274,20 @@ class Unanswered:
         return ["from halab.core.errors import StudentError\n", f"raise {text}\n"]
 
 
+def _running(name: str = "") -> Exercise | None:
+    """The exercise whose cell runs, if it has this name. Chapters may share names and ids."""
+    cell = questions.running_cell()
+    for one in [*exercises._of_chapter(exercises._kernel.chapter), *exercises.known().values()]:
+        if one.cell == cell and name in ("", one.name):
+            return one
+    return None
+
+
 def _unchecked(chapter: str) -> list[str]:
     """The names of a chapter's exercises that were not checked in this lab."""
     settings = current().settings
-    found = [one.name for one in exercises.known().values() if one.chapter == chapter]
-    return [name for name in found if not exercises.tried(name, settings)]
+    found = [one.name for one in exercises._of_chapter(chapter)]
+    return [name for name in found if not exercises.tried(name, settings, chapter)]
 
 
 def variables(lab: Lab) -> str:

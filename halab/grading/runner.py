@@ -80,7 +80,10 @@ def chapters(folder: Path | None = None) -> list[str]:
     if CHECKS in folders:
         modules += filter(_is_of_its_folder, CHECKS.glob("*/test_*.py"))
     names = sorted({path.stem.removeprefix("test_") for path in modules})
-    return [name.replace("_", "-") for name in names]
+    # Only its notebook says whether a chapter has "-" or "_" in its name.
+    notebooks = [path.stem for one in (NOTEBOOKS, *folders) for path in one.glob("??-*.ipynb")]
+    spelt = {name.replace("-", "_"): name for name in notebooks}
+    return [spelt.get(name, name.replace("_", "-")) for name in names]
 
 
 def _is_of_its_folder(module: Path) -> bool:

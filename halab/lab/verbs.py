@@ -21,6 +21,7 @@ from typing import Annotated, Literal
 from pydantic import Base64Bytes, Field
 
 from halab.access.addresses import Place
+from halab.core import _course
 from halab.core.capabilities import NodeState, refused
 from halab.core.command import python
 from halab.core.errors import LabError, UsageError, unknown
@@ -50,10 +51,10 @@ PrivateKey = Annotated[
 ]
 PublicKey = Annotated[str, Field(max_length=100, pattern=r"^ssh-ed25519 [A-Za-z0-9+/=]+$")]
 #: A chapter and a digest, as `halab.course.checkpoints` names kept disks.
-KeptName = Annotated[str, Field(max_length=64, pattern=r"^[0-9]{2}-[a-z-]+-[0-9a-f]{12}$")]
+KeptName = Annotated[str, Field(pattern=rf"^{_course.NAME}-[0-9a-f]{{12}}$")]
 #: A chapter, and a check's id, as reports name them.
-ChapterName = Annotated[str, Field(max_length=40, pattern=r"^[0-9]{2}-[a-z-]+$")]
-CheckName = Annotated[str, Field(max_length=100, pattern=r"^[0-9]{2}-[a-z-]+/[a-z0-9_/-]+$")]
+ChapterName = Annotated[str, Field(pattern=rf"^{_course.NAME}$")]
+CheckName = Annotated[str, Field(max_length=300, pattern=rf"^{_course.NAME}/[\w/-]+(\[[ -~]*\])?$")]
 #: The largest number of copies of the nodes' disks, and the free space that the machine must have
 #: before another copy, in bytes. Without these limits, a notebook could fill the machine's disk.
 MOST_KEPT, ROOM = 16, 10 * 10**9
@@ -62,7 +63,7 @@ ProgramName = Annotated[str, Field(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0
 #: The fence device's key, in base64 (fence_xvm(8): at most 4096 bytes).
 FenceKey = Annotated[Base64Bytes, Field(max_length=4096)]
 #: What replaces a cluster, for the list in `halab status`.
-Reason = Annotated[str, Field(max_length=60, pattern=r"^[a-z0-9 -]+$")]
+Reason = Annotated[str, Field(max_length=80, pattern=r"^[A-Za-z0-9_ -]+$")]
 #: A number of chapters.
 Count = Annotated[int, Field(ge=0, le=99)]
 #: Seconds that somebody predicts.

@@ -88,11 +88,11 @@ def test_a_blank_exercise_is_named_where_the_cell_is_known(
     shell: InteractiveShell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(magics.questions, "running_cell", lambda: exercises.find("nat").cell)
-    monkeypatch.setattr(exercises, "tried", lambda name, settings: name == "hosts")
+    monkeypatch.setattr(exercises, "tried", lambda name, settings, chapter: name == "hosts")
     error = shell.run_cell(student_edition.STUB).error_in_exec
     assert 'the exercise "nat" has no answer yet' in str(error)
     assert "not checked yet in this chapter: interfaces, nat, resolver" in str(error)
-    monkeypatch.setattr(exercises, "tried", lambda name, settings: True)
+    monkeypatch.setattr(exercises, "tried", lambda name, settings, chapter: True)
     error = shell.run_cell(student_edition.STUB).error_in_exec
     assert "not checked yet" not in str(error)
 

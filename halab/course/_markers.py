@@ -1,0 +1,133 @@
+"""The lines that mark a solution in a cell, and nbgrader's other secret parts.
+
+A marker may have any case, blanks and signs. Where the markers of a cell leave a doubt, the whole
+cell counts as a solution, so a slip never shows one.
+"""
+
+import re
+import unicodedata
+from collections.abc import Iterable
+from difflib import get_close_matches
+
+from nbformat import NotebookNode
+
+BEGIN, END = "### BEGIN SOLUTION", "### END SOLUTION"
+KINDS = ("SOLUTION", "HIDDEN TESTS", "MARK SCHEME")
+#: The letters of a marker -> its two parts.
+MARKERS = {
+    f"{edge}{kind}".replace(" ", ""): (edge, kind) for edge in ("BEGIN", "END") for kind in KINDS
+}
+#: A marker in a line that has other text too.
+INSIDE = re.compile(
+    r"(BEGIN|END)[\s_-]*(SOLUTION|HIDDEN\sTEST|MARK\sSCHEME)"
+    r"|(?i:#\s*(begin|end)[\s_-]*(solution|hidden\stest|mark\sscheme))"
+)
+#: What somebody may write who means a marker.
+EDGES = ("BEGIN", "START", "END", "STOP")
+SECRETS = ("SOLUTION", "SOL", "ANSWER", "HIDDEN", "HIDDENTESTS", "MARKSCHEME")
+
+
+def part(*kinds: str) -> re.Pattern[str]:
+    """Matches a part of one of these kinds in a tidy cell, with its markers."""
+    return re.compile(rf"(?ms)^[ \t]*### BEGIN ({'|'.join(kinds)})\n.*?^[ \t]*### END \1$\n?")
+
+
+def words(line: str) -> list[str]:
+    """The words of a line, in capitals."""
+    return re.findall(r"[^\W_]+", unicodedata.normalize("NFKC", line).upper())
+
+
+def marker(line: str) -> tuple[str, str] | None:
+    """BEGIN or END, and one of KINDS, if the line is a marker."""
+    return MARKERS.get("".join(words(line)))
+
+
+def resembles_marker(line: str) -> bool:
+    """True if a line may be meant as a marker. A sentence may quote one in backticks."""
+    if INSIDE.search(re.sub(r"`[^`]*`", "", line)):
+        return True
+    if not (line.isupper() or line.lstrip().startswith(("#", "<!--", "=="))):
+        return False
+    found = [word for word in words(line) if word not in ("OF", "HERE") and not word.isdigit()]
+    if not 0 < len(found) <= 3:
+        return False
+    for edge, rest in ((found[0], found[1:]), (found[-1], found[:-1])):
+        if is_near(edge, EDGES, 0.65) and is_near("".join(rest), SECRETS, 0.8):
+            return True
+    return is_near("".join(found), MARKERS, 0.87)
+
+
+def is_near(word: str, known: Iterable[str], cutoff: float) -> bool:
+    """True if a word may be a known one with a typo. The first letter tells SEND from END."""
+    alike = [one for one in known if one[0] == word[:1]]
+    return bool(get_close_matches(word, alike, cutoff=cutoff))
+
+
+def tidy(notebook: NotebookNode, complete: bool = True) -> dict[int, str]:
+    """Give all markers their usual form. Return the index of each doubtful cell -> its slip.
+
+    In a `complete` chapter, each exercise has its solution.
+    """
+    slips = {}
+    unclosed = None
+    for index, cell in enumerate(notebook.cells):
+        lines = re.split(r"\r\n?|\n", cell.source)
+        edges = [found[0] for found in map(marker, lines) if found]
+        if edges:
+            if unclosed is not None and edges[0] == "END":  # a solution of several cells
+                for between in notebook.cells[unclosed + 1 : index]:
+                    hide(between)
+            unclosed = index if edges[-1] == "BEGIN" else None
+        try:
+            cell.source = tidy_text(lines)
+            if complete:
+                require_solution(cell)
+        except ValueError as slip:
+            slips[index] = str(slip)
+            hide(cell)
+    return slips
+
+
+def tidy_text(lines: list[str]) -> str:
+    """Join the lines, with the usual markers. Raises ValueError unless these come in pairs."""
+    made, inside = [], ""
+    for number, line in enumerate(lines, 1):
+        found = marker(line)
+        if not found:
+            if not inside and resembles_marker(line):
+                raise ValueError(
+                    f"line {number} looks like a marker; write {BEGIN} or {END} alone on its line"
+                )
+            made.append(line)
+            continue
+        edge, kind = found
+        if inside and found != ("END", inside):
+            raise ValueError(f"### END {inside} is missing above line {number}")
+        if not inside and edge == "END":
+            raise ValueError(f"### BEGIN {kind} is missing above line {number}")
+        inside = kind if edge == "BEGIN" else ""
+        indent = re.sub(r"[^\t]", " ", line.removesuffix(line.lstrip()))
+        made.append(f"{indent}### {edge} {kind}")
+    if inside:
+        raise ValueError(f"### END {inside} is missing")
+    return "\n".join(made)
+
+
+def require_solution(cell: NotebookNode) -> None:
+    """Raise ValueError if a cell's metadata promise a solution, and no markers enclose one."""
+    for found in part("SOLUTION").finditer(cell.source):
+        if "".join(found[0].splitlines()[1:-1]).strip():
+            return
+    about = cell.metadata.get("halab")
+    is_exercise = isinstance(about, dict) and "exercise" in about
+    if is_exercise or "solution" in cell.metadata.get("tags", ()):
+        raise ValueError(f"its solution does not stand between {BEGIN} and {END}")
+    if cell.metadata.get("nbgrader", {}).get("solution"):
+        hide(cell)  # nbgrader, too, takes the whole cell as the solution
+
+
+def hide(cell: NotebookNode) -> None:
+    """Mark the whole cell as a solution, except for the line of its magic."""
+    lines = [line for line in cell.source.strip().splitlines() if not marker(line)]
+    magic = 1 if lines and lines[0].startswith("%%") else 0
+    cell.source = "\n".join([*lines[:magic], BEGIN, *lines[magic:], END])

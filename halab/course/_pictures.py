@@ -1,0 +1,77 @@
+"""The files of the pictures that a chapter shows. Each copy of the chapter needs them beside it."""
+
+import html
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+from urllib.parse import unquote
+
+from nbformat import NotebookNode
+
+from halab.core.files import make_folder, write_bytes
+from halab.course import _markers, chapters
+
+SUFFIXES = (".svg", ".png", ".apng", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".bmp", ".ico")
+#: Code and comments show no picture.
+QUOTED = re.compile(r"(?s)(`+|~~~).+?\1|<!--.*?-->")
+#: The forms of a picture (CommonMark, "Images"), and of HTML's.
+TARGET = r"(?:<([^>\n]+)>|((?:[^\s()]|\([^\s()]*\))+))"
+INLINE = re.compile(rf"!\[(?:[^\[\]]|\[[^\]]*\])*\]\(\s*{TARGET}")
+REFERENCE = re.compile(r"!\[([^\]]*)\](?:\[([^\]]*)\]|(?!\())")
+TAG = re.compile(r"""(?i)<img\b[^>]*?\ssrc\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))""")
+
+
+def named(text: str) -> list[str]:
+    """The paths of the pictures in a text of Markdown, without URLs and attachments."""
+    text = QUOTED.sub("", text)
+    targets = INLINE.findall(text) + TAG.findall(text)
+    for title, label in REFERENCE.findall(text):
+        targets += re.findall(rf"(?mi)^ *\[{re.escape(label or title)}\]:\s*{TARGET}", text)
+    found = []
+    for groups in targets:
+        target = html.unescape("".join(groups))
+        if target and not re.match(r"(?i)(https?|data|attachment):|//", target):
+            found.append(os.path.normpath(unquote(re.split("[?#]", target)[0])))
+    return found
+
+
+def slip(folder: Path, picture: str) -> str:
+    """Why this picture cannot go with a chapter of this folder; empty if it can."""
+    real = Path(os.path.realpath(folder / picture))
+    if picture.startswith(("/", "../")) or not real.is_relative_to(folder.resolve()):
+        return f"needs a relative path that stays inside {folder}"
+    if not os.path.isfile(real):
+        return "is missing"
+    if real.suffix.lower() not in SUFFIXES:  # it may be the chapter with its solutions
+        return f"must end with one of {', '.join(SUFFIXES)}"
+    return ""
+
+
+def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
+    """Path -> content of the pictures that this copy of a chapter shows."""
+    folder, found = chapters.path(chapter).parent, {}
+    for cell in notebook.cells:
+        for picture in named(cell.source) if cell.cell_type == "markdown" else ():
+            if not slip(folder, picture):
+                found[picture] = (folder / picture).read_bytes()
+    return found
+
+
+def drop_attachments(cell: NotebookNode) -> None:
+    """Remove the attachments that only a solution shows."""
+    shown = unquote(_markers.part(*_markers.KINDS).sub("", cell.source))
+    for name in list(cell.get("attachments", ())):
+        link = f"attachment:{unquote(name)}"
+        if link in unquote(cell.source) and link not in shown:
+            del cell.attachments[name]
+
+
+def put_beside(notebook: NotebookNode, copy: Path) -> None:
+    """Write the pictures of a student's copy. The chapter also opens without them."""
+    with suppress(OSError):
+        for picture, content in of(notebook, copy.stem).items():
+            path = copy.parent / picture
+            if path.parent.resolve().is_relative_to(copy.parent.resolve()):
+                make_folder(path.parent)
+                write_bytes(path, content)
