@@ -1,5 +1,6 @@
-/* A JupyterLab extension: it highlights shell syntax in shell cells, scrolls to a failed cell, reloads the first page
-   when it changes, opens a terminal for the live picture, and says how to go on when the server does not answer.
+/* A JupyterLab extension: it saves the student's work, highlights shell syntax in shell cells, scrolls to a failed cell,
+   reloads the first page when it changes, opens a terminal for the live picture, and says how to go on when the server
+   does not answer.
 
    It has the form that webpack's module federation would give it (https://webpack.js.org/concepts/module-federation/),
    so nobody has to build it. `halab.desk.jupyterlab` installs it. */
@@ -50,6 +51,88 @@ function show(_, { notebook, cell, error }) {
   notebook.scrollToItem(index, "smart");
 }
 
+/* Milliseconds from a change to its save. JupyterLab's own autosave promises no such time: it waits ten times as long
+   as the last save took, including the time for which a question was open. */
+const SAVE_AFTER = 3000;
+const savers = new WeakMap(); // the model of a document -> its Saver
+
+/* Saves one document. `context.save` leaves the checkpoint alone, and asks before it overwrites a file that has changed.
+   Two saves at once would take each other for such a change, so Ctrl+S and Save All wait in the same queue. */
+class Saver {
+  constructor(context) {
+    this.context = context;
+    this.plainSave = context.save.bind(context);
+    this.queue = Promise.resolve();
+    this.next = null; // the save that has not begun yet
+    this.timer = null;
+    this.changed = false; // since the last save began
+    this.paused = false; // the last save failed or was cancelled, and its dialog must not come back at once
+    context.save = () => this.save();
+    context.model.contentChanged.connect(() => this.saveSoon());
+    context.fileChanged.connect(() => { this.paused = false; }); // it was loaded anew
+  }
+
+  saveSoon() {
+    this.changed = true;
+    this.timer ??= setTimeout(() => {
+      this.timer = null;
+      if (!this.context.isDisposed && this.context.model.dirty) this.saveUnasked();
+    }, SAVE_AFTER);
+  }
+
+  cellStarts() {
+    this.paused = false;
+    this.saveUnasked();
+  }
+
+  saveUnasked() {
+    if (!this.paused && this.context.contentsModel?.writable) this.save();
+  }
+
+  save() {
+    if (!this.next) {
+      this.next = this.queue = this.queue.then(() => this.write());
+      this.next.catch(() => { // JupyterLab has shown why. A save that waited for this one fails with it.
+        this.paused = true;
+        this.next = null;
+        this.queue = Promise.resolve();
+      });
+    }
+    return this.next;
+  }
+
+  async write() {
+    const { model } = this.context;
+    this.next = null;
+    // Save All also saves pages that nobody edited, and halab may have rewritten them since.
+    if (this.context.isDisposed || (!model.cells && !model.dirty)) return;
+    this.changed = false;
+    await this.plainSave();
+    this.paused = false;
+    if (this.changed && !this.context.isDisposed) model.dirty = true; // JupyterLab forgets what was typed meanwhile
+  }
+}
+
+/* The question about a changed file may open while somebody types. The next Enter must not choose "Overwrite".
+   A dialog returns the focus to its default button, and has no public way to change that one. */
+async function focusCancel(_, dialog) {
+  await dialog.ready;
+  if (!dialog.node.textContent.includes("has changed on disk")) return;
+  const cancel = dialog.node.querySelector("button.jp-mod-reject");
+  Object.assign(dialog, { _primary: cancel, _defaultButton: 0 });
+  cancel.focus();
+}
+
+function saveWork(opener, { executionScheduled, executed }, { Dialog }) {
+  opener.opened.connect(async (_, { context }) => {
+    await context.ready;
+    if (!savers.has(context.model)) savers.set(context.model, new Saver(context));
+  });
+  executionScheduled.connect((_, { notebook }) => savers.get(notebook.model)?.cellStarts());
+  executed.connect((_, { notebook }) => savers.get(notebook.model)?.saveUnasked());
+  Dialog.tracker.widgetAdded.connect(focusCancel);
+}
+
 /* The server rewrites the overview on the first page (`halab.desk._overview`), but JupyterLab watches no file. */
 async function followOverview(app) {
   for (const { context, isVisible } of [...app.shell.widgets("main")]) {
@@ -95,7 +178,9 @@ window._JUPYTERLAB.halab = {
     };
     const { IConnectionLost } = await jupyterlab("@jupyterlab/application");
     const apputils = await jupyterlab("@jupyterlab/apputils");
+    const { IDocumentWidgetOpener } = await jupyterlab("@jupyterlab/docmanager");
     const plugins = [
+      { id: "halab:save", autoStart: true, requires: [IDocumentWidgetOpener], activate: (_, opener) => saveWork(opener, NotebookActions, apputils) },
       { id: "halab:cells", autoStart: true, requires: [INotebookTracker], activate },
       { id: "halab:overview", autoStart: true, activate: app => { followOverview(app); } },
       { id: "halab:terminal", autoStart: true, activate: app => { window.halabTerminal = command => openTerminal(app, command); } },

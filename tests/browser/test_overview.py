@@ -1,55 +1,10 @@
 """The first page follows the student's grades while JupyterLab runs. No test here needs a lab."""
 
-import os
-import shutil
-import socket
-import subprocess
-from collections.abc import Iterator
-
 import pytest
 from playwright.sync_api import expect
 
-from halab.core.command import python
-from halab.core.settings import load
-from halab.core.timeouts import eventually
-from halab.desk import jupyterlab
-from halab.desk._overview import Overview
-from tests.browser.desk import LAPTOP, Desk
 from tests.chromium import violations
 from tests.unit.desk.test_overview import grade, incidents
-
-
-@pytest.fixture(scope="module")
-def served(browser, tmp_path_factory) -> Iterator[tuple[Desk, Overview]]:
-    """JupyterLab as `halab lab` configures it, but on a port, and for a lab that is not up."""
-    top = tmp_path_factory.mktemp("overview")
-    with pytest.MonkeyPatch.context() as patch, socket.socket() as free:
-        patch.setenv("HALAB_NAME", f"page{os.getpid()}")
-        patch.setenv("HALAB_STATE", str(top / "state"))
-        settings, folder = load(), top / "work"
-        own = jupyterlab.own_folder(folder)
-        free.bind(("127.0.0.1", 0))
-        address = free.getsockname()
-        base = f"http://127.0.0.1:{address[1]}"
-        jupyterlab.configure(settings, own)
-        jupyterlab.arrange(own / jupyterlab.WORKSPACE, base)
-        jupyterlab.lay_out(settings, folder, base, "student")
-        overview, env = Overview(settings, folder), jupyterlab._environment(own, top, "secret")
-
-    def listens() -> bool:
-        with socket.socket() as link:
-            return link.connect_ex(address) == 0
-
-    command = python("jupyterlab", "--ip=127.0.0.1", f"--port={address[1]}")
-    with subprocess.Popen(command, env=env, cwd=folder, stdin=subprocess.DEVNULL) as server:
-        try:
-            eventually(listens, within="boot")
-            desk = Desk.open(browser, f"{base}/lab?token=secret", LAPTOP)
-            yield desk, overview
-            desk.page.context.close()
-        finally:
-            server.terminate()
-            shutil.rmtree(overview.grades, ignore_errors=True)
 
 
 def test_points_and_incidents_appear_without_a_restart(served):
