@@ -58,6 +58,10 @@ _NOT_COMPARED = "halab cannot look for changed programs on virtual machines"
 MOST = 50_000_000
 
 
+class _CheckCrashed(LabError):
+    """A check has a bug, so a new lab would not help."""
+
+
 def grade(folder: Path) -> Outcome:
     """Grade the job in this folder. Raises LabError when the lab failed."""
     began = time.monotonic()
@@ -72,6 +76,8 @@ def grade(folder: Path) -> Outcome:
         nodes = Settings(**job.variant.model_dump()).identities[: lab.host.settings.nodes]
         lab.keep_files([node.name for node in nodes])
         _rule_out_the_machine(lab, outcome)
+    except _CheckCrashed as error:  # without evidence, so that an earlier grade stays
+        return Outcome(student=job.student, digest=job.digest, notes=job.notes, error=str(error))
     finally:
         lab.remove()
     outcome.seconds = round(time.monotonic() - began, 1)
@@ -231,6 +237,8 @@ class Commands:
             return Report.load(path)
         if status == StudentError.exit_code:
             raise StudentError(self.said)
+        if path.exists() and (crash := Report.load(path).chapter(chapter)._crash):
+            raise _CheckCrashed(f"{chapter} has no grade, because {crash}")
         raise LabError(f"{chapter} has no verdicts: {self.said}")
 
     @property

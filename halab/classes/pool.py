@@ -115,6 +115,8 @@ def grade(job: Job, began: Began) -> Graded:
         except (OSError, ValueError):
             last = _end_of(folder / "log")
             raise LabError(f"the lab of {job.student} failed: {last}", fix="halab doctor") from None
+        if outcome.error and not outcome.has_evidence:  # that of an earlier grade stays
+            return Graded(outcome, b"")
         return Graded(outcome, _packed(folder, list(job.notebooks)))
 
 

@@ -30,6 +30,8 @@ COLOURS = {
 }
 #: Exit status of a chapter -> its verdict in a summary.
 OUTCOMES = {0: "passed", 1: "falls short", 3: "lab error"}
+#: In the message of an error, this stands before the line at which a check's own code crashed.
+_CRASHED = "a check crashed in"
 
 
 class Check(BaseModel):
@@ -72,6 +74,8 @@ class Chapter(BaseModel):
     not_run: int = Field(0, ge=0)
     #: False for the table of an exercise, whose sum belongs to no total. No part of a report.
     _scored: bool = True
+    #: What the student should know besides the verdicts. No part of a report.
+    _note: str = ""
 
     @computed_field  # type: ignore[prop-decorator]
     @property
@@ -107,6 +111,14 @@ class Chapter(BaseModel):
         return f"{score}; {self.not_run} held-back checks were not run"
 
     @property
+    def _crash(self) -> str:
+        """Where and how a check's own code crashed; empty if none did, or if the lab failed too."""
+        errors = [c.message.partition(": ")[2] for c in self.checks if c.verdict == "error"]
+        if errors and all(error.startswith(_CRASHED) for error in errors):
+            return errors[0].splitlines()[0]
+        return ""
+
+    @property
     def _failures_first(self) -> list[Check]:
         return sorted(self.checks, key=lambda check: check.verdict not in ("failed", "error"))
 
@@ -120,6 +132,8 @@ class Chapter(BaseModel):
             lines.append(f"  {sign} {c.title:<{width}}  {c.verdict:<7}  {score}".rstrip())
             for line in c.shown_message.splitlines():
                 lines.append(f"      {line}")
+        if self._note:
+            lines.append(self._note)
         return "\n".join(lines)
 
     __repr__ = __str__

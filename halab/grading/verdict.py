@@ -11,7 +11,9 @@ import pytest
 from halab import _checks
 from halab.cluster.errors import Unobserved
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
+from halab.core.paths import PACKAGE
 from halab.grading.expect import Mismatch, describe
+from halab.grading.report import _CRASHED
 from halab.lab.lab import Lab, current
 
 
@@ -47,7 +49,20 @@ def of(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
         return "error", 0, f"the lab, not you: {error}"
     if isinstance(error, Overrun):
         return "error", 0, f"the checker, not you: {error}"
-    return "error", 0, f"the checker, not you: {type(error).__name__}: {error}"
+    crash = f"{type(error).__name__}: {error}"
+    return "error", 0, f"the checker, not you: {_place(item, call.excinfo)}{crash}"
+
+
+def _place(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> str:
+    """Name the last line of a check or of its helpers that ran before a crash; else empty."""
+    line, words = "", _CRASHED
+    for entry in error.traceback:
+        path = Path(entry.path)
+        if _checks.top_of(path) in (item.path.parent, item.config.rootpath):
+            line, words = f"{path.name}, line {entry.lineno + 1}", _CRASHED
+        elif path.is_relative_to(PACKAGE):  # this may be the lab's fault, and worth another try
+            words = "halab crashed in a call from"
+    return f"{words} {line}: " if line else ""
 
 
 def _network_faults() -> dict[str, str]:

@@ -228,3 +228,27 @@ def test_the_notes_say_that_the_programs_of_virtual_machines_were_not_compared(
     assert points(outcome) == {ONE: 1, "15-storage": 1}
     assert outcome.notes == [f"15-storage: {grade_one._NOT_COMPARED}"]
     assert commands(tmp_path).count("halab.classes.changed_files") == 1
+
+
+def end_in_errors(folder: Path, lab: Lab, *messages: str) -> None:
+    lab({ONE: True}, **{f"check_{ONE}": 3})
+    checks = [Check(id="x", title="x", verdict="error", message=text) for text in messages]
+    report = Report(schema=1, lab=FACTS, chapters=[Chapter(name=ONE, checks=checks)])
+    report.save(folder / "halab" / ONE)
+
+
+CRASH = "the checker, not you: a check crashed in test_x.py, line 7: IndexError: out of range"
+
+
+def test_a_crashed_check_is_named_and_gives_no_grade(tmp_path: Path, lab: Lab) -> None:
+    end_in_errors(tmp_path, lab, CRASH)
+    outcome = grade_one.grade(tmp_path)
+    assert "test_x.py, line 7: IndexError" in outcome.error
+    assert not outcome.report and not outcome.has_evidence
+    assert commands(tmp_path)[-1] == "down"
+
+
+def test_a_check_that_crashed_on_a_failed_lab_gets_another_lab(tmp_path: Path, lab: Lab) -> None:
+    end_in_errors(tmp_path, lab, CRASH, "the lab, not you: no answer")
+    with pytest.raises(LabError, match="has no verdicts"):
+        grade_one.grade(tmp_path)

@@ -1,6 +1,7 @@
 """The plugin's verdicts on a small folder of checks, run in a process of their own."""
 
 import json
+import re
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -133,7 +134,8 @@ def test_a_skip_says_what_it_needs_and_how_that_ended(five: dict[str, Check]) ->
 
 def test_an_error_says_whether_the_lab_or_the_checker_failed(five: dict[str, Check]) -> None:
     assert five["lab"].message.startswith("the lab, not you: expected: pacemaker01 answers")
-    assert five["bare"].message == "the checker, not you: ZeroDivisionError: division by zero"
+    crash = r"a check crashed in test_\w+\.py, line \d+: ZeroDivisionError: division by zero"
+    assert re.fullmatch(f"the checker, not you: {crash}", five["bare"].message)
 
 
 def test_no_message_has_a_traceback(five: dict[str, Check]) -> None:
