@@ -20,9 +20,9 @@ from halab.classes import copies
 from halab.classes._attempts import Attempt, counting, is_earlier
 from halab.classes.hand_ins import HandIn, Notebook
 from halab.core.errors import StudentError
-from halab.course import chapters, exercises
+from halab.course import _answers, chapters
 from halab.course._submission import HELPER, MANIFEST, TOUR
-from halab.course.variant import Variant, _unnamed
+from halab.course.variant import Variant
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
 MOST = 200
@@ -224,27 +224,19 @@ def see(file: Notebook) -> Seen:
     notebook = copies._read(data)
     variant = Variant.in_notebook(notebook)
     chapter = copies._chapter(notebook, variant.node_name)
+    answers = _answers.of(notebook, chapter, variant)
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
-    for cell in code if variant != Variant() else ():
-        cell.source = _unnamed(cell.source, variant.node_name)
-    cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
-    answers = {name: cell for name, cell in cells if not _is_blank(cell.source)}
-    answered = set(answers)
-    own = _own(code, chapter)
-    if own and not answered >= set(_places(chapter).values()):
-        answered |= _answered_beside(notebook, chapter, own)
-    blank = [name for name in dict(cells) if name not in answered]
-    optional = {one.name for one in _exercises(chapter).values() if one.optional}
+    optional = {one.name for one in _answers._exercises(chapter).values() if one.optional}
     return Seen(
         file=file,
         chapter=chapter,
         variant=variant,
-        answered=len(answered),
-        unanswered=tuple(name for name in blank if name not in optional),
-        ours=2 * sum(exercises.BEGIN in cell.source for _, cell in cells) > len(cells),
+        answered=len(answers.answered),
+        unanswered=tuple(name for name in answers.blank if name not in optional),
+        ours=answers.ours,
         shortcuts=_shortcuts(code, chapter),
         digest=hashlib.sha256(data).hexdigest(),
-        begun=bool(answered or own),
+        begun=bool(answers.answered or answers.own),
         left_out=_left_out(data) if any(map(_is_typed_into, code)) else (),
     )
 
@@ -259,70 +251,9 @@ def _is_typed_into(cell: NotebookNode) -> bool:
 
 def _left_out(data: bytes) -> tuple[str, ...]:
     """The checks whose code does not run. That in the duplicate of a check does."""
-    run = copies.copy_of(data)._code
+    run = set(copies.copy_of(data)._code)
     typed = filter(_is_typed_into, copies._read(data).cells)
     return tuple(copies._name(cell) for cell in typed if cell.source.strip() not in run)
-
-
-def _own(code: list[NotebookNode], chapter: str) -> set[str]:
-    """The texts of the cells that the student wrote or changed, except guesses and checks."""
-    given = {text for text, _ in copies._marks(chapter)}
-    found = set()
-    for cell in code:
-        work = re.sub(
-            rf"(?m)^(halab\.(check|points|solution)\(.*|{chapters.MISSING})", "", cell.source
-        )
-        guess = "halab.predict(" in cell.source
-        if not (cell.source.strip() in given or guess or _is_blank(work)):
-            found.add(cell.source)
-    return found
-
-
-def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set[str]:
-    """The exercises whose answer is in a cell that the student added, or made anew."""
-    release = copies._release(chapter, Variant().node_name).cells
-    texts, added = copies._matched(notebook.cells, release)
-    found = set()
-    for id, name in _places(chapter).items():
-        sources = added[id] + ([texts.get(id, "")] if id in _exercises(chapter) else [])
-        if any(source in own and not _is_blank(source) for source in sources):
-            found.add(name)
-    return found
-
-
-@cache
-def _places(chapter: str) -> dict[str, str]:
-    """The id of a cell -> the exercise that a cell below it answers, from the task to the check."""
-    ids = [cell.id for cell in copies._release(chapter, Variant().node_name).cells]
-    known = _exercises(chapter)
-    found: dict[str, str] = {}
-    for id, one in known.items():
-        task, check = ids.index(id) - 1, ids.index(f"check-{one.name}")
-        beside = ids if len(known) == 1 else ids[task : check + 1]
-        found |= dict.fromkeys(beside, one.name)
-    return found | {id: one.name for id, one in known.items()}
-
-
-@cache
-def _exercises(chapter: str) -> dict[str, exercises.Exercise]:
-    """The id of a cell -> its exercise."""
-    return {one.cell: one for one in exercises.known().values() if one.chapter == chapter}
-
-
-def _exercise(cell: NotebookNode, chapter: str) -> str:
-    """The name of the exercise in this cell, by whatever an editor has left; else empty."""
-    if copies._is_exercise(cell):
-        return "" if copies._name(cell).startswith("predict-") else copies._name(cell)
-    if named := re.match(r"%%.* --exercise (\S+)", cell.source):
-        return named[1]
-    return _exercises(chapter)[cell.id].name if cell.id in _exercises(chapter) else ""
-
-
-def _is_blank(source: str) -> bool:
-    lines = [line.strip() for line in source.splitlines()]
-    return chapters.MISSING in lines or all(
-        line.startswith(("#", "%%")) or not line for line in lines
-    )
 
 
 def _shortcuts(code: list[NotebookNode], chapter: str) -> tuple[str, ...]:

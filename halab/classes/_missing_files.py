@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from halab.classes import _choice, copies
-from halab.course import chapters
+from halab.classes import copies
+from halab.course import _answers, _matching, chapters
 
 #: What halab itself puts beside the notebooks.
 OURS = re.compile(r"\..*|.*\.(ipynb|zip|md)|.*feedback\.html|halab\.toml")
@@ -28,7 +28,7 @@ def notes(folder: Path, notebooks: dict[str, Path]) -> list[str]:
     beside = sorted(path for path in folder.iterdir() if not OURS.fullmatch(path.name))
     found = []
     for chapter, cells in code.items():
-        own = re.sub(r"(?m)^\s*#.*", "", "\n".join(_choice._own(cells, chapter)))
+        own = re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(_answers._own(cells, chapter)))
         names = [path.name for path in beside if _uses(own, path, everything)]
         read = set(re.findall(f"(?m){READS}({OWN_PATH})", own))
         given = _given(chapter)
@@ -42,7 +42,7 @@ def notes(folder: Path, notebooks: dict[str, Path]) -> list[str]:
 def _given(chapter: str) -> str:
     """The text and the code of a chapter. They name the files that it provides."""
     code = chapters._records()[chapter].code
-    texts = [text for text, _ in copies._marks(chapter)]
+    texts = [text for text, _ in _matching._marks(chapter)]
     return "\n".join([*texts, code.read_text() if code.exists() else ""])
 
 

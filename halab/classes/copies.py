@@ -11,12 +11,10 @@ A notebook from another version of the course does not fit the release. Its own 
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
-from difflib import SequenceMatcher
-from functools import cache
+from itertools import islice
 
 import nbformat
 from nbformat import NotebookNode
@@ -24,20 +22,32 @@ from nbformat.v4 import new_code_cell
 
 from halab.classes import _text
 from halab.core.errors import StudentError
-from halab.course import _split_answers, chapters, student_edition
+from halab.course import _split_answers, chapters
+from halab.course._matching import (
+    CHECK,
+    SHARE,
+    _checks,
+    _is_exercise,
+    _locked,
+    _matched,
+    _name,
+    _release,
+    shares_of,
+)
 from halab.course._merge import Stamp, _as_stamped
 from halab.course.variant import Variant
 
-#: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
-SHARE = 0.2
-#: A cell that only checks, and its chapter.
-CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
 UNREADABLE = "Jupyter cannot open the file as a notebook"
+#: A line or a value of JSON costs about 100 bytes of memory, however short it is in the file.
+_MOST_LINES = 2_000_000
+_TOO_LONG = f"the notebook has more than {_MOST_LINES:,} lines; clear its outputs and pasted logs"
+#: JSON up to the next comma or opening bracket outside a string, or to the end.
+_VALUE = re.compile(rb'(?s)(?:[^",\[{]++|"(?:[^"\\]++|\\.)*+"?)*+.?')
 #: The tags of the cells that papermill adds, and its parameters in a file that has lost its tags.
 _PAPERMILL = ("injected-parameters", "papermill-error-cell-tag")
 _PARAMETERS = re.compile(
     r'# Parameters(\n(engine = ".*"|nodes = \d+))+\s*'
-    r'|# Parameters(?=(\n.*)*\nlab_name = ")(\n\w+ = .*)+\s*'
+    r'|# Parameters(?=(\n.*)*\nlab_name = ")(\n\w+ = .*+)+\s*'
 )
 
 
@@ -125,10 +135,6 @@ def _given_code(notebook: NotebookNode) -> set[str]:
     return {cell.source.strip() for cell in code if not (_is_exercise(cell) or _checks(cell))}
 
 
-def _checks(cell: NotebookNode) -> bool:
-    return CHECK.fullmatch(cell.source.strip()) is not None
-
-
 def _own_code(notebook: NotebookNode, release: NotebookNode) -> NotebookNode:
     """A notebook with the code of this one, without the cells that check."""
     made = deepcopy(release)
@@ -154,6 +160,8 @@ def _is_injected(cell: NotebookNode) -> bool:
 
 def _parsed(data: bytes) -> NotebookNode:
     """Parse a notebook of any version of the format, as the newest one."""
+    if _has_too_many_values(data):
+        raise StudentError(_TOO_LONG)
     try:
         # Without validation: it takes ten times as long, and nbformat only logs what it finds.
         notebook = nbformat.convert(nbformat.reader.reads(data.decode(_text.encoding(data))), 4)
@@ -170,7 +178,16 @@ def _parsed(data: bytes) -> NotebookNode:
             line = data.count(b"\n", 0, conflict.start()) + 1
             why = f"line {line} begins a Git merge conflict; keep one side, and remove the marks"
         raise StudentError(f"{UNREADABLE} ({why})") from None
+    if sum(cell.source.count("\n") for cell in notebook.cells) > _MOST_LINES:
+        raise StudentError(_TOO_LONG)  # some editors write a cell as one string
     return notebook
+
+
+def _has_too_many_values(data: bytes) -> bool:
+    """Count the values of a JSON text without making them. Jupyter writes one for each line."""
+    if sum(map(data.count, b",[{")) <= _MOST_LINES:
+        return False
+    return any(islice(_VALUE.finditer(data), _MOST_LINES, None))
 
 
 def _refuse_malformed(cell: NotebookNode) -> None:
@@ -182,13 +199,7 @@ def _refuse_malformed(cell: NotebookNode) -> None:
 
 def _chapter(notebook: NotebookNode, node_name: str) -> str:
     """Return the chapter with the most cells in common. Raises StudentError when there is none."""
-    usual = Variant().node_name
-    texts = {cell.source.strip().replace(node_name, usual) for cell in notebook.cells}
-    names = {_name(cell) for cell in notebook.cells if _name(cell)}
-    shares = {}
-    for chapter in chapters.names():
-        cells = _marks(chapter)
-        shares[chapter] = sum(text in texts or name in names for text, name in cells) / len(cells)
+    shares = shares_of(notebook, node_name, chapters.names())
     best = max(shares, key=shares.__getitem__)
     if shares[best] >= SHARE:
         return best
@@ -199,102 +210,8 @@ def _chapter(notebook: NotebookNode, node_name: str) -> str:
     raise StudentError("the notebook is not a chapter of this course")
 
 
-@cache
-def _marks(chapter: str) -> list[tuple[str, str]]:
-    """The text and the name of each cell of a chapter."""
-    cells = _release(chapter, Variant().node_name).cells
-    return [(cell.source.strip(), _name(cell)) for cell in cells]
-
-
-@cache
-def _release(chapter: str, node_name: str) -> NotebookNode:
-    """The student's edition of a chapter, as it was given out."""
-    return student_edition.student_chapter(student_edition.read(chapter, node_name), chapter)
-
-
-def _matched(
-    handed_in: list[NotebookNode], release: list[NotebookNode]
-) -> tuple[dict[str, str], dict[str, list[str]]]:
-    """Return the student's text of each cell of the release, and the cells that were added.
-
-    Both have the ids of the release's cells as keys. An added cell belongs to the cell before it.
-    A cell's name, id or text identifies it. If none of them is known, the cell takes the place of
-    the release's next cell, provided that the student's notebook lacks that one.
-    """
-    texts = Counter(cell.source.strip() for cell in release)
-    known: dict[str, int] = {}
-    for number, cell in enumerate(release):
-        known |= {key: number for key in _keys(cell) if texts[key] < 2}  # others tell nothing
-    places = [_first(known, cell) for cell in handed_in]
-    for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
-        copied = place is not None and _locked(release[place]) and places.count(place) > 1
-        if copied and cell.cell_type == "code" and not _checks(cell):
-            places[number] = None  # a duplicate of a check, with other code in it
-    in_order = _in_order(places, len(release))
-    stayed = {places[k] for k in in_order if not _is_exercise(release[places[k] or 0])}
-    missing = set(range(len(release))) - set(places)
-    own: dict[str, str] = {}
-    added: dict[str, list[str]] = defaultdict(list)
-    last = 0
-    for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
-        free = place is None and last + 1 in missing and _replaces(cell, release[last + 1])
-        below = [one.source for one in handed_in[number + 1 : number + 2]]
-        if free and (below != [release[last + 1].source] or below == [cell.source]):
-            place = last = last + 1
-            missing.remove(place)
-        is_copy = place in stayed and number not in in_order  # it runs where the student put it
-        if place is not None and release[place].id not in own and not is_copy:
-            own[release[place].id] = cell.source
-        elif cell.cell_type == "code" and (place is None or not _locked(release[place])):
-            added[release[last].id].append(cell.source)
-        if place is not None and number in in_order:
-            last = place
-    return own, added
-
-
-def _in_order(places: list[int | None], count: int) -> set[int]:
-    """The numbers of the cells that kept their order. The others were moved or copied."""
-    blocks = SequenceMatcher(None, places, range(count), autojunk=False).get_matching_blocks()
-    return {number for block in blocks for number in range(block.a, block.a + block.size)}
-
-
-def _replaces(cell: NotebookNode, original: NotebookNode) -> bool:
-    """True when an unknown cell can be the student's version of this cell of the release."""
-    same_kind = cell.cell_type == original.cell_type or _is_exercise(original)
-    return same_kind and not _locked(original)
-
-
-def _keys(cell: NotebookNode) -> list[str]:
-    """What identifies a cell, the most reliable key first."""
-    return [key for key in (_name(cell), cell.id, cell.source.strip()) if key]
-
-
-def _first(known: dict[str, int], cell: NotebookNode) -> int | None:
-    """Look up a cell by its keys, in order. Returns None if none is known."""
-    return next((known[key] for key in _keys(cell) if key in known), None)
-
-
 def _notes(release: list[NotebookNode], own: dict[str, str]) -> Iterator[str]:
     """Say which exercises are missing."""
     for cell in release:
         if _is_exercise(cell) and cell.id not in own:
             yield f"the cell of the exercise {_name(cell)} is missing"
-
-
-def _name(cell: NotebookNode) -> str:
-    """The name that nbgrader gave a cell; empty without one."""
-    return str(_nbgrader(cell).get("grade_id", ""))
-
-
-def _is_exercise(cell: NotebookNode) -> bool:
-    return bool(_nbgrader(cell).get("solution"))
-
-
-def _locked(cell: NotebookNode) -> bool:
-    return bool(_nbgrader(cell).get("locked"))
-
-
-def _nbgrader(cell: NotebookNode) -> dict:
-    """nbgrader's metadata of a cell; students can write anything there."""
-    found = cell.metadata.get("nbgrader")
-    return found if isinstance(found, dict) else {}

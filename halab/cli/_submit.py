@@ -93,7 +93,7 @@ def _look(
 
     files = [
         Notebook(PurePosixPath(path), path.read_bytes, changed=path.stat().st_mtime)
-        for path in sorted(folder.glob("*.ipynb"))
+        for path in sorted(folder.glob("[!.]*.ipynb"))  # Jupyter has a hidden copy while it saves
         if path.is_file()
     ]
     choice = _choice.choose(HandIn(student, files), chosen)
@@ -105,7 +105,7 @@ def _look(
     # A backup must not stand in for the chapter's own file.
     needed = tuple(f"{name}.ipynb" if name in begun else name for name in chosen)
     for note in choice.problems:
-        if note.startswith(needed) and copies.UNREADABLE in note:
+        if note.startswith(needed) and (copies.UNREADABLE in note or copies._TOO_LONG in note):
             raise UsageError(note, fix="repair the file, or leave its chapter out with --chapters")
         if not (every and note.startswith("not handed in")):  # an edition may lack chapters
             click.echo(f"note: {note}")

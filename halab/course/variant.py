@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import re
+from collections import Counter
 from copy import deepcopy
 
 from nbformat import NotebookNode
@@ -56,8 +57,8 @@ class Variant(BaseModel):
         found = {key: about[key] for key in cls.model_fields if key in about}
         if not found:  # some editors remove the metadata
             words = re.findall(r"\b([a-z]+)01\b", " ".join(cell.source for cell in notebook.cells))
-            names = [word for word in words if word in STARS or word == "pacemaker"]
-            found = {"node_name": max(names, key=names.count)} if names else {}
+            names = Counter(word for word in words if word in STARS or word == "pacemaker")
+            found = {"node_name": names.most_common(1)[0][0]} if names else {}
         try:
             Settings(**found)
             return cls(**found)
