@@ -3,12 +3,13 @@
 import os
 from pathlib import Path
 
+from IPython import get_ipython
 from IPython.display import display
 
 from halab.core import _steps
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
-from halab.course import _clusters, exercises, questions
+from halab.course import _clusters, _missing_answers, exercises, questions
 from halab.course.exercises import Exercise
 from halab.course.variant import renamed
 from halab.grading import client, runner
@@ -27,7 +28,7 @@ def check(chapter: str, only: str | None = None) -> None:
     name. An optional exercise stops no batch run.
     """
     if only:
-        exercise = exercises.find(only)
+        exercise = exercises.find(only, chapter)
         try:
             _check_exercise(chapter, exercise)
         except FellShort:
@@ -56,7 +57,7 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
                 f'but if that check was green before, the mistake is in your answer to "{name}"'
             ),
         )
-    exercises.keep_attempt(name, current().settings)
+    exercises.keep_attempt(name, current().settings, exercise.chapter)
     if other:
         raise FellShort(
             f'the exercise "{name}" cannot be checked before what failed above is right',
@@ -78,8 +79,10 @@ def _name_cause(cell: str, last: Exercise | None) -> None:
     If the cell is none of a chapter, the checks of the `last` exercise stand in for them.
     """
     chapter, only = (last.chapter, list(last.checks)) if last else ("", [])
+    begun = exercises._kernel.chapter
     for name, cells in questions._cells().items():
-        if cell in cells:
+        # A teacher's chapter may have the same ids as one of ours.
+        if cell in cells and (name == begun or cell not in questions._cells().get(begun, ())):
             chapter, only = name, exercises._answered(name, cells[: cells.index(cell) + 1])
     if not only or runner._breaks(chapter):  # these checks would inject faults of their own
         return
@@ -121,7 +124,7 @@ def solution(name: str) -> None:
         raise UsageError("an exam shows no solution", fix="chapters 02 to 07 have all you need")
     if exercise.kind == "incident":
         raise UsageError("an incident has a debriefing instead", fix="halab.incident.give_up()")
-    if not exercises.tried(exercise.name, current().settings):
+    if not exercises.tried(exercise.name, current().settings, exercise.chapter):
         raise UsageError(
             f'the exercise "{name}" has not been checked yet; its solution is shown after a try',
             fix=f'halab.check("{exercise.chapter}", only="{name}")',
@@ -149,13 +152,26 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     graded = report.chapter(chapter)
     if exercise:  # exercises share their checks; only these have points of their own
         graded._scored = exercise.kind in ("incident", "exam") and graded.max_points > 0
+    graded._note = _missing_answer(graded, exercise)
     display(graded)
+    if graded._crash:
+        raise LabError(f"{graded._crash}; it is not your fault", fix="show this to your teacher")
     if graded.exit_code == 3:
         raise LabError(
             f"the lab failed, so the checks of {chapter} have no verdict; it is not your fault",
             fix="run this cell again; if the lab fails again, halab status",
         )
     return graded
+
+
+def _missing_answer(graded: Chapter, exercise: Exercise | None) -> str:
+    """The note on answers that only the cluster has. A batch run has no notebook to look at."""
+    shell = get_ipython()
+    if not shell or not questions._interactive() or "HALAB_REPORT" in os.environ:
+        return ""
+    right = _missing_answers.passed(graded, exercise)
+    note = _missing_answers.note(Path(shell.starting_dir), graded.name, right)
+    return note or _missing_answers.reminder(graded)
 
 
 def _shortfall(what: str, graded: Chapter) -> str:
@@ -178,7 +194,7 @@ def _cause(exercise: Exercise, graded: Chapter) -> Exercise | None:
 def _is_later(other: Exercise, exercise: Exercise) -> bool:
     """Whether an exercise comes after this one. Then it may fail because this one is wrong."""
     names = list(exercises.known())
-    return names.index(other.name) > names.index(exercise.name)
+    return names.index(exercises._key(other)) > names.index(exercises._key(exercise))
 
 
 def _own_report(name: str) -> Path:

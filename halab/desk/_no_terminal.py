@@ -42,6 +42,7 @@ ENDLESS = re.compile(
     _COMMAND + r"(?P<program>ping(?!.* -\w*[cw])|(tail|journalctl)(?=.* (-\w*[fF]|--follow)\b))"
     r" [^|&\n]*$"
 )
+ONLY_CELLS = "Only cells are handed in, so the answer to an exercise must be in its cell."
 NO_TERMINAL = """[a cell has no terminal for an editor or a full screen.
  Write a file with `cat > FILE <<EOF`, or change it with `sed -i`.
  With `--file PATH` in its first line, a node's cell holds only the file's text.
@@ -71,7 +72,7 @@ def warn_if_endless(cell: str) -> None:
 def advice(result: Result, cell: str) -> str:
     """What to do if a program of this cell wanted a terminal or an answer; else empty."""
     cell = re.sub(r"([\\|]) *\n", r"\1 ", cell)  # such a line goes on in the next one
-    silent, elsewhere = SILENT.search(cell), _elsewhere(result.where)
+    silent, elsewhere = SILENT.search(cell), f"{_elsewhere(result.where)}\n {ONLY_CELLS}"
     if silent and silent["shell"]:
         return NO_SHELL.format(silent["shell"], elsewhere)
     if (silent and not silent["asks"]) or wanted_terminal(result.stdout):

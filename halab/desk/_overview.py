@@ -16,7 +16,7 @@ from halab.core.files import write_text
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.template import render
-from halab.course import chapters, exercises, student_edition
+from halab.course import _missing_answers, chapters, exercises, student_edition
 from halab.grading.report import Chapter, Report
 from halab.lab import _incident_record
 from halab.lab.lab import current
@@ -36,6 +36,8 @@ class Row:
     grade: Chapter | None = None
     #: For each required exercise, whether its last check has passed.
     passed: tuple[bool, ...] = ()
+    #: The note on answers that the cluster has, but the notebook lacks.
+    missing: str = ""
 
 
 class Overview:
@@ -67,6 +69,7 @@ class Overview:
                 row.grade = Report.load(self.grades / f"{name}.json").chapter(name)
                 row.worth = row.grade.max_points or row.worth
             row.passed = () if row.grade else self._passed(name)
+            row.missing = _missing_answers.note(self.page.parent, name, self._right(name, row))
         attempts = []
         with suppress(LabError):
             attempts = _incident_record.attempts(self.paths)
@@ -76,13 +79,28 @@ class Overview:
 
     def _passed(self, chapter: str) -> tuple[bool, ...]:
         found = []
-        for one in exercises.known().values():
-            if one.chapter == chapter and not one.optional:
+        for one in exercises._of_chapter(chapter):
+            if not one.optional:
                 found.append(False)
                 with suppress(LabError):
                     report = Report.load(self.grades / f"{chapter}-{one.name}.json")
                     found[-1] = not report.exit_code
         return tuple(found)
+
+    def _right(self, chapter: str, row: Row) -> list[str]:
+        """The exercises that passed in the chapter's grade, or in a later check of their own."""
+        found, since = [], 0.0
+        with suppress(OSError):
+            since = (self.grades / f"{chapter}.json").stat().st_mtime
+        for one in exercises._of_chapter(chapter):
+            right = _missing_answers.passed(row.grade) if row.grade else []
+            own = self.grades / f"{chapter}-{one.name}.json"
+            with suppress(OSError, LabError):
+                if own.stat().st_mtime > since:
+                    right = _missing_answers.passed(Report.load(own).chapter(chapter), one)
+            if one.name in right:
+                found.append(one.name)
+        return found
 
     def _next(self) -> Row | None:
         """The first unfinished chapter from the last check on, or that of a later reset."""

@@ -46,7 +46,7 @@ def test_an_exercise_that_depends_on_a_broken_one_names_it(verdicts: dict[str, s
 
 def test_a_diagnosis_does_not_blame_the_exercise_that_its_fault_has_broken(verdicts, monkeypatch):
     diagnosis = replace(exercises.find("hosts"), kind="diagnose")
-    monkeypatch.setattr(exercises, "find", lambda name: diagnosis)
+    monkeypatch.setattr(exercises, "find", lambda name, chapter=None: diagnosis)
     verdicts |= {"addresses": "failed", "names": "skipped"}
     with pytest.raises(FellShort, match='"hosts" is not right yet') as caught:
         checking.check(ONE, only="hosts")
@@ -65,7 +65,7 @@ def test_an_exercise_on_which_the_broken_one_depends_may_be_wrong_itself(
 @pytest.mark.parametrize("person", [True, False])
 def test_an_optional_exercise_stops_a_person_but_no_batch_run(verdicts, monkeypatch, person):
     optional = replace(exercises.find("hosts"), optional=True)
-    monkeypatch.setattr(exercises, "find", lambda name: optional)
+    monkeypatch.setattr(exercises, "find", lambda name, chapter=None: optional)
     monkeypatch.setattr(checking.questions, "_interactive", lambda: person)
     verdicts["names"] = "failed"
     with pytest.raises(FellShort) if person else nullcontext():
