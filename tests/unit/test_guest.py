@@ -2,14 +2,17 @@
 
 import hashlib
 import io
+import json
 import os
+import socket
 import subprocess
 import sys
 import tarfile
+from types import SimpleNamespace
 
 import pytest
 
-from tools.guest import ROOT, Failure, debian, given, qemu
+from tools.guest import ROOT, Failure, debian, full_disk, given, qemu
 
 
 def test_dependencies_are_followed_by_their_first_choice():
@@ -81,3 +84,21 @@ def test_a_course_that_the_guest_cannot_see_is_refused(tmp_path, monkeypatch, fo
     monkeypatch.setattr(os, "environ", {"HALAB_CONFIG": str(tmp_path / "my.toml")})
     with pytest.raises(Failure, match="remove the setting course"):
         given.settings()
+
+
+def test_a_full_disk_is_explained_once_and_the_guest_goes_on_with_room(monkeypatch, capsys):
+    free = iter([0, 1e6, 1e9])
+    monkeypatch.setattr(full_disk, "POLL", 0)
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=next(free)))
+    done, stopped = {"return": {}}, {"return": {"status": "io-error"}}
+    answers = [{"QMP": {}}, done, {"event": "STOP"}, stopped, stopped, stopped, done]
+    ours, theirs = socket.socketpair()
+    with theirs, theirs.makefile() as requests:
+        for answer in [*answers, {"return": {"status": "running"}}]:
+            theirs.sendall(json.dumps(answer).encode() + b"\r\n")
+        theirs.shutdown(socket.SHUT_WR)
+        full_disk.watch(ours)
+        asked = [json.loads(line)["execute"] for line in requests]
+    assert asked[1:] == ["query-status"] * 3 + ["cont"] + ["query-status"] * 2
+    pause, end = capsys.readouterr().err.splitlines()
+    assert "Free at least 100 MB" in pause and "room again" in end

@@ -49,7 +49,7 @@ def guest(ssh_port: int, *, kvm: bool) -> list[str]:
     argv = machine(kvm=kvm, cores=min(len(os.sched_getaffinity(0)), 4))
     options = KERNEL_OPTIONS if kvm else f"{KERNEL_OPTIONS} {EMULATED}"
     argv += ["-kernel", "kernel", "-initrd", "initrd", "-append", options, "-serial", "stdio"]
-    argv += ["-drive", "file=disk,if=virtio,format=raw,discard=unmap"]
+    argv += ["-drive", "file=disk,if=virtio,format=raw,discard=unmap,werror=stop"]
     argv += ["-netdev", f"user,id=net,ipv6=off,hostfwd=tcp:127.0.0.1:{ssh_port}-:22"]
     argv += ["-device", "virtio-net-pci,netdev=net,romfile="]
     for tag, folder, readonly in (

@@ -7,11 +7,12 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from tools.guest import DATA, ROOT, Failure, qemu, say
+from tools.guest import DATA, ROOT, Failure, full_disk, qemu, say
 
 LOG = DATA / "console.log"
 #: The port of SSH and the lab, while the guest is ready for further commands.
@@ -40,9 +41,12 @@ def booted(*, kvm: bool) -> Iterator[int]:
     """Run the guest during this block, and give the port of its SSH."""
     port = free_port(0)
     say("booting")
-    with LOG.open("w") as log:
+    monitor, theirs = socket.socketpair()
+    qmp = ["-chardev", f"socket,id=qmp,fd={theirs.fileno()}", "-mon", "chardev=qmp,mode=control"]
+    with theirs, LOG.open("w") as log:
         process = subprocess.Popen(
-            qemu.guest(port, kvm=kvm),
+            [*qemu.guest(port, kvm=kvm), *qmp],
+            pass_fds=[theirs.fileno()],
             cwd=DATA,
             stdin=subprocess.DEVNULL,
             stdout=log,
@@ -50,6 +54,7 @@ def booted(*, kvm: bool) -> Iterator[int]:
             start_new_session=True,  # Ctrl-C is for halab
             preexec_fn=lambda: ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM),
         )
+    threading.Thread(target=full_disk.watch, args=[monitor], daemon=True).start()
     try:
         _until_ready(process)
         try:
@@ -78,7 +83,7 @@ def _until_ready(process: subprocess.Popen) -> None:
 
 
 def _stop(process: subprocess.Popen, port: int) -> None:
-    if process.poll() is not None:
+    if process.poll() is not None or full_disk.paused.is_set():
         return
     with suppress(OSError):  # the terminal may be closed
         say("stopping; the cluster is kept for the next start")
@@ -114,6 +119,9 @@ def run(port: int, *words: str, forward: int = 0) -> int:
             process.wait()
         except KeyboardInterrupt:  # without a terminal, ssh passes no signal on
             signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a closed terminal sends it twice
+            if full_disk.paused.is_set():  # it would not answer
+                process.terminate()
+                raise
             interrupted = True
             _quietly(port, "interrupt", caller)
     if process.returncode != 255:
