@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from halab.course import chapters
+from tools.inputs import GIT
 
 #: Set this to another commit's hash to repeat the sample that was tried there.
 COMMIT = "TESTS_COMMIT"
@@ -29,7 +30,7 @@ def commit() -> str:
     given = os.environ.get(COMMIT)
     if given:
         return given
-    command = ["git", "-c", "safe.directory=*", "log", "-1", "--format=%H", "--", *TESTED]
+    command = [*GIT, "log", "-1", "--format=%H", "--", *TESTED]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode:
         raise RuntimeError(f"git knows no commit here; set {COMMIT}: {done.stderr.strip()}")

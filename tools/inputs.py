@@ -12,11 +12,14 @@ DIRTY = "-dirty"
 FAILED = "\n**This run failed.**\n"
 #: What a lab runs, without pages, and without a record that lies among the chapters.
 PRODUCT = ("halab", "checks", "notebooks", ":!*.md", ":!notebooks/measured.json")
+#: git refuses a checkout of another user, as on a CI runner. We run this one's code anyway, so we
+#: trust it, but no other. Without optional locks, `git status` leaves the owner's index alone.
+GIT = ("git", "--no-optional-locks", "-c", f"safe.directory={Path(__file__).resolve().parents[1]}")
 
 
 def _git(root: Path, *words: str) -> str:
     """Raises CalledProcessError."""
-    done = subprocess.run(["git", *words], cwd=root, check=True, capture_output=True, text=True)
+    done = subprocess.run([*GIT, *words], cwd=root, check=True, capture_output=True, text=True)
     return done.stdout.strip()
 
 

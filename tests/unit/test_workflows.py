@@ -1,6 +1,9 @@
 """The workflows for GitHub call only what exists, and never put an input into a shell's text."""
 
+import os
 import re
+import runpy
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -50,3 +53,20 @@ def test_only_the_checkout_of_the_course_gets_the_token_and_does_not_keep_it() -
     (step,) = [step for _, step in STEPS if "secrets." in str(step)]
     assert "inputs.workbook" in step["with"]["repository"]
     assert step["with"]["persist-credentials"] is False
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder away")
+def test_git_trusts_our_checkout_whoever_owns_it_but_no_other(tmp_path, monkeypatch) -> None:
+    for scope in ("GLOBAL", "SYSTEM"):
+        monkeypatch.setenv(f"GIT_CONFIG_{scope}", os.devnull)
+    ours, other = tmp_path / "our checkout", tmp_path / "other"
+    for folder in (ours, other):
+        (folder / "tools").mkdir(parents=True)
+        git = ["git", "-C", folder, "-c", "user.name=x", "-c", "user.email=x@example.org"]
+        subprocess.run([*git, "init"], check=True)
+        subprocess.run([*git, "commit", "--allow-empty", "--message=first"], check=True)
+        os.chown(folder, 4711, 4711)
+    commit = runpy.run_path(shutil.copy(ROOT / "tools/inputs.py", ours / "tools"))["commit"]
+    assert commit(ours)
+    with pytest.raises(subprocess.CalledProcessError):
+        commit(other)
