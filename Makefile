@@ -4,6 +4,8 @@ HALAB := .venv/bin/halab
 
 # The devcontainer puts its own halab here.
 COURSE := sh .ci/start
+# The halab that started the lab of `make lab`.
+LABS_HALAB = $(if $(filter file,$(origin COURSE)),$(HALAB),$(COURSE))
 
 # A line `##@ TITLE` begins a group of `make help`. The text after a target's `##` describes it.
 HELP := /^\#\#@ / { print gap substr($$0, 5); gap = "\n" } \
@@ -30,10 +32,10 @@ run: ## run and grade chapters 01 to 07 without a person (TO=14: up to chapter 1
 GUEST_DISK = $(wildcard $(or $(XDG_DATA_HOME),$(HOME)/.local/share)/halab-guest/disk)
 IN_GUEST = $(filter 1,$(or $(GUEST),$(if $(wildcard $(HALAB)),0),$(if $(GUEST_DISK),1)))
 check: ## grade the lab as it is now
-	$(if $(IN_GUEST),sh .ci/guest,$(HALAB)) check
+	$(if $(IN_GUEST),sh .ci/guest,$(LABS_HALAB)) check
 
 clean: ## stop the lab, and remove .venv, build/ and caches (not the image, not runs/)
-	-test ! -x $(PY) || $(HALAB) stop
+	-! command -v $(LABS_HALAB) >/dev/null || $(LABS_HALAB) stop
 	rm -rf build .venv .mypy_cache .pytest_cache .ruff_cache halab.egg-info
 
 remove-guest: ## remove the QEMU guest with its cluster, and its downloads; asks first
@@ -56,7 +58,7 @@ image: ## build the container image ha-workbook (OPTIONS: more options of `docke
 	@# mmdebstrap needs these capabilities. Docker grants them, and only Podman has the option.
 	$(ENGINE) build --tag ha-workbook --file Containerfile \
 		$$($(ENGINE) build --help 2>&1 | grep -q -e --cap-add && echo --cap-add=CAP_MKNOD --cap-add=CAP_SYS_CHROOT) \
-		--label org.opencontainers.image.revision=$$(git rev-parse HEAD) $(OPTIONS) .
+		--label org.opencontainers.image.revision=$$(git -c safe.directory="$$(pwd -P)" rev-parse HEAD) $(OPTIONS) .
 
 wsl: image ## turn the container image ha-workbook into build/ha-workbook.wsl, which Windows installs
 	@mkdir -p build
@@ -218,7 +220,7 @@ lock: setup-student ## write requirements.lock after a change of pyproject.toml 
 
 record: setup ## run chapters 01 to 07 and the tour in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
 	$(HALAB) run $(if $(TO),--to $(TO)) --labs 1
-	$(PY) -m papermill notebooks/tour.ipynb runs/tour.ipynb
+	$(PY) -m papermill notebooks/tour.ipynb build/tour.ipynb
 	$(PY) -m tools.record_outputs
 
 diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands and the reference pages

@@ -11,7 +11,7 @@ import nbformat
 from nbval.plugin import coalesce_streams
 
 from halab.core.errors import UsageError
-from halab.core.paths import RUNS
+from halab.core.paths import ROOT, RUNS
 from halab.core.settings import Settings
 from halab.course import chapters
 from halab.grading.report import Report
@@ -87,11 +87,11 @@ def record(run: Path) -> list[str]:
 
 def _record_tour() -> None:
     """The tour is no part of a run, so `make record` gives it to papermill."""
-    executed = nbformat.read(RUNS / "tour.ipynb", as_version=4)
+    executed = nbformat.read(ROOT / "build" / "tour.ipynb", as_version=4)
     nbformat.write(clean(executed), chapters.path("tour"))
 
 
 if __name__ == "__main__":
-    if (RUNS / "tour.ipynb").exists():
+    if (ROOT / "build" / "tour.ipynb").exists():
         _record_tour()
     print("recorded", ", ".join(record(RUNS / "latest")))

@@ -10,7 +10,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 INSTALL = "halab/cli/install-packages.sh"
-TOOLS = "awk cat cmp cp dirname dpkg env grep ls make mkdir nice printenv sed sh".split()
+TOOLS = "awk cat cmp cp dirname dpkg env grep ls make mkdir nice printenv rm sed sh".split()
 UBUNTU = "ID=ubuntu\nID_LIKE=debian\nVERSION_ID=24.04"
 MINT = 'ID=linuxmint\nID_LIKE="ubuntu debian"\nVERSION_ID=22.1'
 FEDORA = "ID=fedora\nVERSION_ID=43"
@@ -161,13 +161,13 @@ def test_podman_builds_with_mknod_even_under_the_name_docker(option: str, added:
     assert ("|--cap-add=CAP_MKNOD|" in last_call()) is added
 
 
-@pytest.mark.parametrize("target", ["lab", "run"])
+@pytest.mark.parametrize("target", ["lab", "run", "check", "clean"])
 def test_make_in_the_devcontainer_uses_the_halab_that_started_its_lab(target: str) -> None:
     about = json.loads((ROOT / ".devcontainer/devcontainer.json").read_text())
     shutil.rmtree(".venv")
     program("bin/halab")
     assert make("ID=debian", target, **about["containerEnv"]).returncode == 0
-    assert last_call() == f"halab|{target}" and not Path(".venv").exists()
+    assert last_call() == f"halab|{target.replace('clean', 'stop')}" and not Path(".venv").exists()
 
 
 #: What `sudo -n -v` prints.
@@ -211,3 +211,39 @@ def test_without_any_way_one_message_says_what_each_lacks(qemu):
     for reason in ("directly: it needs root", "no container engine", "GUEST=0 rules it out"):
         assert reason in done.stderr
     assert done.returncode and "python" not in Path("calls").read_text()
+
+
+@pytest.mark.parametrize("variables", [{}, {"CONTAINER": "1"}])
+@pytest.mark.parametrize("sudo", [STRANGER, SUDOER])
+def test_rootless_podman_asks_for_a_password_only_if_sudo_knows_the_user(qemu, sudo, variables):
+    program("bin/uname", '[ "$1" = -s ] && echo Linux || echo Linux x86_64')
+    program("bin/podman", "echo rootless: true")
+    program("bin/sudo", sudo)
+    make(FEDORA, "run", **variables)
+    assert bool(re.search(r"(?m)^sudo\|(?!-n)", Path("calls").read_text())) == (sudo == SUDOER)
+
+
+@pytest.mark.parametrize(
+    ("release", "docker", "call"),
+    [
+        ("4.19.0-27-amd64", "exit 1", IN_GUEST),
+        ("5.4.0", "", IN_GUEST),
+        ("5.18", "echo ' Kernel Version: 5.18'", IN_GUEST),
+        ("5.15.0", "echo ' Kernel Version: 6.10.14-linuxkit'", "|ha-workbook|run"),
+        ("5.19.0", "", "halab|run"),
+        ("6.1.0", "", "halab|run"),
+        ("10.0.1", "", "halab|run"),
+    ],
+)
+def test_no_way_with_an_old_kernel_is_chosen(qemu, release, docker, call):
+    program("bin/uname", f'[ "$1" = -r ] && echo {release} || echo Linux x86_64')
+    program("bin/docker", docker)
+    assert ("needs Linux 5.19" in make("ID=debian", "run").stdout) == (call == IN_GUEST)
+    assert last_call().endswith(call)
+
+
+@pytest.mark.parametrize("engine", ["vm", "ssh"])
+def test_nodes_with_their_own_kernels_need_no_new_one_here(engine):
+    program("bin/uname", "echo 5.15.0")
+    make("ID=debian", "run", HALAB_ENGINE=engine)
+    assert last_call() == "halab|run"
