@@ -6,11 +6,15 @@ ZeroMQ sends the same bytes over TCP and over Unix sockets, so a plain relay is 
 import asyncio
 import json
 import os
+import select
 import shlex
 import signal
 import socket
 import subprocess
 import sys
+import threading
+import time
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -36,6 +40,8 @@ from halab.lab.images.root_file_system import Image
 PATIENCE = 45
 #: In the lab's folder: where its owner gets a kernel without sudo.
 SOCKET = "kernels.sock"
+#: Seconds without a kernel after which that socket closes: behind it, root runs the owner's code.
+IDLE = 600
 #: A mark in the connection file. Jupyter restarts a dead kernel, which must not undo `halab stop`.
 ENDED = "halab_ended"
 
@@ -165,7 +171,7 @@ def _refuse(error: HalabError) -> None:
 
 
 def serve(host: Host) -> None:
-    """Let the lab's owner start kernels without sudo, until the lab host ends. Needs root.
+    """Let the lab's owner start kernels without sudo, until the lab ends or is idle. Needs root.
 
     Jupyter starts a kernel without a terminal, where sudo remembers no password.
     """
@@ -179,9 +185,21 @@ def serve(host: Host) -> None:
             os.setsid()
             for stream in range(3):
                 os.dup2(os.open(os.devnull, os.O_RDWR), stream)
-            broker.timeout = 0.5
-            while process.alive:
-                broker.handle_request()
+            _serve_until_idle(broker, lambda: process.alive)
             path.unlink()
         finally:
             os._exit(0)
+
+
+def _serve_until_idle(broker: Broker, lab_runs: Callable[[], bool]) -> None:
+    now = partial(time.clock_gettime, time.CLOCK_BOOTTIME)  # it goes on while a laptop sleeps
+    used, others = now(), set(threading.enumerate())
+    while lab_runs():
+        asked = select.select([broker], [], [], 0.5)[0]
+        if set(threading.enumerate()) - others:  # the broker has a thread for each kernel
+            used = now()
+        elif now() - used >= IDLE:
+            return
+        if asked:
+            used = now()
+            broker.handle_request()

@@ -11,8 +11,9 @@ from typing import NoReturn
 import click
 
 from halab.access import _guard, terminal
-from halab.cli import _papermill, _papermill_paths, _reference_lab
+from halab.cli import _lending, _papermill, _papermill_paths, _reference_lab
 from halab.cli.lab_host_entry import (
+    _started_host,
     as_root,
     course_folders,
     end,
@@ -22,7 +23,6 @@ from halab.cli.lab_host_entry import (
     run_inside,
     screen,
     start_host,
-    started_host,
     waiting,
 )
 from halab.core.errors import HalabError, UsageError
@@ -67,7 +67,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         host = Host(load())
         with host.locked(waiting):
             start_host(host, agreed=agreed)
-            host.share(*course_folders(), *([full_path(work)] if work else []))
+            _lending.lend(host, course_folders(), [full_path(work)] if work else [])
             return _resume_inside(host) if empty else run_inside(host, "up")
     whole = False
     if _saved.stopped(lab.settings.paths).exists():
@@ -307,7 +307,7 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
     """
     if not current().host.inside:
         _papermill.choose_lab(command, f"{_guard.halab_command()} exec --up -- ")
-    if start and not current().host.inside and (code := _resume_inside(started_host())):
+    if start and not current().host.inside and (code := _resume_inside(_started_host())):
         sys.exit(code)
     if not current().host.inside:
         as_root()
@@ -330,9 +330,10 @@ def _kernel(install: bool) -> int:
     """Prepare the lab for the Jupyter kernel `halab`.
 
     The kernel starts the lab by itself, but it cannot wait for a first image or ask for sudo's
-    password. After this command, it needs neither until the lab stops.
+    password. After this command, it needs neither, until the lab stops or no kernel has run for 10
+    minutes.
 
-    Example: halab kernel && papermill notebooks/01-environment.ipynb runs/01.ipynb
+    Example: halab kernel && papermill notebooks/01-environment.ipynb build/01.ipynb
     """
     from jupyter_core.paths import jupyter_data_dir
 
@@ -347,11 +348,15 @@ def _kernel(install: bool) -> int:
         click.echo(f"the kernel halab is in {folder}")
         return 0
     if not (host := current().host).inside:
-        if code := _resume_inside(started_host()):
+        if code := _resume_inside(_started_host()):
             return code
         if host.record.uid:
             _kernel_relay.serve(host)
-    click.echo(f"lab {host.settings.name} is ready; run your command again, or restart your kernel")
+            click.echo(
+                "halab now starts your kernels through root, without a password; this ends when "
+                f"no kernel has run for {_kernel_relay.IDLE // 60} minutes, or with `halab stop`"
+            )
+    click.echo(f"lab {host.settings.name} is ready; run your command now, or restart your kernel")
     return 0
 
 

@@ -19,13 +19,13 @@ import psutil
 from rich.console import Console as Screen
 
 from halab.access import terminal
-from halab.cli import doctor
+from halab.cli import _lending, doctor
 from halab.core._busy import at_work
 from halab.core.command import python
 from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
 from halab.core.files import caller
 from halab.core.locks import only_one
-from halab.core.paths import IN_CHECKOUT, WRITABLE, LabPaths
+from halab.core.paths import IN_CHECKOUT, RUNS, WRITABLE, LabPaths
 from halab.core.settings import PREFIX, Settings, load
 from halab.core.timeouts import eventually
 from halab.course import _clusters, _packages
@@ -150,12 +150,20 @@ def start_and_rerun_inside(*folders: Path, options: Sequence[str] = ()) -> int:
 
 
 def started_host(*folders: Path) -> Host:
-    """Become root, start the lab host unless it runs, and let notebooks write to these folders."""
+    """Become root, start the lab host unless it runs, and let notebooks write to these folders.
+
+    They may also write to `runs/`, where the commands that run chapters put their results.
+    """
+    return _started_host(*([RUNS] if RUNS in course_folders() else []), *folders)
+
+
+def _started_host(*folders: Path) -> Host:
+    """The same for a command without results, which leaves an unrelated `runs/` alone."""
     as_root()
     host = Host(load())
     with host.locked(waiting):
         start_host(host)
-        host.share(*course_folders(), *folders)
+        _lending.lend(host, course_folders(), folders)
     return host
 
 

@@ -54,8 +54,8 @@ def notebook(folder, *cells):
 
 
 @contextmanager
-def open_notebook(live):
-    manager = KernelManager(kernel_name="halab")
+def open_notebook(live, **options):
+    manager = KernelManager(kernel_name="halab", **options)
     manager.start_kernel(env=os.environ | live.env)
     client = manager.client()
     try:
@@ -100,6 +100,11 @@ def test_a_cell_has_no_privilege_and_can_be_interrupted_and_restarted(live):
         manager.restart_kernel()
         client.wait_for_ready(60)
         assert value(client, "'time' in dir()") == "False"
+
+
+def test_a_client_that_demands_encryption_gets_it(live):
+    with open_notebook(live, transport_encryption="required") as (_, client):
+        assert value(client, "bool(get_ipython().kernel.parent.curve_secretkey)") == "True"
 
 
 def test_jupyters_own_restart_leaves_a_stopped_lab_stopped(live):
@@ -172,14 +177,15 @@ def test_parameters_start_their_lab_or_name_the_command_that_works(live, tmp_pat
 
 def test_the_readmes_commands_work_one_after_the_other_without_a_running_lab(live):
     readme = (REPOSITORY / "README.md").read_text()
-    papermill, nbval = re.findall(r"(?m)^    ((?:papermill|pytest) .*)$", readme)
+    prepare, papermill, nbval = re.findall(r"(?m)^    ((?:halab|papermill|pytest) .*)$", readme)
     assert live.halab("down").ok
     output = REPOSITORY / papermill.split()[-1]
     output.unlink(missing_ok=True)
+    typed(live, prepare)
     typed(live, papermill)
     assert "16 of 16" in str(nbformat.read(output, as_version=4).cells)
     typed(live, nbval.replace("0[1-5]", "01"))  # test_nbval.py compares the other chapters
-    typed(live, f"halab exec --up -- {papermill}")
+    typed(live, f"halab exec --up -- {papermill.replace('build/', 'runs/')}")
 
 
 def test_papermill_and_nbval_take_the_tour_and_leave_the_students_nodes(new_lab, tmp_path):
