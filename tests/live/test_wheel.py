@@ -142,3 +142,18 @@ def test_the_wheel_installs_one_package(wheel: Path) -> None:
 def files(folder: Path) -> set[Path]:
     """All files in a folder but compiled Python."""
     return {path for path in folder.rglob("*") if path.suffix != ".pyc"}
+
+
+def test_a_kernel_that_starts_at_home_sees_no_unrelated_folder(
+    environment: Path, new_lab: Callable[..., Live], tmp_path: Path
+) -> None:
+    lab, python = new_lab(), environment / "bin" / "python"
+    for name in ("work", "runs"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / f"secret-{name}").touch()
+    notebook = NOTEBOOKS / "01-environment.ipynb"
+    execute(python, "-m", "papermill", notebook, "01.ipynb", cwd=tmp_path, **lab.env)
+    assert "16 of 16" in (tmp_path / "01.ipynb").read_text()
+    execute(python, "-m", "halab", "up", "--empty", "--work", "runs", cwd=tmp_path, **lab.env)
+    seen = execute(python, "-m", "halab", "exec", "find", tmp_path, cwd=tmp_path, **lab.env)
+    assert "secret-runs" in seen and "secret-work" not in seen

@@ -19,6 +19,7 @@ import pytest
 
 from halab.core.command import Result
 from halab.core.errors import DeadlinePassed, HostDown, LabError, UsageError
+from halab.core.files import caller
 from halab.core.paths import ROOT
 from halab.core.process import Process
 from halab.core.records import write_record
@@ -374,7 +375,7 @@ def test_notebooks_get_no_folder_with_something_that_halab_runs(
     for folder, why in (
         (ROOT, "contains halab"),
         (Path(sys.prefix), "contains halab's Python"),
-        (Path.home(), "contains your home|contains halab"),
+        (Path(caller().pw_dir), "contains your home|contains halab"),
         (link, "is a link"),
     ):
         with pytest.raises(UsageError, match=why):
