@@ -238,7 +238,7 @@ class Commands:
         if status == StudentError.exit_code:
             raise StudentError(self.said)
         if path.exists() and (crash := Report.load(path).chapter(chapter)._crash):
-            raise _CheckCrashed(f"{chapter} has no grade, because {crash}")
+            raise _CheckCrashed(f"{chapter}: {crash}")
         raise LabError(f"{chapter} has no verdicts: {self.said}")
 
     @property

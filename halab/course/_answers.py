@@ -90,10 +90,18 @@ def _exercises(chapter: str) -> dict[str, exercises.Exercise]:
     return {one.cell: one for one in exercises._of_chapter(chapter)}
 
 
+@cache
+def _by_grade_id(chapter: str) -> dict[str, str]:
+    """nbgrader's name of a cell -> its exercise. In a teacher's chapter, the two may differ."""
+    known, cells = _exercises(chapter), _matching._release(chapter, Variant().node_name).cells
+    return {_matching._name(cell): known[cell.id].name for cell in cells if cell.id in known}
+
+
 def _exercise(cell: NotebookNode, chapter: str) -> str:
     """The name of the exercise in this cell, by whatever an editor has left; else empty."""
     if _matching._is_exercise(cell):
-        return "" if _matching._name(cell).startswith("predict-") else _matching._name(cell)
+        name = _matching._name(cell)
+        return _by_grade_id(chapter).get(name, "" if name.startswith("predict-") else name)
     if named := re.match(r"%%.* --exercise (\S+)", cell.source):
         return named[1]
     return _exercises(chapter)[cell.id].name if cell.id in _exercises(chapter) else ""

@@ -51,7 +51,11 @@ def test_a_blank_exercise_gets_a_hint_and_its_answer_passes(desk: Desk) -> None:
     desk.ended(desk.code("params ip=$VIP"))
     passed = desk.run(desk.code('only="address"'))
     expect(passed.locator("caption")).to_have_text(re.compile(r"\b(\d+) of \1 checks passed"))
+    expect(passed).not_to_contain_text("missing from the hand-in")
     desk.shot("student-passed")
+    desk.answer(desk.code("params ip=$VIP"), chapters.MISSING)  # now only the cluster has it
+    passed = desk.run(desk.code('only="address"'))
+    expect(passed).to_contain_text('your answer to "address" is missing from the hand-in')
 
 
 @pytest.mark.quick  # it needs the try of the test above

@@ -8,7 +8,7 @@ import pytest
 from nbformat.v4 import new_code_cell
 
 from halab.classes import copies
-from halab.course import _matching, _missing_answers, chapters, checking, exercises
+from halab.course import _answers, _matching, _missing_answers, chapters, checking, exercises
 from halab.desk import _overview
 from halab.grading.report import Chapter, Check, Report
 from tests.unit.classes.test_results import FACTS
@@ -126,3 +126,14 @@ def test_the_first_page_follows_the_last_check_and_the_notebook(settings, tmp_pa
         assert (NOTE in overview.text()) == (verdict == "passed")
     save(tmp_path, answer=ANSWER)
     assert "missing" not in overview.text()
+
+
+def test_nbgrader_may_have_another_name_for_the_cell(tmp_path, monkeypatch):
+    release = deepcopy(_matching._release(ONE, "pacemaker"))
+    stub = next(cell for cell in release.cells if _matching._name(cell) == "resolver")
+    stub.metadata.nbgrader.grade_id = "cell-7f3a"
+    monkeypatch.setattr(_matching, "_release", lambda chapter, nodes: release)
+    monkeypatch.setattr(_matching, "_marks", _matching._marks.__wrapped__)
+    monkeypatch.setattr(_answers, "_by_grade_id", _answers._by_grade_id.__wrapped__)
+    save(tmp_path)
+    assert NOTE in note(tmp_path)
