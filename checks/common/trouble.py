@@ -65,4 +65,5 @@ class Trouble:
     @property
     def _mark(self) -> str:
         """A file on a node's disk: it outlives the kernel, and ends with a reset."""
-        return _MARK + self.name
+        chapter = answers.recording.check.partition("/")[0]  # empty in a notebook
+        return _MARK + exercises._key_of(self.name, chapter)

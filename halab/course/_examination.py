@@ -1,7 +1,7 @@
 """Find the slips in chapters before students get them. This needs no lab."""
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from difflib import get_close_matches
 
 from nbformat import NotebookNode
@@ -18,6 +18,19 @@ CALL = re.compile(r"""(?m)^[^#\n]*halab\.(begin|tools|check|points)\(\s*["']([^"
 MARK_ARGUMENTS = ("points", "needs", "hint", "more", "read", "partial", "level")
 
 
+class Harmless(str):
+    """A slip with which the chapter works and shows no solution. It gives only a warning."""
+
+
+def placed(place: str, slips: Iterable[str]) -> Iterator[str]:
+    """Warn of the harmless slips, and yield the others, each with this place."""
+    for slip in slips:
+        if isinstance(slip, Harmless):
+            _worth.warn_once(f"{place}: {slip}")
+        else:
+            yield f"{place}: {slip}"
+
+
 def examine(names: list[str]) -> None:
     """Raise UsageError with the file and the cell of each slip in these chapters."""
     records = [chapters._records()[name] for name in names]
@@ -28,10 +41,10 @@ def examine(names: list[str]) -> None:
                 fix="after its number, use at most 60 of the characters a-z, A-Z, 0-9, - and _",
             )
     checks = _worth.checks(names)
-    slips = []
+    slips: list[str] = []
     for record in records:
         own = {key: mark for key, mark in checks.items() if key.startswith(f"{record.name}/")}
-        slips += [f"{runner._module(record.name)}: {slip}" for slip in in_checks(own)]
+        slips += placed(str(runner._module(record.name)), in_checks(own))
         slips += in_chapter(record, own)
     if slips:
         fix = "correct this, and run the command again; see docs/chapters.md"
@@ -43,7 +56,7 @@ def in_checks(checks: Checks) -> Iterator[str]:
     names = [check.partition("/")[2] for check in checks]
     for name, mark in zip(names, checks.values(), strict=True):
         for slip in misspelt(mark, MARK_ARGUMENTS):
-            yield f"test_{name}: {slip}"
+            yield Harmless(f"test_{name}: {slip}")
         needs = mark.get("needs", [])
         if not isinstance(needs, list):
             yield f"test_{name}: needs takes a list, such as [{needs!r}]"
@@ -68,8 +81,7 @@ def in_chapter(record: Record, checks: Checks) -> Iterator[str]:
             slips += in_exercise(record, notebook.cells[index:], checks)
             if names[index] in names[:index]:
                 slips.append(f'an earlier exercise has the name "{names[index]}" too')
-        for slip in slips:
-            yield f"{record.notebook}, cell {index + 1} (id {cell.id}): {slip}"
+        yield from placed(f"{record.notebook}, cell {index + 1} (id {cell.id})", slips)
 
 
 def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iterator[str]:
@@ -77,7 +89,9 @@ def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iter
     if cell.cell_type == "markdown":
         for picture in _pictures.named(_markers.part(*_markers.KINDS).sub("", cell.source)):
             if slip := _pictures.slip(record.folder, picture):
-                yield f"the picture {picture} {slip}"
+                text = f"the picture {picture} {slip}"
+                # No edition takes it along, but students may have it at that place.
+                yield Harmless(text) if picture.startswith("../") else text
     if cell.cell_type != "code":
         return
     known = chapters.names()
@@ -96,7 +110,7 @@ def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iter
 def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> Iterator[str]:
     """The slips in the description of the first of these cells; the others follow it."""
     about = cells[0].metadata.halab
-    yield from misspelt(about, exercises.Marker.model_fields)
+    yield from map(Harmless, misspelt(about, exercises.Marker.model_fields))
     try:
         marker = exercises._marker(about, "it")
     except UsageError as error:
@@ -109,10 +123,13 @@ def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> It
     if marker.after and marker.after not in [cell.id for cell in cells]:
         yield f'"after" is "{marker.after}", but no cell from this one on has that id'
     known = {*checks, *(check.partition("[")[0] for check in checks)}
-    for check in marker.checks:
-        if checks and exercises._check_id(check, record.name) not in known:
+    ids = {check: exercises._check_id(check, record.name) for check in marker.checks}
+    for check, full in ids.items():
+        if checks and full not in known:
             names = ", ".join(one.partition("/")[2] for one in checks)
-            yield f'unknown check "{check}"; the checks of this chapter are {names}'
+            text = f'unknown check "{check}"; the checks of this chapter are {names}'
+            # Earlier releases passed over a full id, if the exercise had a check to run.
+            yield Harmless(text) if check == full and known & set(ids.values()) else text
 
 
 def misspelt(given: Collection[str], known: Collection[str]) -> Iterator[str]:

@@ -20,11 +20,13 @@ MARKERS = {
 #: A marker in a line that has other text too.
 INSIDE = re.compile(
     r"(BEGIN|END)[\s_-]*(SOLUTION|HIDDEN\sTEST|MARK\sSCHEME)"
-    r"|(?i:#\s*(begin|end)[\s_-]*(solution|hidden\stest|mark\sscheme))"
+    r"|(?i:(#|<!--)\s*(begin|end)[\s_-]*(solution|hidden\stest|mark\sscheme))"
 )
+#: Half a marker, or a tag, alone on its line.
+HALF = re.compile(r"##+ *(BEGIN|SOLUTION)[ #:]*|(?i:[# ]*</?solution>)")
 #: What somebody may write who means a marker.
 EDGES = ("BEGIN", "START", "END", "STOP")
-SECRETS = ("SOLUTION", "SOL", "ANSWER", "HIDDEN", "HIDDENTESTS", "MARKSCHEME")
+SECRETS = ("SOLUTION", "ANSWER", "HIDDEN", "HIDDENTESTS", "MARKSCHEME")
 
 
 def part(*kinds: str) -> re.Pattern[str]:
@@ -44,7 +46,7 @@ def marker(line: str) -> tuple[str, str] | None:
 
 def resembles_marker(line: str) -> bool:
     """True if a line may be meant as a marker. A sentence may quote one in backticks."""
-    if INSIDE.search(re.sub(r"`[^`]*`", "", line)):
+    if INSIDE.search(re.sub(r"`[^`]*`", "", line)) or HALF.fullmatch(line.strip()):
         return True
     if not (line.isupper() or line.lstrip().startswith(("#", "<!--", "=="))):
         return False
@@ -52,7 +54,11 @@ def resembles_marker(line: str) -> bool:
     if not 0 < len(found) <= 3:
         return False
     for edge, rest in ((found[0], found[1:]), (found[-1], found[:-1])):
-        if is_near(edge, EDGES, 0.65) and is_near("".join(rest), SECRETS, 0.8):
+        secret = "".join(rest)
+        # Short words are near too many others, as in "## Solution steps" and "# start solr".
+        is_edge = edge in EDGES or is_near(edge, ("BEGIN", "END"), 0.65)
+        is_swapped = sorted(edge) in map(sorted, EDGES)
+        if (is_edge or is_swapped) and (secret in ("SOL", "SOLN") or is_near(secret, SECRETS, 0.8)):
             return True
     return is_near("".join(found), MARKERS, 0.87)
 
@@ -120,10 +126,16 @@ def require_solution(cell: NotebookNode) -> None:
             return
     about = cell.metadata.get("halab")
     is_exercise = isinstance(about, dict) and "exercise" in about
-    if is_exercise or "solution" in cell.metadata.get("tags", ()):
+    if is_exercise or "SOLUTION" in tags(cell):
         raise ValueError(f"its solution does not stand between {BEGIN} and {END}")
     if cell.metadata.get("nbgrader", {}).get("solution"):
         hide(cell)  # nbgrader, too, takes the whole cell as the solution
+
+
+def tags(cell: NotebookNode) -> list[str]:
+    """A cell's tags in capitals. A single one may lack its list."""
+    given = cell.metadata.get("tags", ())
+    return [tag.upper() for tag in ([given] if isinstance(given, str) else given)]
 
 
 def hide(cell: NotebookNode) -> None:

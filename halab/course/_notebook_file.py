@@ -86,4 +86,7 @@ def lost_exercise(cell: NotebookNode, names: list[str | None]) -> str:
     option = OPTION.match(cell.source)
     if option and option[1] not in names:
         return f"it has --exercise {option[1]}, but its metadata describe no exercise"
+    continues = "--keep" in cell.source.lstrip().partition("\n")[0]
+    if option and not continues and _markers.BEGIN not in cell.source:
+        return f"it answers the exercise {option[1]} again, but has no {_markers.BEGIN}"
     return ""

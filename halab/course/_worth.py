@@ -29,7 +29,7 @@ def points(name: str) -> float:
 
 @cache
 def warn_once(text: str) -> None:
-    """Each table of a class asks for the maximum."""
+    """Each table of a class asks for the maximum, and each edition examines its chapters."""
     print(f"warning: {text}", file=sys.stderr)
 
 

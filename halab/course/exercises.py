@@ -164,8 +164,13 @@ def find(name: str, chapter: str | None = None) -> Exercise:
 
 def _key(exercise: Exercise) -> str:
     """A name that no other exercise has: its key in `known`."""
-    long = f"{exercise.chapter}.{exercise.name}"
-    return long if long in known() else exercise.name
+    return _key_of(exercise.name, exercise.chapter)
+
+
+def _key_of(name: str, chapter: str | None) -> str:
+    """The key of a chapter's exercise; by default, of the chapter that this kernel has begun."""
+    long = f"{chapter or _kernel.chapter}.{name}"
+    return long if long in known() else name
 
 
 def _answered(chapter: str, cells: Collection[str]) -> list[str]:
@@ -198,5 +203,4 @@ def keep_attempt(name: str, settings: Settings, chapter: str | None = None) -> N
 
 def _mark(name: str, settings: Settings, chapter: str | None) -> Path:
     """An empty file in the folder of the lab that its owner may write to."""
-    long = f"{chapter or _kernel.chapter}.{name}"
-    return settings.paths.exercises / (long if long in known() else name)
+    return settings.paths.exercises / _key_of(name, chapter)

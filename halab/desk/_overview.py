@@ -16,7 +16,7 @@ from halab.core.files import write_text
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.template import render
-from halab.course import _missing_answers, chapters, exercises, student_edition
+from halab.course import _missing_answers, _worth, chapters, exercises, student_edition
 from halab.grading.report import Chapter, Report
 from halab.lab import _incident_record
 from halab.lab.lab import current
@@ -54,7 +54,7 @@ class Overview:
             facts = chapters.facts(name, student_edition.read(name, settings.node_name))
             part = "two" if records[name].optional else "one"
             part = part if records[name].folder == NOTEBOOKS else "own"
-            self.rows[name] = Row(facts, part, chapters._points(name))
+            self.rows[name] = Row(facts, part, _worth.points(name))
         self._lab = settings.name
         #: The chapters that need a second lab. Their copies say how to open it.
         self.elsewhere = [

@@ -147,14 +147,19 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
 @cache
 def _names() -> set[str]:
     """The names that the cells of the chapters make, or import."""
-    import nbformat  # every kernel imports this module, and few need this function
+    from halab.course import _notebook_file  # slow to import, and few kernels need it
 
     found = set()
     python = TransformerManager()  # without magics
     for chapter in chapters.names():
-        for cell in nbformat.read(chapters.path(chapter), as_version=4).cells:
-            if cell.cell_type == "code":
-                found |= _made(ast.parse(python.transform_cell(cell.source)))
+        try:
+            notebook, _ = _notebook_file.load(chapters.path(chapter))
+        except HalabError:  # a teacher's chapter may be damaged
+            continue
+        for cell in notebook.cells:
+            if cell.get("cell_type") == "code":
+                with suppress(SyntaxError, ValueError):
+                    found |= _made(ast.parse(python.transform_cell(cell.source)))
     return found
 
 

@@ -5,19 +5,22 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace as Some
+from unittest.mock import MagicMock
 
 import nbformat
 import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_output, new_raw_cell
 from pydantic import TypeAdapter
 
+from halab._checks.common import trouble
 from halab.classes import tables
 from halab.core.errors import UsageError
 from halab.course import _examination, _notebook_file, _worth, chapters, exercises, student_edition
 from halab.course.exercises import BEGIN, END
-from halab.desk import _copies
+from halab.desk import _copies, _overview, cell_errors
 from halab.grading import runner
 from halab.lab import verbs
 
@@ -116,6 +119,11 @@ def test_a_marker_with_one_meaning_gives_a_stub(desk, form):
         "### BEIGN SOLUTOIN\nSECRET\n### EDN SOLUTOIN",
         "# solution start\nSECRET\n# solution end",
         "### BEGIN HIDDEN TESTS\nSECRET",
+        "### SOLUTION\nSECRET\n### END",
+        "### BEGIN\nSECRET\n### END",
+        "# <solution>\nSECRET\n# </solution>",
+        "<!-- begin solution --> SECRET <!-- end solution -->",
+        "%%nodes --exercise motd\nSECRET",
     ],
 )
 def test_doubtful_markers_are_refused_in_any_cell(desk, new, text):
@@ -142,7 +150,7 @@ def test_an_exercise_needs_its_markers_and_its_own_name(desk, text):
         {"after": "nowhere"},
         {"after": "50-01"},
         {"checks": ["warnign"]},
-        {"optinal": True},
+        {"checks": ["01-environment/names"]},
         {"exercise": "a/b"},
         {"kind": "quiz"},
     ],
@@ -163,7 +171,7 @@ def test_an_exercise_that_its_metadata_miss_is_refused(desk, metadata):
 
 def test_ordinary_text_is_no_marker(desk):
     text = f"## The solution\n## Name resolution\n# send answer\n# and solution\nSee `{BEGIN}`."
-    desk.notebook.cells[3].source = text
+    desk.notebook.cells[3].source = f"{text}\n## Hidden state\n## Solution steps\n# start solr"
     desk.edition()
     assert "Name resolution" in desk.text()
 
@@ -204,7 +212,7 @@ def test_pictures_go_with_each_copy(desk, text):
         shutil.rmtree(desk.out)
 
 
-@pytest.mark.parametrize("target", ["none.svg", "../far.svg", "link.svg", "50-motd.ipynb"])
+@pytest.mark.parametrize("target", ["none.svg", "link.svg", "50-motd.ipynb"])
 def test_a_picture_that_cannot_go_along_is_refused(desk, target):
     (desk.folder.parent / "far.svg").write_text("SECRET")
     (desk.folder / "link.svg").symlink_to("../far.svg")
@@ -280,6 +288,60 @@ def test_a_chapter_that_nobody_has_handed_in_counts_in_the_maximum(real):
 
     nobody = Some(outcome=Some(chapters=[]), entry=Some(due=["50-motd"]))
     assert tables._worth([nobody]) == {"50-motd": 3}
+
+
+def test_the_first_page_takes_the_maximum_from_the_checks(real, settings):
+    (real.folder / "test_50_motd.py").write_text(CASES)
+    with ThreadPoolExecutor() as pool:  # as in Jupyter's server
+        overview = pool.submit(_overview.Overview, settings, real.out).result()
+    assert overview.rows["50-motd"].worth == 5
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"created": "SECRET"},
+        {"checks": ["50-motd/warning", "01-environment/names"]},
+        {"checks": ["50-motd/warning", "50-motd/gone"]},
+    ],
+)
+def test_a_harmless_slip_gives_only_a_warning(desk, change, capsys):
+    desk.cell.metadata.halab.update(change)
+    desk.edition()
+    assert f"warning: {desk.path}, cell 5" in capsys.readouterr().err
+
+
+def test_a_picture_above_the_folder_stays_behind(desk, capsys):
+    (desk.folder.parent / "far.svg").write_text("SECRET")
+    desk.notebook.cells[3].source = "![](../far.svg)"
+    desk.edition()
+    assert "the picture ../far.svg" in capsys.readouterr().err
+
+
+def test_the_tag_of_a_solution_may_have_capitals(desk):
+    desk.notebook.cells.insert(5, new_code_cell("SECRET", metadata={"tags": ["Solution"]}))
+    desk.refuses("cell 6")
+
+
+def test_a_damaged_chapter_or_cell_hides_no_name_of_the_others(desk):
+    desk.notebook.cells += map(new_code_cell, ["crm status now", "greeting_50 = 1"])
+    desk.save()
+    (desk.folder / "51-damaged.ipynb").write_text("{")
+    assert {"lab", "greeting_50"} <= cell_errors._names.__wrapped__()
+
+
+def test_a_diagnosis_with_the_name_of_ours_belongs_to_its_own_chapter(desk, monkeypatch):
+    desk.cell.metadata.halab.exercise = "forgotten"
+    desk.save()
+    exercises._kernel.chapter = "50-motd"
+    monkeypatch.setattr(trouble.answers.recording, "check", "")
+    node = MagicMock(state="running")
+    lab = Some(nodes=[node])
+    trouble.Trouble("forgotten", lambda lab: {}, MagicMock(), MagicMock()).start(lab)
+    node.run.return_value.stdout = node.put.call_args.args[1]
+    for check, planted in (("50-motd/warning", True), ("03-pacemaker/unhindered", False)):
+        trouble.answers.recording.check = check
+        assert trouble._planted(lab) is planted
 
 
 def test_nbgrader_releases_the_chapter(desk):
