@@ -14,12 +14,12 @@ dependencies:
   - charset-normalizer>=3.3,<4
   - click>=8.1,<9
   - cryptography>=42,<60
-  - ipykernel>=6.29,<8
+  - ipykernel>=7.3,<8
   - ipython>=8.20,<10
   - jinja2>=3.1,<4
   - jsonschema>=4.21,<4.25
   - jupyter>=1.1,<2
-  - jupyter_client>=8,<9
+  - jupyter_client>=8.9,<9
   - jupyter_core>=5,<6
   - lxml>=5,<7
   - matplotlib>=3.8,<4

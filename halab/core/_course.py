@@ -6,6 +6,7 @@ teacher's lie together in the folder that the setting `course` names.
 """
 
 import json
+import re
 import sys
 from dataclasses import fields
 from functools import lru_cache
@@ -144,6 +145,9 @@ def read(*folders: Path) -> dict[str, Record]:
     found: dict[str, Record] = {}
     previous = None
     for notebook in sorted(notebooks, key=lambda path: path.name):
+        original = notebook.with_stem(re.sub(r"-Copy\d+$", "", notebook.stem))
+        if original != notebook and original in notebooks:  # JupyterLab's "Duplicate" made it
+            continue
         if previous and previous[:2] == notebook.name[:2]:
             message = f"{notebook} has the same number as {found[previous].notebook}"
             raise UsageError(message, fix="give your chapter a free number, such as 50")

@@ -78,7 +78,8 @@ def _places(chapter: str) -> dict[str, str]:
     known = _exercises(chapter)
     found: dict[str, str] = {}
     for id, one in known.items():
-        task, check = ids.index(id) - 1, ids.index(f"check-{one.name}")
+        last = f"check-{one.name}"  # a wrong name or `after` leaves an exercise without this cell
+        task, check = ids.index(id) - 1, ids.index(last if last in ids else id)
         beside = ids if len(known) == 1 else ids[task : check + 1]
         found |= dict.fromkeys(beside, one.name)
     return found | {id: one.name for id, one in known.items()}

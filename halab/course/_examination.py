@@ -1,5 +1,6 @@
 """Find the slips in chapters before students get them. This needs no lab."""
 
+import os
 import re
 from collections.abc import Collection, Iterable, Iterator
 from difflib import get_close_matches
@@ -91,7 +92,8 @@ def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iter
             if slip := _pictures.slip(record.folder, picture):
                 text = f"the picture {picture} {slip}"
                 # No edition takes it along, but students may have it at that place.
-                yield Harmless(text) if picture.startswith("../") else text
+                absent = picture.startswith("../") or not os.path.isfile(record.folder / picture)
+                yield Harmless(text) if absent else text
     if cell.cell_type != "code":
         return
     known = chapters.names()

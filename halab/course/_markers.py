@@ -27,6 +27,11 @@ HALF = re.compile(r"##+ *(BEGIN|SOLUTION)[ #:]*|(?i:[# ]*</?solution>)")
 #: What somebody may write who means a marker.
 EDGES = ("BEGIN", "START", "END", "STOP")
 SECRETS = ("SOLUTION", "ANSWER", "HIDDEN", "HIDDENTESTS", "MARKSCHEME")
+#: The form of our markers around any words. Other programs mark their blocks with a single #.
+ANY_KIND = re.compile(r"(?i)\s*##+\s*(BEGIN|END)[\s_:-]+(.+)")
+#: The blocks of this form in an init script and in grub.cfg.
+FOREIGN = ("INIT INFO", "ETC GRUB D")
+HERE_DOCUMENT = re.compile(r"""(?ms)(?<!<)<<-?[ \t]*['"\\]?(\w+)\b[^\n]*\n.*?^[ \t]*\1$""")
 
 
 def part(*kinds: str) -> re.Pattern[str]:
@@ -116,7 +121,24 @@ def tidy_text(lines: list[str]) -> str:
         made.append(f"{indent}### {edge} {kind}")
     if inside:
         raise ValueError(f"### END {inside} is missing")
-    return "\n".join(made)
+    text = "\n".join(made)
+    refuse_unknown_pair(text)
+    return text
+
+
+def refuse_unknown_pair(text: str) -> None:
+    """Raise ValueError if students would see a part that is marked in other words than ours."""
+    begun = set()
+    for line in HERE_DOCUMENT.sub("", part(*KINDS).sub("", text)).splitlines():
+        if found := ANY_KIND.match(line):
+            kind = " ".join(words(found[2]))
+            if found[1].upper() == "BEGIN":
+                begun.add(kind)
+            elif kind in begun and not kind.startswith(FOREIGN):
+                raise ValueError(
+                    f"### BEGIN {kind} is no known marker; write {BEGIN} and {END}, "
+                    "or a single # if students may see that part"
+                )
 
 
 def require_solution(cell: NotebookNode) -> None:

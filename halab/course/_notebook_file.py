@@ -10,6 +10,7 @@ from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
 from halab.course import _markers
+from halab.course._merge import _digest
 from halab.course.chapters import MISSING
 
 STUB = f"# YOUR ANSWER HERE, in place of the next line\n{MISSING}"
@@ -60,13 +61,16 @@ def is_handed_out(notebook: NotebookNode) -> bool:
 def give_ids(notebook: NotebookNode, number: str) -> None:
     """Give each cell an id of its own. nbformat would draw other ones at each reading."""
     taken = set()
-    for place, cell in enumerate(notebook.cells, 1):
+    for cell in notebook.cells:
         if not CELL_ID.fullmatch(cell.get("id") or "") or cell.id in taken:
             about = cell.metadata.get("halab")
-            name = about.get("exercise", place) if isinstance(about, dict) else place
-            cell.id = f"{number}-cell-{name}"  # an answer keeps its place when cells are added
-            if not CELL_ID.fullmatch(cell.id) or cell.id in taken:
-                cell.id = f"{number}-cell-{place}"
+            # Not its position: after a new cell, the ids of a hand-in would name other cells.
+            digest = _digest(cell.source)
+            name = about.get("exercise", digest) if isinstance(about, dict) else digest
+            cell.id = f"{number}-cell-{name}"
+            while len(cell.id) > 60 or not CELL_ID.fullmatch(str(name)) or cell.id in taken:
+                name = _digest(cell.id)
+                cell.id = f"{number}-cell-{name}"
         taken.add(cell.id)
     notebook.nbformat_minor = max(notebook.nbformat_minor, 5)
 

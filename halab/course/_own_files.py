@@ -112,6 +112,12 @@ def without_solutions(content: bytes, asked: set[str]) -> bytes:
     module = ast.parse(decode_source(content))
     secret = used_by({"solutions"}, module.body)
     public = [one for one in module.body if not defined(one) or defined(one) - secret]
+    imported = set()
+    for one in module.body:
+        if isinstance(one, ast.Import | ast.ImportFrom):
+            imported |= defined(one)
+        elif isinstance(one, ast.Expr | ast.If | ast.For) and defined(one) & imported:
+            public.append(one)  # it has an effect elsewhere, as `sys.path.append` does
     if not any("solutions" in defined(one) for one in module.body):
         return content
     needed = {name for one in public for name in mentioned(one)}
@@ -138,6 +144,11 @@ def defined(statement: ast.stmt) -> set[str]:
             return {one.asname or one.name.partition(".")[0] for one in names}
         case ast.Assign(targets=[target, *_]) | ast.AnnAssign(target=target):
             return mentioned(target)
+        case ast.AugAssign(target=target) | ast.Expr(ast.Call(ast.Attribute(value=target))):
+            return mentioned(target)
+        case ast.If() | ast.For():
+            parts = [defined(one) for one in statement.body + statement.orelse]
+            return set().union(*parts) if all(parts) else set()
     return set()
 
 

@@ -4,6 +4,7 @@ import html
 import os
 import re
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from urllib.parse import unquote
 
@@ -74,4 +75,7 @@ def put_beside(notebook: NotebookNode, copy: Path) -> None:
             path = copy.parent / picture
             if path.parent.resolve().is_relative_to(copy.parent.resolve()):
                 make_folder(path.parent)
+                if path.is_file() and path.read_bytes() != content:  # it may be the student's work
+                    names = (path.with_stem(f"{path.stem}-old-{number}") for number in count(1))
+                    path.rename(next(name for name in names if not os.path.lexists(name)))
                 write_bytes(path, content)

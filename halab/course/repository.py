@@ -101,7 +101,8 @@ def _default_ref(course: str) -> str:
 
 def _ask(*argv: str) -> str:
     """What Git says about this checkout; empty if the command fails."""
-    command = ["git", "-C", str(ROOT), *argv]
+    # Git refuses a checkout of another user, but we run this one's code anyway.
+    command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), *argv]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     return "" if done.returncode else done.stdout.strip()
 

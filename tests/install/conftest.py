@@ -1,5 +1,6 @@
 """Fixtures of the installation tests: one Docker engine, and the project as a clone finds it."""
 
+import shlex
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,6 +10,7 @@ import pytest
 from tests.install import docker
 from tests.install.course_image import ROOT
 from tests.needs import cannot_run
+from tools.inputs import GIT
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -28,6 +30,8 @@ def engine() -> Iterator[docker.Engine]:
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A repository with the last commit. Changes that are not committed are not in it."""
     bare = tmp_path_factory.mktemp("project") / "project.git"
-    command = ["git", "clone", "--quiet", "--bare", f"file://{ROOT}", str(bare)]
+    # Another git reads the checkout, and it does not inherit `-c`.
+    reader = shlex.join([*GIT, "-c", f"safe.directory={ROOT / '.git'}", "upload-pack"])
+    command = ["git", "clone", "--quiet", "--bare", "-u", reader, f"file://{ROOT}", str(bare)]
     subprocess.run(command, check=True)
     return bare

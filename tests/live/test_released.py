@@ -9,6 +9,7 @@ from halab.classes.results import Results
 from halab.desk.jupyterlab import lay_out
 from tests.live.livelab import REPOSITORY, Live
 from tests.released import unpack
+from tools.inputs import GIT
 
 #: What each released commit called itself.
 VERSIONS = {"797b6cf": "0.2.0", "3b76499": "0.4.0"}
@@ -41,7 +42,7 @@ def old_code(request, tmp_path):
         f"Name: halab\nVersion: {VERSIONS[commit]}\n"
     )
     parts = ["halab", "checks", "notebooks", "pyproject.toml"]
-    git = ["git", "-C", REPOSITORY, "archive", commit, *parts]
+    git = [*GIT, "-C", REPOSITORY, "archive", commit, *parts]
     archive = subprocess.run(git, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this clone lacks commit {commit}; `git fetch --unshallow` gets it")

@@ -16,9 +16,19 @@ from nbformat.v4 import new_code_cell, new_markdown_cell, new_output, new_raw_ce
 from pydantic import TypeAdapter
 
 from halab._checks.common import trouble
-from halab.classes import tables
+from halab.classes import _choice, copies, tables
+from halab.classes.hand_ins import HandIn, Notebook
 from halab.core.errors import UsageError
-from halab.course import _examination, _notebook_file, _worth, chapters, exercises, student_edition
+from halab.course import (
+    _answers,
+    _examination,
+    _matching,
+    _notebook_file,
+    _worth,
+    chapters,
+    exercises,
+    student_edition,
+)
 from halab.course.exercises import BEGIN, END
 from halab.desk import _copies, _overview, cell_errors
 from halab.grading import runner
@@ -69,14 +79,21 @@ class Desk:
         return _copies.provide(self.out, self.path.stem, "pacemaker", "student")
 
 
+def forget_chapters():
+    for module in (exercises, _answers, _matching):
+        for function in vars(module).values():
+            if hasattr(function, "cache_clear"):
+                function.cache_clear()
+
+
 @pytest.fixture
 def real(tmp_path, monkeypatch):
     desk = Desk(tmp_path)
     monkeypatch.setenv("HALAB_COURSE", str(desk.folder))
     monkeypatch.setattr(exercises._kernel, "chapter", "")
-    exercises.known.cache_clear()
+    forget_chapters()
     yield desk
-    exercises.known.cache_clear()
+    forget_chapters()
 
 
 @pytest.fixture
@@ -124,6 +141,8 @@ def test_a_marker_with_one_meaning_gives_a_stub(desk, form):
         "# <solution>\nSECRET\n# </solution>",
         "<!-- begin solution --> SECRET <!-- end solution -->",
         "%%nodes --exercise motd\nSECRET",
+        "### BEGIN LÖSUNG\nSECRET\n### END LÖSUNG",
+        "cat <<E\nE\nx = 1 << n\n## begin my way \nSECRET\n###END MY WAY",
     ],
 )
 def test_doubtful_markers_are_refused_in_any_cell(desk, new, text):
@@ -212,7 +231,7 @@ def test_pictures_go_with_each_copy(desk, text):
         shutil.rmtree(desk.out)
 
 
-@pytest.mark.parametrize("target", ["none.svg", "link.svg", "50-motd.ipynb"])
+@pytest.mark.parametrize("target", ["link.svg", "50-motd.ipynb"])
 def test_a_picture_that_cannot_go_along_is_refused(desk, target):
     (desk.folder.parent / "far.svg").write_text("SECRET")
     (desk.folder / "link.svg").symlink_to("../far.svg")
@@ -311,11 +330,12 @@ def test_a_harmless_slip_gives_only_a_warning(desk, change, capsys):
     assert f"warning: {desk.path}, cell 5" in capsys.readouterr().err
 
 
-def test_a_picture_above_the_folder_stays_behind(desk, capsys):
+@pytest.mark.parametrize("target", ["../far.svg", "none.svg", "/files/a.svg"])
+def test_a_picture_that_is_not_in_the_folder_stays_behind(desk, target, capsys):
     (desk.folder.parent / "far.svg").write_text("SECRET")
-    desk.notebook.cells[3].source = "![](../far.svg)"
+    desk.notebook.cells[3].source = f"![]({target})"
     desk.edition()
-    assert "the picture ../far.svg" in capsys.readouterr().err
+    assert f"the picture {target}" in capsys.readouterr().err
 
 
 def test_the_tag_of_a_solution_may_have_capitals(desk):
@@ -362,3 +382,82 @@ def test_nbgrader_releases_the_chapter(desk):
     assert {path.name for path in TOY.glob("*.*")} < {path.name for path in course.iterdir()}
     last = nbformat.read(desk.out / "50-motd.ipynb", as_version=4).cells[-1]
     assert last.metadata.nbgrader.points == 3
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "### BEGIN INIT INFO\n# Provides: shown\n### END INIT INFO",
+        "# BEGIN ANSIBLE MANAGED BLOCK\nshown\n# END ANSIBLE MANAGED BLOCK",
+        "cat <<-'EOF' >a\n### BEGIN HOSTS\nshown\n### END HOSTS\n\tEOF",
+        f"{BEGIN}\n### BEGIN HOSTS\nSECRET\n### END HOSTS\n{END}\nshown",
+    ],
+)
+def test_the_markers_of_other_programs_are_accepted(desk, text):
+    desk.notebook.cells.insert(5, new_code_cell(text))
+    desk.edition()
+
+
+def test_jupyterlabs_duplicate_of_a_chapter_is_no_chapter(desk):
+    before = chapters.names()
+    duplicate = shutil.copy(desk.path, desk.folder / "50-motd-Copy1.ipynb")
+    assert chapters.names() == before
+    desk.path.unlink()
+    assert duplicate.stem in chapters.names()
+
+
+def test_a_students_file_with_the_name_of_a_picture_is_kept_once(desk):
+    desk.notebook.cells[3].source = "![](plan.svg)"
+    (desk.folder / "plan.svg").write_text("<svg/>")
+    desk.edition()
+    (desk.out / "plan.svg").write_text("MY DRAWING")
+    desk.open_lab()
+    desk.open_lab()
+    assert sorted(path.read_text() for path in desk.out.glob("*.svg")) == ["<svg/>", "MY DRAWING"]
+
+
+def hand_in(desk):
+    data = (desk.out / desk.path.name).read_bytes()
+    return HandIn("ada", [Notebook(Path(desk.path.name), lambda: data)])
+
+
+def test_a_damaged_chapter_changes_no_graded_code(desk):
+    desk.edition()
+    data = (desk.out / desk.path.name).read_bytes()
+    before = copies.copy_of(data)._code
+    desk.path.write_text("{")
+    forget_chapters()
+    assert copies.copy_of(data)._code == before[:-1]  # the last cell only checks
+    assert "50-motd" in _choice.choose(hand_in(desk), ["50-motd"]).counts
+
+
+def test_an_exercise_with_an_invalid_name_stops_no_hand_in(desk):
+    desk.cell.metadata.halab.exercise = "a.b"
+    desk.save()
+    desk.open_lab()
+    copy = desk.out / desk.path.name
+    copy.write_text(copy.read_text().replace(chapters.MISSING, "mine()"))
+    assert _choice.choose(hand_in(desk), ["50-motd"]).counts["50-motd"].seen.answered == 1
+
+
+def test_a_new_cell_in_a_chapter_without_ids_changes_no_graded_code(desk):
+    desk.notebook.nbformat_minor = 4
+    for cell in desk.notebook.cells:
+        del cell["id"]
+    desk.edition()
+    data = (desk.out / desk.path.name).read_bytes()
+    before = copies.copy_of(data)._code
+    desk.notebook.cells.insert(1, {"cell_type": "markdown", "metadata": {}, "source": "New."})
+    desk.save()
+    forget_chapters()
+    assert copies.copy_of(data)._code == before
+
+
+@pytest.mark.parametrize(
+    "fill", ["A.update(a='SECRET')", "A |= {'a': 'SECRET'}", "if True:\n  A['a'] = 'SECRET'"]
+)
+def test_solutions_that_a_module_collects_in_steps_stay_behind(desk, fill):
+    code = f"import sys\nsys.path.append('kept')\nA = {{}}\n{fill}\ndef solutions(s): return sys, A"
+    (desk.folder / "chapter_50.py").write_text(code)
+    desk.edition()
+    assert "kept" in (desk.out / ".course/chapter_50.py").read_text()

@@ -95,6 +95,7 @@ def test_the_course_is_where_the_checkout_came_from(
     git(tmp_path, "init", "--quiet")
     git(tmp_path, "remote", "add", "origin", url)
     monkeypatch.setattr(repository, "ROOT", tmp_path)
+    monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
     assert repository.origin() == found
 
 
