@@ -5,7 +5,7 @@
 # The compiler stays in this stage.
 FROM debian:13 AS packages
 WORKDIR /source
-COPY halab/cli/install-packages.sh halab/core/programs.txt ./
+COPY halabctl/machine/install-packages.sh halabctl/machine/programs.txt ./
 RUN sh install-packages.sh $(awk '$1 == "setup" { print $2 }' programs.txt)
 COPY requirements.lock ./
 RUN sed --in-place '/^# group: book/,${/^setuptools==/,/[^\\]$/!d}' requirements.lock \
@@ -15,7 +15,7 @@ COPY . ./
 RUN /opt/halab/bin/pip install --no-index --find-links=/wheels .
 
 FROM debian:13
-COPY halab/cli/install-packages.sh halab/core/programs.txt /usr/share/halab/
+COPY halabctl/machine/install-packages.sh halabctl/machine/programs.txt /usr/share/halab/
 RUN cd /usr/share/halab \
     && sh install-packages.sh ca-certificates python3 sudo tini zstd \
         $(awk '$1 == "always" || $1 == "nodes" { print $2 }' programs.txt) \
@@ -46,7 +46,7 @@ ENV HALAB_STATE=/var/lib/halab/labs HALAB_CACHE=/var/lib/halab/images
 VOLUME /var/lib/halab
 WORKDIR /work
 EXPOSE 8888
-COPY .ci/entrypoint /usr/local/bin/ha-workbook
+COPY install/entrypoint /usr/local/bin/ha-workbook
 ENTRYPOINT ["ha-workbook"]
 CMD ["lab"]
 # Healthy means that the lab host runs commands. The nodes are not asked: that would disturb them.

@@ -2,7 +2,7 @@
 
 `notebooks/` and `checks/` become `halab/_data/notebooks` and `halab/_data/checks` in the wheel. An
 editable installation uses those of the checkout (`halab/core/paths.py`). `tools/` comes along only
-because its modules have released names (`halab._moved`).
+because its modules have released names (`halab._compat.first_release`).
 """
 
 import shutil

@@ -11,7 +11,7 @@ A notebook needs no other import than this one; docs/notebook-reference.md shows
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from halab import _moved
+from halab._compat import first_release, modules
 
 if TYPE_CHECKING:
     from halab.access.addresses import Sight
@@ -85,7 +85,7 @@ _IMPORTED_ON_USE = {
     "until": "drills.until",
 }
 
-_moved.install()
+modules.install()
 
 
 def __getattr__(name: str) -> Any:
@@ -93,7 +93,7 @@ def __getattr__(name: str) -> Any:
     if name == "__version__":
         return import_module("importlib.metadata").version("halab")
     if name not in _IMPORTED_ON_USE:
-        return _moved.of_the_package(name)
+        return first_release.of_the_package(name)
     module, _, defined_as = _IMPORTED_ON_USE[name].partition(":")
     found = import_module(f"halab.{module}")
     return getattr(found, defined_as) if defined_as else found

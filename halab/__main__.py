@@ -11,12 +11,12 @@ def main() -> None:
     from halab._program import collect_less
 
     # While the modules load, Ctrl-C ends the command without a traceback. Later,
-    # `halab.cli.lab_host_entry.handle_signals` takes over.
+    # `halabctl.cli.lab_host_entry.handle_signals` takes over.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     collect_less()
     if "/usr/sbin" not in os.get_exec_path():  # as after `su`
         os.environ["PATH"] = os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])
-    from halab.cli.main import main as command
+    from halabctl.cli.main import main as command
 
     command()
 

@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 from halab.core.files import caller
-from halab.lab.images import _network
+from halabctl.host.images import mirror_access
 
 ROOT = Path(__file__).parents[1]
 #: The variables that the tests read. sudo(8) would drop them.
@@ -28,7 +28,7 @@ def through_sudo(command: list[str]) -> list[str]:
     if os.geteuid() == 0 or not shutil.which("sudo"):
         return command
     print("The tests on labs need root, so they run with sudo.", flush=True)
-    sudo = ["sudo", *_network.sudo_options(), "env"]
+    sudo = ["sudo", *mirror_access.sudo_options(), "env"]
     if subprocess.run([*sudo, "true"], check=False).returncode:
         return command
     variables = [f"{name}={value}" for name, value in os.environ.items() if KEPT.fullmatch(name)]

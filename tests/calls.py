@@ -12,6 +12,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from tests.source import MODULES
+
 ROOT = Path(__file__).parents[1]
 UNKNOWN = "?"
 
@@ -205,12 +207,12 @@ CALLS = {
     "host.run": 0,
     "host.check_output": 0,
     "access.arp.run": 0,
-    "host.cgroups._run": 0,
+    "host.isolation.cgroups._run": 0,
     "host.daemons.self.spawn": 1,
     "host.daemons.self._until": 1,
     "lab.engines.ssh.run": 0,
-    "lab.fence_daemon.self._spawn": 1,
-    "lab.images.machine_disk._run": 0,
+    "host.broker.fence_daemon.self._spawn": 1,
+    "host.images.machine_disk._run": 0,
     "host.supervisor._run": 0,
     "host.supervisor._answers": 0,
 }
@@ -345,7 +347,7 @@ def called() -> dict[str, set[str]]:
         elif not magic.startswith("%%"):
             python = "\n".join(line for line in text.splitlines() if not line.startswith("%"))
             found[where] = set().union(*Calls(where, ast.parse(python)).found.values())
-    for path in sorted([*(ROOT / "halab").rglob("*.py"), *(ROOT / "checks").rglob("*.py")]):
+    for path in sorted([*MODULES, *(ROOT / "checks").rglob("*.py")]):
         if path == ON_NODES:
             continue
         name = ".".join(path.relative_to(ROOT).with_suffix("").parts[1:])

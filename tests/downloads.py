@@ -5,8 +5,9 @@ import json
 import zipfile
 from functools import cache
 
-from halab.course import chapters, student_edition
+from halab.course import chapters
 from halab.course.variant import Variant
+from halabctl.editions import student_edition
 
 ONE, TWO = "01-environment", "02-corosync"
 #: Login, first name, last name, and the platform's number.

@@ -4,7 +4,7 @@ import inspect
 from types import ModuleType
 
 from halab.core import _course
-from halab.grading import runner
+from halabctl.checker import runner
 
 
 def modules() -> dict[str, ModuleType]:

@@ -23,9 +23,10 @@ from halab.core.command import python
 from halab.core.errors import HalabError, HostDown, UsageError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
-from halab.course import _clusters, chain, chapters
-from halab.lab.images.accelerator import SLOWNESS
+from halab.course import _clusters, chapters
 from halab.lab.lab import current
+from halabctl.host.images.accelerator import SLOWNESS
+from halabctl.run import chain
 from tests.sampling import ON_CONTAINERS
 
 ROOT = Path(__file__).parents[1]
@@ -48,7 +49,7 @@ MAX_FAILURES = 20
 
 
 class Chapters:
-    """A pytest plugin that runs cells as `halab.course.chain` does: kernels listen on no port."""
+    """A pytest plugin that runs cells as `halabctl.run.chain` does: kernels listen on no port."""
 
     def __init__(self, folder: str) -> None:
         self.files = (f"{folder}/kernel-{number}.json" for number in count())

@@ -6,8 +6,8 @@ from typing import NoReturn
 
 import pytest
 
-from halab.cli import doctor
 from halab.core.settings import Settings
+from halabctl.machine import doctor
 
 
 def _can_mount() -> bool:

@@ -17,7 +17,7 @@ from tools.inputs import GIT
 #: Set this to another commit's hash to repeat the sample that was tried there.
 COMMIT = "TESTS_COMMIT"
 ROOT = Path(__file__).parents[1]
-TESTED = ("halab", "checks", "notebooks")
+TESTED = ("halab", "halabctl", "checks", "notebooks")
 #: The chapters that the live tests run. `tests/vm` has the others.
 ON_CONTAINERS = [name for name in chapters.names() if not chapters._on_machines(name)]
 

@@ -30,8 +30,10 @@ from jupyter_client.utils import run_sync
 
 from halab.core.command import python
 from halab.core.timeouts import seconds
-from halab.course import chain, chapters, student_edition
+from halab.course import chapters
 from halab.lab.lab import current
+from halabctl.editions import student_edition
+from halabctl.run import chain
 from tests.sampling import ON_CONTAINERS
 
 TIMES = Path(__file__).with_suffix(".json")

@@ -29,9 +29,10 @@ from sphinx.util.docutils import docutils_namespace
 
 from halab.core.errors import LabError, UsageError
 from halab.core.paths import NOTEBOOKS, ROOT
-from halab.course import chapters, pcs
-from halab.course.callouts import add_boxes
+from halab.course import chapters
 from halab.course.exercises import BEGIN, END
+from halabctl.editions import pcs
+from halabctl.editions.callouts import add_boxes
 
 from . import solutions
 from .record_outputs import SHELL_MAGIC, clean

@@ -11,7 +11,7 @@ DIRTY = "-dirty"
 #: Ends the page of a run that failed. Such a page proves nothing.
 FAILED = "\n**This run failed.**\n"
 #: What a lab runs, without pages, and without a record that lies among the chapters.
-PRODUCT = ("halab", "checks", "notebooks", ":!*.md", ":!notebooks/measured.json")
+PRODUCT = ("halab", "halabctl", "checks", "notebooks", ":!*.md", ":!notebooks/measured.json")
 #: git refuses a checkout of another user, as on a CI runner. We run this one's code anyway, so we
 #: trust it, but no other. Without optional locks, `git status` leaves the owner's index alone.
 GIT = ("git", "--no-optional-locks", "-c", f"safe.directory={Path(__file__).resolve().parents[1]}")

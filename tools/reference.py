@@ -13,12 +13,12 @@ from inspect import cleandoc
 import click
 from pydantic.fields import FieldInfo
 
-from halab.cli.main import main as _halab
 from halab.core.errors import HalabError
 from halab.core.inventory import Machine
 from halab.core.paths import ROOT
 from halab.core.settings import Settings
-from halab.course import pcs
+from halabctl.cli.main import main as _halab
+from halabctl.editions import pcs
 
 #: What each exit code means.
 MEANINGS = {

@@ -20,7 +20,7 @@ import nbformat
 from halab.core import _course
 from halab.core.errors import UsageError
 from halab.core.paths import NOTEBOOKS
-from halab.course import pcs
+from halabctl.editions import pcs
 
 from . import solutions
 

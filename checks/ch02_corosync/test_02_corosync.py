@@ -37,9 +37,9 @@ FIXED_CONSENSUS = (
     "`consensus` unset on every node, so that corosync computes it, and reload\n"
     "delete the line `consensus` on every node, then `corosync-cfgtool -R`"
 )
-#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+#: These checks change nothing, so they share their facts (`halabctl.checker.plugin`).
 READ_ONLY = True
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {"service": ("01-environment/running",)}
 
 

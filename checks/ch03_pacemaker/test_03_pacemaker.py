@@ -24,9 +24,9 @@ from . import _findings
 
 #: The cluster may wait so many milliseconds before it acts (Pacemaker Explained, transition-delay).
 LONGEST_DELAY = 5000
-#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+#: These checks change nothing, so they share their facts (`halabctl.checker.plugin`).
 READ_ONLY = True
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {
     "service": ("02-corosync/service",),
     "online": ("02-corosync/members",),

@@ -46,9 +46,9 @@ ADDS_ADDRESS = (
 )
 #: The same in an interface as ifquery(8) prints it, and in a file of systemd.network(5).
 HAS_ADDRESS = r"^address:\s*|^Address\s*=\s*"
-#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+#: These checks change nothing, so they share their facts (`halabctl.checker.plugin`).
 READ_ONLY = True
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {
     "resource": ("03-pacemaker/service",),
     "holder_is_the_clusters": ("02-corosync/members",),

@@ -49,9 +49,9 @@ DEFINE = (
 )
 #: The agents with which the cluster lets systemd run Apache.
 THROUGH_SYSTEMD = re.compile(r"(systemd|service|lsb):apache2(\.service)?")
-#: These checks change nothing, so they share their facts (`halab.grading.plugin`).
+#: These checks change nothing, so they share their facts (`halabctl.checker.plugin`).
 READ_ONLY = True
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {
     "resource": ("03-pacemaker/service",),
     "systemd_lets_go": ("01-environment/running",),

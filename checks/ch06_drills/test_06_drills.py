@@ -60,7 +60,7 @@ INTERVAL, TIMEOUT = 10_000, 60_000
 SLOW_TIMEOUT = 30_000
 #: The longest failure-timeout.
 DAY = 86400.0
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {"watched": ("03-pacemaker/service",), "token": ("02-corosync/service",)}
 
 #: The chapter's drills, by their names in the ledger.

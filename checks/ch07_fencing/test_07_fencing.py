@@ -14,7 +14,7 @@ from halab.grading.expect import (
     require_on_every_node,
     require_soon,
 )
-from halab.lab.fence_daemon import STRANGER
+from halab.lab._fence_config import STRANGER
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -74,7 +74,7 @@ BOOT_TIMES = (
 )
 #: The meaning of fence_xvm's exit status; with any other one, such as 1, nobody answered.
 ANSWERS = {0: "answered", 3: "refused"}
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {"device": ("03-pacemaker/service",)}
 
 
@@ -528,7 +528,7 @@ def test_no_other_caller(lab: Lab) -> None:
     needs=("key",),
     hint="`device.stop()` and then `device.start()` run the daemon with the right privileges",
     more="do not start `fence_virtd` by hand: it must reach libvirt through halab's proxy",
-    read="halab.host.power_proxy; setpriv(1)",
+    read="halabctl.host.broker.power_proxy; setpriv(1)",
 )
 def test_power_only(lab: Lab, stranger: str) -> None:
     """The device's daemon does not run as root, and may only read states and switch power"""

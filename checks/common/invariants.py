@@ -30,7 +30,7 @@ from .facts import same_address
 #: Where the cluster's daemons leave core files: pacemakerd and corosync change into the first two
 #: folders, systemd-coredump(8) uses the third.
 CORES = "/var/lib/pacemaker/cores /var/lib/corosync /var/lib/systemd/coredump"
-#: Check -> the checks of earlier chapters that explain its failure (`halab.grading.plugin`).
+#: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
 RESTS_ON = {
     "runs_with_the_address": ("04-virtual-ip/one_holder",),
     "agreement": ("02-corosync/members", "03-pacemaker/service"),

@@ -1,6 +1,6 @@
 """When an incident counts as solved. No verdict names a cause unless the student asks for it.
 
-`halab.course._incident_service` calls this module on the machine's side of the lab host. The
+`halabctl.run.incident_service` calls this module on the machine's side of the lab host. The
 records of the chapters say what must hold (`halab.core._course.AfterIncident`).
 """
 
@@ -22,10 +22,11 @@ from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import full_waits
 from halab.course import chapters
 from halab.drills import until
-from halab.grading import runner, settled
+from halab.grading import settled
 from halab.grading.report import Check
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.checker import runner
 
 from ..common import outages, story
 from ..common.crash_test import PATIENCE, all_ready, crash_each, happens
@@ -36,7 +37,7 @@ FILES = (
 )
 #: The drills of the chapters have left lines that would mislead.
 EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
-#: A slow boot of kept disks ends with a restart of corosync (`halab.course.checkpoints`). If
+#: A slow boot of kept disks ends with a restart of corosync (`halabctl.run.checkpoints`). If
 #: pacemaker's controller is still starting then, it dumps core. That must not count as a cause.
 NO_CORES = "rm -f /var/lib/pacemaker/cores/core*"
 MOVE = """crm_resource --move --resource %s --node %s

@@ -36,7 +36,7 @@ NodePath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9+._/-]+$")]
 
 
 class Form(BaseModel):
-    """A form of a crm command, and the pcs command that does the same (`halab.course.pcs`)."""
+    """A form of a crm command, and the pcs command that does the same (`halabctl.editions.pcs`)."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 

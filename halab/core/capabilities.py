@@ -57,7 +57,7 @@ class Capabilities:
     #: The driver of libvirt that runs the nodes, and the URI where it answers; empty: none.
     libvirt_driver: str
     libvirt_uri: str
-    #: The groups of programs that the machine must have (`halab.core.programs`).
+    #: The groups of programs that the machine must have (`halabctl.machine.programs`).
     programs: tuple[str, ...]
 
     def libvirt_uri_through(self, socket: str) -> str:

@@ -55,11 +55,11 @@ def quote(command: str, *args: object) -> str:
 
 
 def python(module: str, *args: str) -> list[str]:
-    """The command line that runs a module of this package.
+    """The command line that runs a module of halab or halabctl.
 
     `-P` imports nothing from the working directory: another user may own that folder (python(1)).
     """
-    launcher = ["halab._program"] if module.startswith("halab.") else []
+    launcher = ["halab._program"] if module.startswith(("halab.", "halabctl.")) else []
     return [sys.executable, "-P", "-m", *launcher, module, *args]
 
 

@@ -9,6 +9,8 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parent.parent
 TEMPLATES = PACKAGE / "templates"
+#: The package behind the command, which always lies beside this one.
+_APPLICATION = PACKAGE.with_name("halabctl")
 #: Does the package stand in a checkout of the project?
 IN_CHECKOUT = (PACKAGE.parent / "pyproject.toml").is_file()
 _COURSE = PACKAGE.parent if IN_CHECKOUT else PACKAGE / "_data"

@@ -1,9 +1,11 @@
-"""Texts that halab writes from `templates/`: domain XML and the files of a node."""
+"""Texts from the `templates/` of both packages: domain XML, the files of a node, and pages."""
 
 from __future__ import annotations
 
 from functools import cache
 from typing import TYPE_CHECKING
+
+from halab.core.paths import _APPLICATION, TEMPLATES
 
 if TYPE_CHECKING:
     from jinja2 import Environment
@@ -14,7 +16,7 @@ def _environment() -> Environment:
     import jinja2  # slow to import, and most commands render nothing
 
     return jinja2.Environment(
-        loader=jinja2.PackageLoader("halab"),
+        loader=jinja2.FileSystemLoader([TEMPLATES, _APPLICATION / "templates"]),
         undefined=jinja2.StrictUndefined,
         autoescape=jinja2.select_autoescape(enabled_extensions=("html.j2",)),
         trim_blocks=True,

@@ -1,5 +1,5 @@
 """The chapters: running them, checking them, resetting to their start, the student's edition."""
 
-from halab import _moved
+from halab._compat import first_release
 
-_moved.add_old_names(__name__)
+first_release.add_old_names(__name__)

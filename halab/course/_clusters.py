@@ -6,7 +6,8 @@ only the cluster aside that it found, unless somebody enters another one meanwhi
 exception is the tour's cluster, on which no cell of a chapter runs.
 
 A cluster that a command has made is halab's until a person takes it over. Copies of halab's
-clusters have a limit of their own, so they never push out a student's (`halab.lab._keeper`).
+clusters have a limit of their own, so they never push out a student's
+(`halabctl.host.broker.cluster_keeper`).
 """
 
 from __future__ import annotations
@@ -163,60 +164,8 @@ def open_tour(lab: Lab) -> None:
     _tour_mark(lab).write_text("")
 
 
-def end_practice(lab: Lab, line: Line) -> None:
-    """Exchange an incident's cluster for the one that the lab had before. Raises LabError."""
-    by = "halab incident leave"
-    if not in_practice(lab):
-        line("the lab has your own cluster")
-    elif own := _saved.before_practice(lab.settings.paths):
-        _exchange(lab, own, by, line)
-        _resume(lab, lambda text: None)
-        line("your own cluster is back")
-    else:
-        make_room(lab, by, line)
-        _broker(lab).ask("mark_cluster", maker="")
-        line("the lab has no nodes, as before")
-
-
-def choose(lab: Lab, number: int | None) -> int:
-    """The number of a kept cluster; by default the student's newest. Raises UsageError."""
-    kept = _saved.replaced(lab.settings.paths)
-    if not kept:
-        raise UsageError(
-            f"lab {lab.settings.name} has no cluster that a reset or a run has replaced",
-            fix="`halab status` shows what the lab has",
-        )
-    if number is None:
-        students = [one for one in kept if not one.maker]
-        return (students or kept)[-1].number
-    if number not in [one.number for one in kept]:
-        raise UsageError(f"there is no cluster {number}", fix="`halab status` lists them")
-    return number
-
-
-def restore(lab: Lab, number: int, line: Line) -> None:
-    """Exchange the cluster for a kept one, which is then a student's. Raises LabError."""
-    _exchange(lab, number, "halab restore", line)
-    _broker(lab).ask("mark_cluster", maker="")
-    _resume(lab, line)
-
-
 def _made_by_this_command(lab: Lab) -> bool:
     return _saved.maker(lab.settings.paths) == os.environ.get(COMMAND)
-
-
-def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
-    if _made_by_this_command(lab) or on_tour(lab):
-        lab.down()
-    about = {"number": number, "chapters": _close(lab), "by": by}
-    for text in _present_broker(lab).ask("bring_cluster_back", list[str], **about):
-        line(text)
-
-
-def _resume(lab: Lab, line: Line) -> None:
-    from halab.course._boot import resume
-
-    resume(lab, line)
 
 
 def _close(lab: Lab) -> int:

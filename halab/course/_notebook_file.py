@@ -1,5 +1,6 @@
 """Read the notebook of a chapter, whichever editor has written it."""
 
+import hashlib
 import json
 import re
 from difflib import get_close_matches
@@ -10,7 +11,6 @@ from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
 from halab.course import _markers
-from halab.course._merge import _digest
 from halab.course.chapters import MISSING
 
 STUB = f"# YOUR ANSWER HERE, in place of the next line\n{MISSING}"
@@ -94,3 +94,9 @@ def lost_exercise(cell: NotebookNode, names: list[str | None]) -> str:
     if option and not continues and _markers.BEGIN not in cell.source:
         return f"it answers the exercise {option[1]} again, but has no {_markers.BEGIN}"
     return ""
+
+
+def _digest(source: str) -> str:
+    """Editors differ in the white space at the ends of lines."""
+    text = "\n".join(line.rstrip() for line in source.strip().splitlines())
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:8]

@@ -9,10 +9,10 @@ from IPython.display import display
 from halab.core import _steps
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
-from halab.course import _clusters, _missing_answers, exercises, questions
+from halab.course import _clusters, _hand_in_note, exercises, questions
 from halab.course.exercises import Exercise
 from halab.course.variant import renamed
-from halab.grading import client, runner
+from halab.grading import _catalogue, client
 from halab.grading.report import Chapter
 from halab.lab.lab import current
 
@@ -84,7 +84,7 @@ def _name_cause(cell: str, last: Exercise | None) -> None:
         # A teacher's chapter may have the same ids as one of ours.
         if cell in cells and (name == begun or cell not in questions._cells().get(begun, ())):
             chapter, only = name, exercises._answered(name, cells[: cells.index(cell) + 1])
-    if not only or runner._breaks(chapter):  # these checks would inject faults of their own
+    if not only or _catalogue._breaks(chapter):  # these checks would inject faults of their own
         return
     try:
         report = client.grade([chapter], _own_report(f"{chapter}-cause"), only=only)
@@ -138,7 +138,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     A chapter's verdicts go to the run's report when `halab run` started this kernel (HALAB_REPORT);
     everything else goes to `runs/checks/LAB`. Raises LabError when the lab failed.
     """
-    known = runner.chapters()
+    known = _catalogue.chapters()
     if chapter not in known:
         raise unknown("chapter", chapter, known)
     _clusters.refuse_tour(current())
@@ -169,9 +169,9 @@ def _missing_answer(graded: Chapter, exercise: Exercise | None) -> str:
     shell = get_ipython()
     if not shell or not questions._interactive() or "HALAB_REPORT" in os.environ:
         return ""
-    right = _missing_answers.passed(graded, exercise)
-    note = _missing_answers.note(Path(shell.starting_dir), graded.name, right)
-    return note or _missing_answers.reminder(graded)
+    right = _hand_in_note.passed(graded, exercise)
+    note = _hand_in_note.note(Path(shell.starting_dir), graded.name, right)
+    return note or _hand_in_note.reminder(graded)
 
 
 def _shortfall(what: str, graded: Chapter) -> str:

@@ -7,7 +7,7 @@ between nbgrader's markers, and whose metadata describes it:
 
 Its `checks` run after the cell `after`, where they can pass for the first time; without `after`,
 they run after the exercise itself. docs/chapters.md explains the other fields.
-`halab.course.student_edition` removes the solutions.
+`halabctl.editions.student_edition` removes the solutions.
 """
 
 import re

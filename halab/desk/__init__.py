@@ -1,5 +1,5 @@
 """What a student sees in JupyterLab: the live picture, the cell magics, the figures."""
 
-from halab import _moved
+from halab._compat import first_release
 
-_moved.add_old_names(__name__)
+first_release.add_old_names(__name__)

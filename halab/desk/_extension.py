@@ -3,13 +3,13 @@
 from functools import wraps
 from typing import Any
 
+from halab.course import _hand_in_note
 from halab.desk import _whole_imports
 
 
 def load(shell: Any) -> None:
     """Add the cell magics, the steps and the timer of long cells, and plain messages for errors."""
     _whole_imports.watch(shell)  # before the slow imports
-    from halab.course import _missing_answers
     from halab.desk import _narration, cell_errors, cell_timer, magics, reset_notice
 
     magics.register(shell)
@@ -19,7 +19,7 @@ def load(shell: Any) -> None:
     cell_timer.watch(shell)
     cell_errors.explain(shell)
     reset_notice.watch(shell)
-    shell.events.register("pre_run_cell", _missing_answers.remember)
+    shell.events.register("pre_run_cell", _hand_in_note.remember)
     # A chapter's first cell may run again. IPython would then advise to reload the extension.
     plain = shell.find_line_magic("load_ext")
     again = wraps(plain)(lambda name: None if name.strip() == "halab" else plain(name))

@@ -1,5 +1,5 @@
 """Faults, their repair, and what a client outside sees meanwhile."""
 
-from halab import _moved
+from halab._compat import first_release
 
-_moved.add_old_names(__name__)
+first_release.add_old_names(__name__)

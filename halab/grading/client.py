@@ -1,13 +1,12 @@
 """Ask for verdicts from a notebook.
 
 On the student's side of a lab host, the lab's broker has the checks run on the machine's side
-(`halab.grading.service`). The file that a notebook keeps is a copy, and no grade.
+(`halabctl.checker.service`). The file that a notebook keeps is a copy, and no grade.
 """
 
 from collections.abc import Iterable
 from pathlib import Path
 
-from halab.grading import runner
 from halab.grading.report import Report
 from halab.host import student_side
 from halab.host.broker import Client, read_answer
@@ -21,6 +20,9 @@ def grade(names: list[str], path: Path, *, only: Iterable[str] = ()) -> Report:
     HostDown when the lab ends meanwhile.
     """
     if not student_side.here():
+        # Without a student's side, the notebook has the checker's rights, and starts it itself.
+        from halabctl.checker import runner
+
         return runner.run(names, path, only=only)
     broker = Client(current().settings.paths.broker)
     with (

@@ -2,7 +2,7 @@
 
 `halab/grading/report.schema.json` is its schema (`python -m halab.grading.report` prints it). The
 report is written after each verdict, so that a crash of the checker loses none.
-`halab.grading.export` writes it in other formats.
+`halabctl.checker.export` writes it in other formats.
 """
 
 import json

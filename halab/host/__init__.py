@@ -1,5 +1,5 @@
 """The lab host: its start, its supervisor, its daemons and its network."""
 
-from halab import _moved
+from halab._compat import first_release
 
-_moved.add_old_names(__name__)
+first_release.add_old_names(__name__)

@@ -11,7 +11,7 @@
     records/incidents.json  the attempts at incidents (`halab.lab._incident_record`)
     replaced/N/             a cluster that a reset or a run replaced, in the same form
 
-Only root writes these files. `halab.lab._keeper` moves and boots the clusters.
+Only root writes these files. `halabctl.host.broker.cluster_keeper` moves and boots the clusters.
 """
 
 from contextlib import suppress

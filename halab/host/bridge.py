@@ -109,7 +109,7 @@ class LinuxBridge:
 
 
 class OpenVSwitch:
-    """Open vSwitch's bridge. Its daemons run in the lab host (`halab.host.daemons`).
+    """Open vSwitch's bridge. Its daemons run in the lab host (`halabctl.host.daemons`).
 
     Without the kernel's datapath they forward the packets themselves (ovs-vswitchd.conf.db(5),
     "datapath_type").

@@ -1,6 +1,6 @@
 """The record of a lab host: what it was started with.
 
-`halab.host.startup` writes it as root. The lab's owner and the processes inside read it.
+`halabctl.host.startup` writes it as root. The lab's owner and the processes inside read it.
 """
 
 from typing import Any
@@ -11,7 +11,7 @@ from halab.core.capabilities import ENGINES, Capabilities
 from halab.core.errors import LabError
 from halab.core.settings import Settings
 from halab.core.validation import first_problem
-from halab.host.idmap import STUDENTS
+from halab.host._ids import STUDENTS
 
 
 class HostRecord(BaseModel):

@@ -11,24 +11,22 @@ import os
 import pwd
 import re
 import socket
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
+from halab._compat.host_methods import HostMethods
 from halab.core import answers
-from halab.core.command import Result, python, quote, run_here
-from halab.core.errors import DeadlinePassed, HostDown, LabError, UsageError
-from halab.core.files import caller, remove_tree
+from halab.core.command import Result, quote, run_here
+from halab.core.errors import DeadlinePassed, HostDown, LabError
 from halab.core.locks import lock
-from halab.core.paths import PACKAGE
 from halab.core.process import Process
 from halab.core.records import read_record
 from halab.core.settings import PREFIX, Settings
-from halab.core.timeouts import eventually, seconds
-from halab.host import _saved, cgroups, student_side
+from halab.core.timeouts import seconds
+from halab.host import _cgroup_tree, _saved, student_side
 from halab.host.broker import Client
 from halab.host.host_record import HostRecord
 from halab.host.student_side import MARK
@@ -70,7 +68,7 @@ def readable() -> Iterator[None]:
         os.umask(before)
 
 
-class Host:
+class Host(HostMethods):
     """The lab host of one lab, seen from outside (as root) or from inside (as the lab's owner)."""
 
     def __init__(self, settings: Settings) -> None:
@@ -304,79 +302,13 @@ class Host:
         `HALAB_STATE` has another folder.
         """
         members = []
-        for pid in cgroups.processes(self.settings.name):
+        for pid in _cgroup_tree.processes(self.settings.name):
             with suppress(OSError):
                 arguments = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
                 if os.fsencode(self.folder) in arguments:
                     members.append(Process.of(pid))
         living = [process for process in members if process.alive]
         return min(living, key=lambda process: process.ticks, default=None)
-
-    def end(self) -> None:
-        """Kill the lab host, and with it everything in it. Needs root; safe when there is none."""
-        eventually(
-            self._kill,
-            within=15,
-            every=0.02,
-            what=f"the first process of lab {self.settings.name} has ended",
-        )
-
-    def _kill(self) -> bool:
-        """Kill what holds the namespaces, recorded or not; True when nothing does.
-
-        A zombie does not hold them: where process 1 does not reap, as in a container, it stays.
-        """
-        recorded = None
-        with suppress(LabError):
-            recorded = read_record(self.paths.process_record, Process, fix=START_AFRESH)
-        holders = [process for process in (recorded, self.find_holder()) if process]
-        living = [process for process in holders if process.alive]
-        for process in living:
-            process.kill()
-        return not living
-
-    def remove(self) -> None:
-        """End the lab host, and remove what it kept. Needs root; safe when there is none.
-
-        Raises UsageError when the folder has something else in it.
-        """
-        if self.folder.is_dir() and any(self.folder.iterdir()) and not self.paths.are_a_labs:
-            raise UsageError(
-                f"{self.folder} is not the folder of a lab, so it is not removed",
-                fix="choose another `state` or another `name`",
-            )
-        self.stop()
-        remove_tree(self.folder)
-
-    def stop(self) -> None:
-        """End the lab host, and remove all of it but its folder. Needs root; safe to repeat."""
-        self.end()
-        eventually(
-            self._no_cgroups,
-            within=15,
-            what=f"the cgroup folders of lab {self.settings.name} removed",
-        )
-
-    def _no_cgroups(self) -> bool:
-        try:
-            cgroups.remove(self.settings.name)
-        except OSError:
-            return False  # the kernel is still ending the last processes
-        return True
-
-    def share(self, *folders: Path) -> None:
-        """Let notebooks also write to these folders, until the lab host ends. Needs root.
-
-        Raises HostDown, LabError; UsageError for a folder with something in it that halab runs.
-        """
-        if folders and self.record.two_sides:
-            for folder in folders:
-                _refuse_to_lend(folder)
-                _refuse_course(folder, self.record)
-            command = python("halab.host.student_mounts", str(self.folder), self.student_mounts)
-            done = run_here(*command, *map(str, folders), timeout=seconds("daemon"), where="host")
-            if not done.ok:
-                raise LabError(done.stderr.strip())
 
     @property
     def student_mounts(self) -> str:
@@ -460,30 +392,3 @@ def _without_secrets() -> list[str]:
     """Run a program without most variables of the caller: notebooks can read what it has."""
     kept = [f"{name}={value}" for name, value in os.environ.items() if PASSED_ON.fullmatch(name)]
     return ["env", "--ignore-environment", *kept]
-
-
-def _refuse_course(folder: Path, record: HostRecord) -> None:
-    """Raise UsageError if notebooks could change a teacher's checks, which root runs."""
-    if named := record.settings.get("course"):
-        course, folder = Path(named).resolve(), folder.resolve()
-        if course.is_relative_to(folder) or folder.is_relative_to(course):
-            message = f"{folder} overlaps with the folder of the course, {course}"
-            raise UsageError(message, fix="use a folder for notebooks only, such as `work`")
-
-
-def _refuse_to_lend(folder: Path) -> None:
-    """Raise UsageError when notebooks could change halab, or all of a user's files, in this folder.
-
-    A link could lead anywhere by the time that the folder is lent.
-    """
-    home = Path(caller().pw_dir)
-    for kept, what in (
-        (PACKAGE, "halab"),
-        (Path(sys.prefix), "halab's Python"),
-        (home, "your home"),
-    ):
-        if Path(os.path.realpath(kept)).is_relative_to(os.path.realpath(folder)):
-            message = f"notebooks may write to their folder, and {folder} contains {what}"
-            raise UsageError(message, fix="use a folder for notebooks only, such as `work`")
-    if folder.is_symlink():
-        raise UsageError(f"{folder} is a link", fix=f"name the folder: {os.path.realpath(folder)}")

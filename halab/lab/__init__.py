@@ -1,5 +1,5 @@
 """The lab and its nodes, and what observes them from outside."""
 
-from halab import _moved
+from halab._compat import first_release
 
-_moved.add_old_names(__name__)
+first_release.add_old_names(__name__)

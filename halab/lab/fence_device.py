@@ -1,7 +1,7 @@
 """The fence device of chapter 07: it powers a node off and on when a node with the key asks.
 
-The daemon runs on the machine's side of the lab host (`halab.lab.fence_daemon`). Notebooks and
-checks ask the lab's broker for what they need of it.
+The daemon runs on the machine's side of the lab host (`halabctl.host.broker.fence_daemon`).
+Notebooks and checks ask the lab's broker for what they need of it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from halab.host.broker import Client
-from halab.lab.fence_daemon import FenceDaemon
+from halab.lab._fence_config import fence_virt_conf
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
@@ -32,7 +32,7 @@ class FenceDevice:
     @property
     def config(self) -> str:
         """The text of its fence_virt.conf(5)."""
-        return FenceDaemon(self.lab.host).config
+        return fence_virt_conf(self.lab.settings)
 
     @property
     def running(self) -> bool:

@@ -27,8 +27,7 @@ from halab.host.network import LabNetwork, Network
 from halab.lab import _mutual_ssh
 from halab.lab.engines.base import Engine
 from halab.lab.engines.brokered import Brokered
-from halab.lab.engines.selection import engine_for
-from halab.lab.engines.ssh import ReadOnlyNetwork
+from halab.lab.engines.ssh import ExistingMachines, ReadOnlyNetwork
 from halab.lab.node import Node
 
 T = TypeVar("T")
@@ -62,7 +61,7 @@ class Lab:
     def engine(self) -> Engine:
         """What the nodes are. Those that the lab made are reached through its broker."""
         made = self.settings.capabilities.makes_nodes
-        return Brokered(self.host) if made else engine_for(self.host)
+        return Brokered(self.host) if made else ExistingMachines(self.host)
 
     @property
     def hypervisor(self) -> Hypervisor:

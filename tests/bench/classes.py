@@ -19,10 +19,10 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from halab.classes.job import Outcome
-from halab.classes.results import Results
 from halab.core.command import python
-from halab.host import cgroups
+from halabctl.classroom.job import Outcome
+from halabctl.classroom.records.results import Results
+from halabctl.host.isolation import cgroups
 from tests.bench import class_table, page
 from tests.bench.class_table import Run
 from tests.bench.measuring import conditions, memory, processor_seconds, timed

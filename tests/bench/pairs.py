@@ -16,7 +16,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from halab.core.paths import ROOT
-from halab.host import cgroups
+from halabctl.host.isolation import cgroups
 from tests.bench import table
 from tests.bench.classes import Watch
 from tests.bench.measuring import LAB, memory, processor_seconds, timed

@@ -15,8 +15,8 @@ from halab.core.command import run_here
 from halab.core.errors import LabError
 from halab.core.paths import RUNS
 from halab.core.settings import load
-from halab.host import cgroups
-from halab.lab.images.root_file_system import BASE, HEADS
+from halabctl.host.images.root_file_system import BASE, HEADS
+from halabctl.host.isolation import cgroups
 from tests.bench import chain as chain_run
 from tests.bench.chain import FIVE
 from tests.bench.measuring import DEADLINE, LAB, halab, inside, memory, processor_seconds, timed

@@ -14,8 +14,8 @@ import sys
 from halab.core.errors import HalabError, UsageError
 from halab.core.settings import load
 from halab.course import chapters
-from halab.lab.images import _chapter_packages
-from halab.lab.images.root_file_system import Image
+from halabctl.host.images import chapter_packages
+from halabctl.host.images.root_file_system import Image
 from tests.bench import page, verdict_table
 from tests.bench.__main__ import end_lab
 from tests.bench.measuring import conditions, halab
@@ -39,7 +39,7 @@ def measure(chapter: str) -> Run:
 
 def download(chapter: str) -> int:
     """The bytes of the packages that were downloaded for a chapter."""
-    name = _chapter_packages.name_of(chapters._records()[chapter])
+    name = chapter_packages.name_of(chapters._records()[chapter])
     return sum(file.stat().st_size for file in (Image(load()).folder / "repo" / name).glob("*.deb"))
 
 

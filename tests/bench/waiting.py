@@ -19,10 +19,12 @@ from nbformat import NotebookNode
 from nbformat.v4 import new_notebook
 
 from halab.core.errors import LabError, StudentError
-from halab.course import _clusters, chain, exercises
+from halab.course import _clusters, exercises
 from halab.course.exercises import Exercise
-from halab.grading import client, runner
+from halab.grading import client
 from halab.grading.report import Chapter
+from halabctl.checker import runner
+from halabctl.run import chain
 from tests.bench.verdict_table import Times, Wait
 from tests.exercises.__main__ import edition, execute
 from tests.mutants.affected import injects

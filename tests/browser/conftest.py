@@ -20,8 +20,8 @@ from playwright.sync_api import Browser
 from halab.core.command import python
 from halab.core.settings import load
 from halab.core.timeouts import eventually
-from halab.desk import jupyterlab
-from halab.desk._overview import Overview
+from halabctl.jupyter import jupyterlab
+from halabctl.jupyter.first_page import Overview
 from tests.browser.desk import LAPTOP, Desk
 from tests.chromium import chromium
 from tests.live.livelab import Live, labs

@@ -7,8 +7,8 @@ from playwright.sync_api import Browser
 
 from halab.core.template import render
 from halab.desk import colours
-from halab.desk.closed_page import explanation
 from halab.grading.report import Chapter, Check
+from halabctl.jupyter.closed_page import explanation
 from tests.chromium import violations
 
 NODE = {"address": "192.168.100.10", "silent": None, "members": [1, 2], "quorate": True}

@@ -8,7 +8,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from halab.desk.live_picture import FOREIGN
+from halabctl.jupyter.live.live_picture import FOREIGN
 from tests.browser.desk import SHOTS
 from tests.chromium import violations
 

@@ -9,8 +9,9 @@ from halab.access.addresses import Sight
 from halab.cluster.pacemaker import parse, parse_status
 from halab.core.settings import Settings
 from halab.core.template import render
-from halab.desk import colours, live_state
+from halab.desk import colours
 from halab.lab.lab import Lab
+from halabctl.jupyter.live import live_state
 from tests.browser.desk import SHOTS, SOON
 from tests.chromium import violations
 from tests.unit.conftest import CAPTURED

@@ -4,7 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.chromium import violations
-from tests.unit.desk.test_overview import grade, incidents
+from tests.unit.halabctl.jupyter.test_first_page import grade, incidents
 
 
 def test_points_and_incidents_appear_without_a_restart(served):

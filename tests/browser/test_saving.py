@@ -9,7 +9,7 @@ from nbformat.v4 import new_code_cell, new_notebook
 from playwright.sync_api import expect
 
 from tests.browser.desk import SOON, Desk
-from tests.unit.desk.test_overview import grade
+from tests.unit.halabctl.jupyter.test_first_page import grade
 
 #: Without the timer for typing, only a cell's start or end can cause a save.
 NO_TIMER = """() => {

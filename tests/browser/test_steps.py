@@ -19,7 +19,7 @@ from pathlib import Path
 from pydantic import TypeAdapter
 from halab.core import _steps
 from halab.core.timeouts import eventually
-from tests.unit.desk.test_narration import History, failover
+from tests.unit.halab.desk.test_narration import History, failover
 _steps.tell(_steps.Step("verdict", "✔ passed: A title with <b>tags</b>"))
 _steps.say("crashing pacemaker01")
 _steps.say("pacemaker01 is fenced after 4 s")

@@ -6,7 +6,7 @@ import httpx
 import pytest
 from playwright.sync_api import expect
 
-from halab.core._busy import at_work
+from halabctl.checker.busy import at_work
 from tests.browser.conftest import started
 from tests.browser.desk import LAPTOP, START, Desk
 from tests.live.livelab import labs, owners_folder

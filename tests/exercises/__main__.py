@@ -29,10 +29,12 @@ from nbclient import NotebookClient
 from rich.console import Console
 
 from halab.core.timeouts import seconds
-from halab.course import _clusters, chain, chapters, exercises, reset, student_edition
+from halab.course import _clusters, chapters, exercises
 from halab.course.exercises import Exercise
-from halab.grading import runner
 from halab.lab.lab import Lab, current
+from halabctl.checker import runner
+from halabctl.editions import student_edition
+from halabctl.run import chain, reset
 from tests.sampling import ON_CONTAINERS
 
 #: Factor for the timeouts of the checks. A blank exercise stays blank, so half the time is enough.

@@ -5,9 +5,9 @@ from functools import cache
 from pathlib import Path
 
 from halab.core.paths import CHECKS
-from halab.course import _incident_service as service
 from halab.course._incident_files import COMMON
-from halab.grading.code import code_of
+from halabctl.checker.code import code_of
+from halabctl.run import incident_service as service
 from tests import results
 
 HERE = Path(__file__).parent

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.core import programs
+from halabctl.machine import programs
 
 ROOT = Path(__file__).parents[2]
 

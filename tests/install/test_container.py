@@ -21,8 +21,8 @@ import pytest
 from playwright.sync_api import expect, sync_playwright
 
 from halab.core.timeouts import eventually
-from halab.course import student_edition
-from halab.host import cgroups
+from halabctl.editions import student_edition
+from halabctl.host.isolation import cgroups
 from tests.browser.desk import Desk
 from tests.chromium import FLAGS
 from tests.install import course_image

@@ -96,7 +96,7 @@ def assert_confined(clone):
         port = server.getsockname()[1]
         # QEMU shows this machine's loopback as 10.0.2.2.
         tries = f"touch out/escaped inside; curl -sm 5 127.0.0.1:{port} 10.0.2.2:{port}; echo $?"
-        status = ok(clone, f".ci/guest exec -- sh -c '{tries}'")
+        status = ok(clone, f"install/guest/halab exec -- sh -c '{tries}'")
         server.setblocking(False)
         with pytest.raises(BlockingIOError):
             server.accept()
@@ -118,7 +118,7 @@ def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, m
     notebook, answer = clone / "work/05-apache.ipynb", "echo typed-by-me > /root/notes; sync"
     with chromium() as browser, typed(clone, "make lab") as process:
         desk = Desk.open(browser, address(process))
-        ok(clone, ".ci/guest up")
+        ok(clone, "install/guest/halab up")
         desk.chapter("05-apache")
         desk.answer(desk.code("YOUR ANSWER HERE"), f"%%node pacemaker01\n{answer}")
         desk.menu("File", "Save Notebook")
@@ -134,10 +134,10 @@ def test_an_answer_and_the_cluster_survive_a_killed_guest_and_an_update(clone, m
         desk.chapter("05-apache")
         expect(desk.code("typed-by-me")).to_be_visible()
         desk.page.close()
-        assert ok(clone, ".ci/guest ssh pacemaker01 cat /root/notes") == "typed-by-me\n"
-        assert ok(clone, ".ci/guest exec cat ../notebooks/news") == "updated"
+        assert ok(clone, "install/guest/halab ssh pacemaker01 cat /root/notes") == "typed-by-me\n"
+        assert ok(clone, "install/guest/halab exec cat ../notebooks/news") == "updated"
         assert_confined(clone)
-        ok(clone, ".ci/guest submit --student ada")
+        ok(clone, "install/guest/halab submit --student ada")
     with zipfile.ZipFile(clone / "work/ada.zip") as packed:
         assert any(answer.encode() in packed.read(name) for name in packed.namelist())
 

@@ -18,11 +18,11 @@ import pytest
 
 from halab.core.files import remove_tree
 from halab.core.settings import Settings
-from halab.lab.images.machine_disk import MachineImage
-from halab.lab.images.root_file_system import Image
+from halabctl.host.images.machine_disk import MachineImage
+from halabctl.host.images.root_file_system import Image
+from install.guest import qemu
+from install.guest.qemu import QEMU
 from tests.install.debian import bootstrap
-from tools.guest import qemu
-from tools.guest.qemu import QEMU
 
 PACKAGES = (
     "linux-image-cloud-amd64 systemd-sysv udev dbus libpam-systemd kmod apparmor sudo git make"

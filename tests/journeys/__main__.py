@@ -28,12 +28,14 @@ from halab.cluster import stonith
 from halab.core import _course
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
-from halab.course import _boot, _clusters, exercises, student_edition
+from halab.course import _clusters, exercises
 from halab.course.exercises import Exercise
 from halab.grading import client
 from halab.grading._finding import DEFECT
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab, current
+from halabctl.editions import student_edition
+from halabctl.run import booting
 from tests.journeys import routes
 from tests.journeys.routes import Choice, Route
 from tests.twice import COLOURS, DEADLINE, LOST, Kernel, Try
@@ -153,7 +155,7 @@ def boot(lab: Lab, name: str) -> None:
     lab.up()
     with suppress(FileNotFoundError):
         FenceDevice(lab).start(lab.nodes[0].get(stonith.KEY))
-    _boot.until_settled(lab)
+    booting.until_settled(lab)
 
 
 def travel(journey: str, route: Route, chapters: list[str]) -> list[str]:

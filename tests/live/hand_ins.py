@@ -18,8 +18,9 @@ from nbformat import NotebookNode
 from nbformat.v4 import new_code_cell, new_output
 
 from halab.core.paths import ROOT
-from halab.course import chapters, exercises, student_edition
+from halab.course import chapters, exercises
 from halab.course.variant import Variant
+from halabctl.editions import student_edition
 from tests.released import unpack
 
 ONE, TWO = "01-environment", "02-corosync"
@@ -317,7 +318,7 @@ get_ipython().run_cell(exercises.find("nat").solution)
 @sample(c01=4)
 def takes_our_disks_from_the_cache(folder):
     source = f"""
-from halab.course import chapters, checkpoints
+from halab.course import chapters; from halabctl.run import checkpoints
 if checkpoints.newest(lab, chapters.up_to("{ONE}")):
     lab.down()
     checkpoints.restore(lab, chapters.up_to("{ONE}"), print)

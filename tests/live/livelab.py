@@ -20,12 +20,13 @@ from typing import Any
 import psutil
 import pytest
 
-from halab.cli.lab_host_entry import as_owner
 from halab.core.command import Result
 from halab.core.settings import PREFIX, Settings
 from halab.course import chapters
 from halab.host.lab_host import INSIDE
 from halab.lab.lab import Lab
+from halabctl.cli.lab_host_entry import as_owner
+from halabctl.host import ending
 
 REPOSITORY = Path(__file__).parents[2]
 NUMBER = count(1)
@@ -99,7 +100,7 @@ class Live:
 
     def kill(self) -> None:
         """Kill the lab's first process, as a reboot of the machine does."""
-        self.lab.host.end()
+        ending.end(self.lab.host)
 
     def within(self, work: Callable[[], Any], timeout: float = 120) -> Any:
         """Call `work()` in a process inside the lab host.

@@ -2,7 +2,8 @@
 
 import nbformat
 
-from halab.course import chapters, pcs
+from halab.course import chapters
+from halabctl.editions import pcs
 
 #: Commands that need a running cluster.
 LIVE = ("crm node", "crm report", "crm resource cleanup")

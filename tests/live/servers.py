@@ -12,8 +12,8 @@ from halab.core import _course
 from halab.core.command import Result, run_here
 from halab.core.timeouts import WAITS, seconds
 from halab.course import _packages
-from halab.lab.images import _chapter_packages
-from halab.lab.images.root_file_system import Image
+from halabctl.host.images import chapter_packages
+from halabctl.host.images.root_file_system import Image
 from tests.live.livelab import Live, finish
 from tests.real_servers import Section, Step
 
@@ -29,7 +29,7 @@ STATE = "crm_mon -1 --inactive; systemctl --failed; journalctl --priority warnin
 
 def offer(live: Live, record: _course.Record) -> None:
     """Let apt on the nodes know the packages of a record, as a mirror of Debian would."""
-    _chapter_packages.fetch(Image(live.settings).folder, live.settings, record)
+    chapter_packages.fetch(Image(live.settings).folder, live.settings, record)
     live.within(lambda: _packages.offer(live.lab, record))
 
 

@@ -16,9 +16,9 @@ import nbformat
 import psutil
 import pytest
 
-from halab.classes.results import Results
 from halab.core.command import python
 from halab.core.timeouts import eventually
+from halabctl.classroom.records.results import Results
 from tests.live import dask_programs
 from tests.live.hand_ins import CONNECT, ONE, SAMPLES, added, save, write_all
 

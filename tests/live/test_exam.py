@@ -9,8 +9,8 @@ import pytest
 from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.core.settings import Settings
-from halab.course import student_edition
 from halab.course.variant import Variant
+from halabctl.editions import student_edition
 from tests.incidents.__main__ import expect, halab
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]

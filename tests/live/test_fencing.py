@@ -12,9 +12,9 @@ from halab.cluster import corosync, fencing, pacemaker, stonith
 from halab.core.timeouts import eventually, stays
 from halab.drills import faults, two_node, until
 from halab.lab import fencing_setup
-from halab.lab.fence_daemon import STRANGER, USER
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
+from halabctl.host.broker.fence_daemon import STRANGER, USER
 from tests.live.livelab import Live, labs
 
 pytestmark = pytest.mark.inside

@@ -7,8 +7,9 @@ import re
 import nbformat
 import pytest
 
-from halab.course import chapters, pcs, student_edition
+from halab.course import chapters
 from halab.course.variant import Variant
+from halabctl.editions import pcs, student_edition
 from tests.incidents.__main__ import expect, halab
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]

@@ -14,7 +14,7 @@ from websocket import create_connection
 
 from halab.core.command import python
 from halab.core.timeouts import eventually
-from halab.desk import proxy
+from halabctl.jupyter import proxy
 from tests.live import hubs
 from tests.live.hubs import OWNER, Headers, Route
 
@@ -40,7 +40,7 @@ def jupyterlab() -> Iterator[Path]:
     """The socket of the owner's JupyterLab."""
     with TemporaryDirectory() as folder:  # pytest's folders can be too long for a socket
         url = f"/user/{OWNER}"
-        command = python("halab.desk.jupyterlab", f"{folder}/work", folder, url, "student")
+        command = python("halabctl.jupyter.jupyterlab", f"{folder}/work", folder, url, "student")
         env = {**os.environ, "HALAB_STATE": folder, "HOME": folder}
         path = Path(folder, proxy.SOCKET)
         with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL) as process:
@@ -54,7 +54,7 @@ def jupyterlab() -> Iterator[Path]:
 @pytest.fixture(scope="module")
 def hub(jupyterlab: Path) -> Iterator[httpx.Client]:
     """A hub on which the owner's server runs."""
-    command = python("halab.desk.hub_proxy", str(jupyterlab))
+    command = python("halabctl.jupyter.hub_proxy", str(jupyterlab))
     folder = jupyterlab.parent
     with hubs.running(folder, CONFIG.format(folder=folder, command=command)) as client:
         hubs.start(client, OWNER)

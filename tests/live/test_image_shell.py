@@ -10,8 +10,8 @@ from halab.cluster import pacemaker, scheduler
 from halab.core.errors import DeadlinePassed, LabError, StudentError
 from halab.core.paths import ROOT
 from halab.core.settings import load
-from halab.grading.image_shell import USER, ImageShell
-from halab.lab.images.root_file_system import Image
+from halabctl.checker.image_shell import USER, ImageShell
+from halabctl.host.images.root_file_system import Image
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from halab.core import _course
 from halab.core.command import python
 from halab.core.paths import CHECKS
 from halab.core.settings import Settings
-from halab.course import student_edition
+from halabctl.editions import student_edition
 from tests.incidents.__main__ import expect, halab, on_first_node, repair
 
 LAB = f"incident-{os.getpid()}"

@@ -16,16 +16,17 @@ import nbformat
 import pexpect
 import pytest
 
-from halab.cli.lab_host_entry import as_owner
 from halab.cluster import corosync, pacemaker, scheduler
 from halab.core.command import Result
 from halab.core.timeouts import eventually
-from halab.course import chain, exercises
+from halab.course import exercises
 from halab.course.chapters import pick
 from halab.drills import faults, until
-from halab.grading import runner
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.checker import runner
+from halabctl.cli.lab_host_entry import as_owner
+from halabctl.run import chain
 from tests.live import hand_ins
 from tests.live.livelab import Live, finish, labs, owners_folder
 from tests.mutants import at_stage, everywhere, stop_in_turn

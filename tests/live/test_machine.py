@@ -15,10 +15,10 @@ import pytest
 
 from halab.core.locks import held
 from halab.core.timeouts import eventually
-from halab.desk.proxy import OWN
-from halab.host.cgroups import ROOT
-from halab.host.idmap import STUDENTS
 from halab.host.student_side import HOME
+from halabctl.host.isolation.cgroups import ROOT
+from halabctl.host.isolation.idmap import STUDENTS
+from halabctl.jupyter.proxy import OWN
 from tests.live.livelab import REPOSITORY, finish
 
 
@@ -137,7 +137,7 @@ def new_user():
 def checkout():
     """A copy of this repository that every user can read."""
     folder = Path(f"/var/tmp/halab-live-{os.getpid()}")
-    for part in ("halab", "notebooks"):
+    for part in ("halab", "halabctl", "notebooks"):
         shutil.copytree(REPOSITORY / part, folder / part)
     shutil.copy(REPOSITORY / "pyproject.toml", folder)  # it makes the folder a checkout
     yield folder

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import nbformat
 
-from halab.classes.results import Results
 from halab.course import chapters
+from halabctl.classroom.records.results import Results
 
 TOY = Path(__file__).parents[1] / "toy"
 ANSWER = "%%nodes\necho 'Careful: a cluster node' > /etc/motd"

@@ -6,9 +6,9 @@ import pytest
 
 from halab.access.http import listens
 from halab.core.timeouts import eventually
-from halab.host import permissions
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.host import permissions
 from tests.live.livelab import Live
 
 pytestmark = pytest.mark.inside

@@ -20,9 +20,9 @@ from halab.core import _course
 from halab.core.command import run_here
 from halab.core.shell import Shell
 from halab.core.timeouts import WAITS, eventually, seconds
-from halab.course import pcs
 from halab.drills import until
-from halab.lab.images.root_file_system import Image
+from halabctl.editions import pcs
+from halabctl.host.images.root_file_system import Image
 from tests.live.livelab import Live, labs
 from tests.live.pcs_commands import COMMANDS
 from tests.live.servers import Servers, offer

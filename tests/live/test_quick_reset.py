@@ -19,7 +19,7 @@ FOLLOWING = {record.after: record.name for record in chapters._way_to("13-member
 #: because its disks may come from whole chapters.
 BUILD = """
 import sys
-from halab.course import checkpoints, reset
+from halabctl.run import checkpoints, reset
 from halab.lab.lab import current
 
 newest = checkpoints.newest

@@ -5,14 +5,14 @@ import subprocess
 
 import pytest
 
-from halab.classes.results import Results
-from halab.desk.jupyterlab import lay_out
+from halabctl.classroom.records.results import Results
+from halabctl.jupyter.jupyterlab import lay_out
 from tests.live.livelab import REPOSITORY, Live
 from tests.released import unpack
 from tools.inputs import GIT
 
 #: What each released commit called itself.
-VERSIONS = {"797b6cf": "0.2.0", "3b76499": "0.4.0"}
+VERSIONS = {"797b6cf": "0.2.0", "3b76499": "0.4.0", "b62ba21": "0.5.0"}
 
 
 def test_the_disks_of_0_2_boot(new_lab, image, tmp_path):

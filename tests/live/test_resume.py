@@ -13,8 +13,8 @@ import pytest
 
 from halab.core.timeouts import eventually
 from halab.host import _saved
-from halab.lab import _reference
 from halab.lab.fence_device import FenceDevice
+from halabctl.host.broker import reference
 from tests.live.livelab import labs
 
 OWN_RULE = 'oifname "eth0" snat to 203.0.113.1'
@@ -101,9 +101,10 @@ def test_labs_from_the_cache_share_no_key(cluster, new_lab):
 
 
 def test_a_hand_in_gets_no_disks_from_the_cache(cluster, new_lab):
-    """`halab.classes.sandbox.confine` sets the mark."""
+    """`halabctl.classroom.graders.sandbox.confine` sets the mark."""
     live = new_lab().up("--empty")
-    ask = "import halab; from halab.course import chapters, checkpoints as c; lab = halab.lab(); "
+    ask = "import halab; from halab.course import chapters; "
+    ask += "from halabctl.run import checkpoints as c; lab = halab.lab(); "
     take = ask + "c._take_from_cache(lab, c.name_of(chapters.up_to('02-corosync')))"
     ok(live, "exec", "--", "python", "-c", take)
     _saved.confined(live.settings.paths).touch()
@@ -113,7 +114,7 @@ def test_a_hand_in_gets_no_disks_from_the_cache(cluster, new_lab):
 
 def test_disks_that_a_student_could_change_never_reach_the_cache(new_lab):
     live = new_lab(nodes=2, node_name="mine").up("--empty")
-    cache = live.settings.cache / _reference.FOLDER
+    cache = live.settings.cache / reference.FOLDER
     before = set(cache.glob("01-*"))
     ok(live, "exec", "--", "true")
     ok(live, "run", "--to", "01")

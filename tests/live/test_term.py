@@ -6,9 +6,9 @@ import json
 import nbformat
 import pytest
 
-from halab.classes.results import folder_name
 from halab.course import chapters
 from halab.course.variant import Variant
+from halabctl.classroom.records.results import folder_name
 from tests.downloads import PEOPLE, zipped
 from tests.live import hand_ins
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from halab.lab.images.root_file_system import Image
+from halabctl.host.images.root_file_system import Image
 from tests.live.livelab import Live
 
 

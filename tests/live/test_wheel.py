@@ -16,6 +16,7 @@ import pytest
 
 from halab.core.paths import CHECKS, NOTEBOOKS, PACKAGE
 from halab.core.settings import PREFIX
+from halabctl.folders import APPLICATION
 from tests import teachers
 from tests.live.livelab import REPOSITORY, Live
 
@@ -70,10 +71,15 @@ def environment(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_the_wheel_has_every_file_of_the_package_and_of_the_course(wheel: Path) -> None:
-    folders = {"halab": PACKAGE, "halab/_data/notebooks": NOTEBOOKS, "halab/_data/checks": CHECKS}
+    folders = {
+        "halab": PACKAGE,
+        "halabctl": APPLICATION,
+        "halab/_data/notebooks": NOTEBOOKS,
+        "halab/_data/checks": CHECKS,
+    }
     folders["halab/_data/tools"] = REPOSITORY / "tools"  # its modules have released names
     kernel = f"halab-{wheel.name.split('-')[1]}.data/data/share/jupyter/kernels/halab/kernel.json"
-    expected = {kernel: (PACKAGE / "templates" / "kernel.json").read_bytes()}
+    expected = {kernel: (APPLICATION / "templates" / "kernel.json").read_bytes()}
     for name, folder in folders.items():
         for path in folder.rglob("*"):
             inside = path.relative_to(folder)

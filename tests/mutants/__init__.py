@@ -22,9 +22,9 @@ from functools import cache
 
 from halab.access.addresses import Sight
 from halab.core.paths import CHECKS
-from halab.grading import runner
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.checker import runner
 
 Break = Callable[[Lab], Iterator[None]]
 #: Stage -> the numbers of the chapters whose checks are graded there.

@@ -28,10 +28,10 @@ from rich.console import Console
 
 from halab.core.errors import HalabError
 from halab.course.prerequisites import reached
-from halab.grading import runner
 from halab.grading._finding import DEFECT
 from halab.grading.report import Check, Report
 from halab.lab.lab import Lab, current
+from halabctl.checker import runner
 from tests.mutants import FIRST, MUTANTS, Mutant, affected, graded_at, stages
 
 GOLDEN = Path(__file__).parent / "golden"

@@ -11,7 +11,7 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 
 from halab.core.paths import CHECKS
-from halab.grading.code import code_of
+from halabctl.checker.code import code_of
 from tests import listing, results
 from tests.mutants import ALTERNATIVES, FIRST, Mutant, graded_at
 

@@ -6,10 +6,11 @@ from contextlib import contextmanager
 
 from halab.cluster import stonith
 from halab.core.timeouts import eventually
-from halab.lab import fence_daemon, fencing_setup
-from halab.lab.fence_daemon import CONF, KEY, FenceDaemon
+from halab.lab import fencing_setup
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.host.broker import fence_daemon
+from halabctl.host.broker.fence_daemon import CONF, KEY, FenceDaemon
 from tests.mutants import alternative, edited, everywhere, holder, mutant, virtual_ip
 from tests.mutants.corosync import FILE, reloaded
 from tests.mutants.pacemaker import configured, set_meta, set_parameter

@@ -6,8 +6,8 @@ from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.course import incident
 from halab.course._incident_files import filled, find
-from halab.course._incident_service import script
 from halab.lab import _incident_record as record
+from halabctl.run.incident_service import script
 from tests.mutants import holder, mutant, spare
 
 STAGE = "08"

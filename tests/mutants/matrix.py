@@ -21,8 +21,9 @@ from pathlib import Path
 from queue import Empty, Queue
 
 from halab.core.settings import load
-from halab.course import chain, chapters
+from halab.course import chapters
 from halab.grading.report import LabFacts, Report
+from halabctl.run import chain
 from tests import listing
 from tests.mutants import ALTERNATIVES, MUTANTS, affected, at_stage, graded_at, stages
 from tests.results import Results

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from halab.core.errors import LabError
 from halab.core.timeouts import eventually
-from halab.grading import runner
 from halab.grading.report import Check
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.checker import runner
 from tests.mutants import (
     AFTER_COROSYNC,
     AFTER_PACEMAKER,

@@ -10,10 +10,11 @@ import pytest
 from nbformat.v4 import new_markdown_cell, new_notebook
 
 from halab.core.errors import UsageError
-from halab.course import chapters, student_edition
-from halab.course._merge import stamped
-from halab.course.upgrade import upgrade
+from halab.course import chapters
 from halab.course.variant import adapted
+from halabctl.editions import student_edition
+from halabctl.editions.merging import stamped
+from halabctl.editions.upgrade import upgrade
 from tests.chromium import chromium
 from tools.diagrams import DIAGRAMS, cells
 from tools.diagrams.canvas import WIDTH, Canvas

@@ -13,8 +13,9 @@ import pytest
 
 from halab.core.errors import UsageError
 from halab.core.paths import NOTEBOOKS
-from halab.course import exercises, student_edition
-from halab.grading import runner
+from halab.course import exercises
+from halabctl.checker import runner
+from halabctl.editions import student_edition
 from tests import listing
 
 CHAPTERS = sorted(NOTEBOOKS.glob("[0-9]*.ipynb"))

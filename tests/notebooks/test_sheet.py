@@ -6,7 +6,8 @@ from html import unescape
 import pytest
 
 from halab.core.errors import UsageError
-from halab.course import exercises, pcs
+from halab.course import exercises
+from halabctl.editions import pcs
 from tools import sheet
 
 #: A tool of pacemaker or corosync with an option, as a chapter types or names it.

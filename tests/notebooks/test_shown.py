@@ -7,7 +7,8 @@ from pathlib import Path
 import nbformat
 import pytest
 
-from halab.course import chapters, pcs
+from halab.course import chapters
+from halabctl.editions import pcs
 from tests.live import pcs_commands, test_further
 from tests.real_servers import SHELL, Section, names_in
 

@@ -8,7 +8,8 @@ import psutil
 
 from halab.core.files import mount_points
 from halab.core.timeouts import eventually
-from halab.host import _saved, cgroups
+from halab.host import _saved
+from halabctl.host.isolation import cgroups
 from tests.live.livelab import Live
 
 #: The beginnings of the names of temporary folders: ours, those of Python, those of mmdebstrap.

@@ -10,8 +10,9 @@ import pytest
 
 from halab.access import _guard
 from halab.core.settings import Settings, load
-from halab.grading import runner
-from halab.host import overlay_trial, permissions
+from halab.grading import _catalogue
+from halabctl.checker import runner
+from halabctl.host import overlay_trial, permissions
 
 CAPTURED = Path(__file__).parent / "captured"
 RELEASES = ("trixie", "bookworm")
@@ -91,6 +92,7 @@ def write(about: dict, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Write
     folder = tmp_path / "checks"
     folder.mkdir()
     monkeypatch.setattr(runner, "CHECKS", folder)
+    monkeypatch.setattr(_catalogue, "CHECKS", folder)
     monkeypatch.setenv("PYTHONPATH", str(Path(runner.__file__).parent.parent.parent))
 
     def put(text: str, name: str = "test_02_corosync") -> Path:

@@ -7,10 +7,11 @@ import nbformat
 import pytest
 
 import halab
-from halab.cli.main import main
 from halab.core.paths import ROOT
+from halabctl.cli.main import main
+from tests.source import MAKEFILE
 
-TARGETS = re.findall(r"(?m)^([a-z][\w -]*):(?!=)", (ROOT / "Makefile").read_text())
+TARGETS = re.findall(r"(?m)^([a-z][\w -]*):(?!=)", MAKEFILE)
 #: A command begins after a quote, in an indented line, or after a word that introduces it.
 BEFORE = r'(?:[`"]|^    |bin/|\b(?:fix:|do:|Example:|then|or|&&) |; )'
 COMMAND = re.compile(rf'(?m){BEFORE}halab ([a-z]+)([^`"\n;,&|)#]*)')
@@ -64,8 +65,8 @@ def texts(path):
 @pytest.mark.parametrize(
     "pattern",
     [
-        "halab/**/*.py",
-        "halab/templates/*.j2",
+        "halab*/**/*.py",
+        "halab*/templates/*.j2",
         "checks/*/*.py",
         "notebooks/*.*",
         "docs/*.md",

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import nbformat
 
-from halab.course import chain
+from halabctl.run import chain
 from tests.exercises.__main__ import execute
 
 

@@ -10,10 +10,11 @@ import pytest
 
 from halab import _checks
 from halab._checks.common import facts
+from halab._compat import bare_names
 from halab.core import _course
 from halab.core.paths import CHECKS, NOTEBOOKS
-from halab.grading import runner, verdict
 from halab.grading.report import Report
+from halabctl.checker import runner, verdict
 from tests import listing, teachers
 
 #: The files in checks/ of the releases up to 0.4.0, besides the two of each chapter.
@@ -113,9 +114,9 @@ def test_every_released_file_has_its_bare_name():
         f"{kind}_{name}" for one in chapters for kind, name in [("test", one), ("chapter", one[:2])]
     ]
     for name in [*HELPERS, *own]:
-        assert _checks.homes(name) and _checks.released(name), name
+        assert bare_names.homes(name) and bare_names.released(name), name
     for name, members in TAKEN_AWAY.items():
-        assert set(members.split()) <= set(vars(_checks.released(name)))
+        assert set(members.split()) <= set(vars(bare_names.released(name)))
 
 
 def test_a_notebook_imports_our_helpers_by_their_bare_names_and_gets_the_same_modules():

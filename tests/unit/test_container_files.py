@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from halab.host import permissions
+from halabctl.host import permissions
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "container.md").read_text()
@@ -51,7 +51,8 @@ def test_the_devcontainer_installs_git_and_make() -> None:
 def test_the_devcontainer_opens_the_welcome_page_and_says_if_its_image_is_old(
     tmp_path: Path, rebuilt: bool
 ) -> None:
-    for folder, text in (("checkout/halab", "new"), ("image/halab", "new" if rebuilt else "old")):
+    texts = dict.fromkeys(("checkout/halab", "image/halab", "checkout/halabctl"), "new")
+    for folder, text in (texts | {"image/halabctl": "new" if rebuilt else "old"}).items():
         (tmp_path / folder).mkdir(parents=True)
         (tmp_path / folder / "lab.py").write_text(text)
     programs = {
@@ -78,7 +79,8 @@ def test_the_devcontainer_opens_the_welcome_page_and_says_if_its_image_is_old(
 
 
 @pytest.mark.parametrize(
-    "name", ["Containerfile", "compose.yaml", ".ci/entrypoint", ".devcontainer/devcontainer.json"]
+    "name",
+    ["Containerfile", "compose.yaml", "install/entrypoint", ".devcontainer/devcontainer.json"],
 )
 def test_nothing_names_an_architecture(name: str) -> None:
     assert not re.search("amd64|x86|arm64|aarch64", (ROOT / name).read_text())

@@ -16,8 +16,8 @@ from halab.access.addresses import parse_addresses
 from halab.cluster import corosync, effective, fencing, journal, pacemaker, scheduler, stonith
 from halab.core.errors import HalabError
 from halab.host.network import parse_links
-from halab.lab.images.root_file_system import parse_packages
 from halab.lab.observations import parse_observation
+from halabctl.host.images.root_file_system import parse_packages
 from tests.damage import PROPERTY, damaged
 
 CAPTURED = Path(__file__).parent / "captured" / "trixie"

@@ -6,9 +6,9 @@ import struct
 import pytest
 
 from halab.core.files import make_folder, read_config, refuse_untrusted
-from halab.course.student_edition import write_student
 from halab.course.variant import Variant
-from halab.desk.jupyterlab import own_folder
+from halabctl.editions.student_edition import write_student
+from halabctl.jupyter.jupyterlab import own_folder
 
 
 @pytest.fixture(autouse=True)

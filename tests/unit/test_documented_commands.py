@@ -7,10 +7,10 @@ from itertools import takewhile
 import click
 import pytest
 
-from halab.classes._request import Request
-from halab.cli.main import main
 from halab.core.errors import UsageError
 from halab.core.paths import ROOT
+from halabctl.classroom.request import Request
+from halabctl.cli.main import main
 
 PAGES = [
     "README.md",
@@ -19,7 +19,9 @@ PAGES = [
     *sorted(f"docs/{page.name}" for page in ROOT.glob("docs/*.md")),
 ]
 FENCE = re.compile(r"(?ms)^```(\S*)\n(.*?)^```")
-COMMAND = re.compile(r"(?:^|&& |; )(?:sudo |\w+=\S+ )*(?:(?:\S*bin/)?halab|\.ci/guest) (?=(.+))")
+COMMAND = re.compile(
+    r"(?:^|&& |; )(?:sudo |\w+=\S+ )*(?:(?:\S*bin/)?halab|install/guest/halab) (?=(.+))"
+)
 #: Real values for placeholders, and for the teacher's own chapter in docs/chapters.md.
 EXAMPLES = {"N": "1", "NUMBER": "1", "50": "05", "01-07,50": "01-07,12"}
 
@@ -72,7 +74,7 @@ def teachers_folder(tmp_path, monkeypatch):
     (tmp_path / "results" / "class.json").touch()
     (tmp_path / "halab.toml").touch()  # conftest.py names it in HALAB_CONFIG
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("halab.host.student_mounts.visible", lambda path: False)
+    monkeypatch.setattr("halabctl.host.isolation.student_mounts.visible", lambda path: False)
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -90,7 +92,7 @@ def test_halab_accepts_each_command_of_a_page(page):
         "    halab reset",
         "    halab up && HALAB_NAME=other halab down now",
         "    halab run \\\n        --labs many",
-        "    .ci/guest submit",
+        "    install/guest/halab submit",
     ],
 )
 def test_a_wrong_command_is_found(text):

@@ -13,6 +13,8 @@ from packaging.specifiers import SpecifierSet
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
+from tests.source import MODULES
+
 ROOT = Path(__file__).parents[2]
 Bounds = dict[str, SpecifierSet]
 
@@ -114,9 +116,9 @@ def test_the_lock_names_no_package_index() -> None:
 
 
 def test_every_imported_package_is_a_direct_dependency() -> None:
-    files = [*ROOT.glob("halab/**/*.py"), *ROOT.glob("checks/*/*.py"), *ROOT.glob("tests/**/*.py")]
+    files = [*MODULES, *ROOT.glob("checks/*/*.py"), *ROOT.glob("tests/**/*.py")]
     found = re.findall(r"(?m)^ *(?:from|import) (\w+)", "\n".join(f.read_text() for f in files))
-    ours = {"halab", "checks", "tests", *(f.stem for f in files)}
+    ours = {"halab", "halabctl", "install", "checks", "tests", *(f.stem for f in files)}
     distributions = metadata.packages_distributions()
     needed = set()
     for name in set(found) - ours - sys.stdlib_module_names:

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tools.guest import ROOT, Failure, debian, full_disk, given, qemu
+from install.guest import ROOT, Failure, debian, full_disk, given, qemu
 
 
 def test_dependencies_are_followed_by_their_first_choice():
@@ -73,7 +73,7 @@ def test_the_guest_is_removed_only_after_a_yes(tmp_path, reply, stays):
     for path in files:
         path.parent.mkdir(parents=True)
         path.touch()
-    argv, env = [sys.executable, "-S", "-m", "tools.guest", "remove"], {"HOME": str(tmp_path)}
+    argv, env = [sys.executable, "-S", "-m", "install.guest", "remove"], {"HOME": str(tmp_path)}
     done = subprocess.run(argv, cwd=ROOT, env=env, input=reply, text=True, check=False)
     assert [done.returncode, *(path.exists() for path in files)] == [stays] * 3
 

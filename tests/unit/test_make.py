@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.source import MAKEFILE
+
 ROOT = Path(__file__).parents[2]
-INSTALL = "halab/cli/install-packages.sh"
+INSTALL = "halabctl/machine/install-packages.sh"
 TOOLS = "awk cat cmp cp dirname dpkg env grep ls make mkdir nice printenv rm sed sh".split()
 UBUNTU = "ID=ubuntu\nID_LIKE=debian\nVERSION_ID=24.04"
 MINT = 'ID=linuxmint\nID_LIKE="ubuntu debian"\nVERSION_ID=22.1'
@@ -22,11 +24,18 @@ MAC = ""
 def checkout(own_settings: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Work in a checkout on a machine that has every package, but no container engine."""
     folder = tmp_path / "my workbook"
-    shutil.copytree(ROOT / ".ci", folder / ".ci")
+    shutil.copytree(ROOT / "install", folder / "install")
     monkeypatch.chdir(folder)
-    for name in ("bin", ".venv/bin", "halab/cli", "halab/core"):
+    for name in ("bin", ".venv/bin", "halabctl/machine", "tests", "tools"):
         Path(name).mkdir(parents=True)
-    for name in ("Makefile", "pyproject.toml", "requirements.lock", "halab/core/programs.txt"):
+    for name in (
+        "Makefile",
+        "tests/targets.mk",
+        "tools/targets.mk",
+        "pyproject.toml",
+        "requirements.lock",
+        "halabctl/machine/programs.txt",
+    ):
         shutil.copy(ROOT / name, name)
     Path(INSTALL).write_text((ROOT / INSTALL).read_text().replace("/etc/os-", "./os-"))
     for name in TOOLS:
@@ -110,18 +119,18 @@ def test_rootless_podman_runs_with_sudo_on_linux_and_is_refused_on_a_mac() -> No
 
 
 def test_a_bare_make_sets_up() -> None:
-    assert make("ID=debian", "--dry-run").stdout == "sh .ci/setup\n"
+    assert make("ID=debian", "--dry-run").stdout == "sh install/setup\n"
 
 
 def test_help_lists_every_target_in_a_group_and_runs_nothing() -> None:
-    done = make(MAC, "help")
+    done = make(MAC, "help-all")
     assert done.returncode == 0 and not Path("calls").exists()
     groups = [text.splitlines() for text in done.stdout.split("\n\n")]
     assert len(groups) > 1 and all(title[0].isupper() and rest for title, *rest in groups)
-    targets = re.findall(r"(?m)^([\w-]+):(?!=)", Path("Makefile").read_text())
+    targets = re.findall(r"(?m)^(?!help)([\w-]+):(?!=)", MAKEFILE)
     assert re.findall(r"(?m)^  (\S+) +\S", done.stdout) == targets
     assert max(map(len, done.stdout.splitlines())) <= 80
-    for text in re.findall(r"(?m) ## (.*)", Path("Makefile").read_text().partition("\n##@")[2]):
+    for text in re.findall(r"(?m) ## (.*)", MAKEFILE.partition("\n##@")[2]):
         assert text in " ".join(done.stdout.split())
 
 
@@ -173,7 +182,7 @@ def test_make_in_the_devcontainer_uses_the_halab_that_started_its_lab(target: st
 #: What `sudo -n -v` prints.
 STRANGER = "echo Sorry, user ada may not run sudo on pool. >&2; exit 1"
 SUDOER = "echo sudo: a password is required >&2; exit 1"
-IN_GUEST = "python3|-B|-m|tools.guest|run"
+IN_GUEST = "python3|-B|-m|install.guest|run"
 
 
 @pytest.fixture
@@ -247,3 +256,10 @@ def test_nodes_with_their_own_kernels_need_no_new_one_here(engine):
     program("bin/uname", "echo 5.15.0")
     make("ID=debian", "run", HALAB_ENGINE=engine)
     assert last_call() == "halab|run"
+
+
+def test_help_shows_the_targets_of_users_and_leads_to_the_rest():
+    text = make(MAC, "help").stdout
+    shown = re.findall(r"(?m)^  (\S+) +\S", text)
+    assert {"lab", "run", "test"} <= set(shown) and len(shown) <= 12
+    assert "make help-all" in text

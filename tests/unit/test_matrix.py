@@ -7,8 +7,8 @@ from queue import Queue
 
 import pytest
 
-from halab.grading import runner
 from halab.grading.report import LabFacts
+from halabctl.checker import runner
 from tests import listing
 from tests.mutants import ALTERNATIVES, GRADED, MUTANTS, graded_at, matrix, stages
 

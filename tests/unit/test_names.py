@@ -11,7 +11,7 @@ from pathlib import Path
 from types import ModuleType
 
 import halab
-from halab import _checks
+from halab._compat import bare_names
 from halab.core.paths import CHECKS, ROOT
 
 GOLDEN = Path(__file__).parent / "golden" / "names.txt"
@@ -33,7 +33,7 @@ def imported(module, name):
     if module == "halab":
         return getattr(halab, name)
     if not module.startswith("halab."):
-        return getattr(_checks.released(module), name)
+        return getattr(bare_names.released(module), name)
     return getattr(__import__(module, fromlist=[name]), name)
 
 

@@ -12,9 +12,9 @@ from halab.core import timeouts
 from halab.core.command import Result
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.settings import Settings
-from halab.grading import verdict
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from halabctl.checker import verdict
 from tests import listing
 
 Read = Callable[[str], str]

@@ -1,4 +1,4 @@
-"""`make setup FROM=FILE` installs from an exported archive. `.ci/offline` prepares that."""
+"""`make setup FROM=FILE` installs from an exported archive. `install/offline` prepares that."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-#: Reads the script as `.ci/setup` does, then prints the environment that apt-get and pip get.
+#: Reads the script as `install/setup` does, then prints the environment that apt-get and pip get.
 READ = 'fail() { echo "$*" >&2; exit 3; }; . "$SCRIPT"; env'
 
 
@@ -23,7 +23,7 @@ def _read(folder: Path, release: str) -> subprocess.CompletedProcess[str]:
     (machine / "packages").mkdir(parents=True)
     (machine / "release").write_text(f"{release}\n")
     subprocess.run(["tar", "-czf", "class.tar.gz", "machine"], cwd=folder, check=True)
-    env = {**os.environ, "SCRIPT": str(ROOT / ".ci" / "offline"), "FROM": "class.tar.gz"}
+    env = {**os.environ, "SCRIPT": str(ROOT / "install" / "offline"), "FROM": "class.tar.gz"}
     argv = ["sh", "-euc", READ]
     return subprocess.run(argv, cwd=folder, env=env, capture_output=True, text=True, check=False)
 
@@ -51,6 +51,6 @@ def test_a_file_that_is_no_such_archive_is_refused(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     Path("class.tar.gz").write_text("something else")
-    env = {**os.environ, "SCRIPT": str(ROOT / ".ci" / "offline"), "FROM": "class.tar.gz"}
+    env = {**os.environ, "SCRIPT": str(ROOT / "install" / "offline"), "FROM": "class.tar.gz"}
     done = subprocess.run(["sh", "-euc", READ], env=env, capture_output=True, text=True)
     assert (done.returncode, "class.tar.gz is not an archive" in done.stderr) == (3, True)

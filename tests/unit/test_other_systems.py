@@ -22,7 +22,7 @@ def test_a_wsl_distribution_has_the_containers_files_and_its_own_configuration()
         link = tarfile.TarInfo("bin")
         link.type, link.linkname = tarfile.SYMTYPE, "usr/bin"
         tar.addfile(link)
-    argv = [sys.executable, str(ROOT / ".ci" / "wsl.py")]
+    argv = [sys.executable, str(ROOT / "install" / "wsl.py")]
     made = subprocess.run(argv, input=old.getvalue(), capture_output=True, check=True).stdout
 
     with tarfile.open(fileobj=io.BytesIO(made), mode="r:gz") as tar:
@@ -50,6 +50,6 @@ def test_the_machine_for_lima_gets_what_a_clone_needs() -> None:
 
 def test_the_project_can_lie_in_a_folder_that_ignores_case() -> None:
     """As folders of Windows and Macs do: there, `Map.md` and `map.md` are the same file."""
-    for folder in ("checks", "docs", "halab", "notebooks", "tests"):
+    for folder in ("checks", "docs", "halab", "halabctl", "install", "notebooks", "tests"):
         names = [str(path).lower() for path in (ROOT / folder).rglob("*")]
         assert len(names) == len(set(names))

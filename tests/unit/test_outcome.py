@@ -13,10 +13,10 @@ from halab.core.command import quote
 from halab.core.errors import HalabError, LabError
 from halab.core.paths import CHECKS
 from halab.core.timeouts import CHECK_WAITS, WAITS, seconds
-from halab.grading import runner
 from halab.grading.report import Chapter, Check, Report
+from halabctl.checker import runner
 from tests import listing
-from tests.unit.classes.facts import FACTS
+from tests.unit.halabctl.classroom.facts import FACTS
 
 outcome = _course.code(CHECKS / "incidents/outcome.py")
 BASIC, FURTHER = "07-fencing", "12-database"

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from halab.course import chapters
+from tests.source import MAKEFILE
 from tools import reference
 
 ROOT = Path(__file__).parents[2]
@@ -59,14 +60,15 @@ def test_every_link_to_a_file_leads_to_one(name: str) -> None:
 @pytest.mark.skipif(not (ROOT / "halab" / "core").is_dir(), reason="the pages name the packages")
 def test_every_path_that_a_page_names_exists(name: str) -> None:
     found = re.findall(
-        r"`((?:halab|checks|tests|docs|notebooks|\.ci)/[\w./-]*)`", (ROOT / name).read_text()
+        r"`((?:halab|halabctl|install|checks|tests|docs|notebooks|\.ci)/[\w./-]*)`",
+        (ROOT / name).read_text(),
     )
     paths = [path for path in found if not re.search(r"[A-Z]{4}", path)]  # NAME stands for a name
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
 def test_every_make_target_that_a_page_names_exists() -> None:
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.M))
+    targets = set(re.findall(r"^([a-z-]+):", MAKEFILE, re.M))
     named: set[str] = set()
     for page in PAGES:
         named.update(re.findall(r"(?:^ {4}|`)make ([a-z-]+)", page.read_text(), re.M))
@@ -85,7 +87,7 @@ def test_the_figures_of_the_readme_are_those_of_the_records() -> None:
 
 
 def test_a_command_of_the_manual_or_the_makefile_runs_each_slow_test():
-    makefile = (ROOT / "Makefile").read_text().replace("\\\n", "")
+    makefile = MAKEFILE.replace("\\\n", "")
     named = []
     for line in (makefile + (ROOT / "docs/testing.md").read_text()).splitlines():
         if re.search(r'-m "?slow', line):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from halab.cli.doctor import Finding
+from halabctl.machine.doctor import Finding
 from tests import needs, parts
 
 

@@ -12,6 +12,7 @@ from halab.core.paths import ROOT
 from tests import proof
 from tests.mutants import ALTERNATIVES, MUTANTS
 from tests.results import Results, digest
+from tests.source import MAKEFILE
 from tools import inputs
 
 DIGESTS = """
@@ -42,7 +43,7 @@ class Copy:
         self.root, self.before = root, before
         shutil.copy(ROOT / "pyproject.toml", root)
         left_out = shutil.ignore_patterns("unit", "golden")
-        for folder in ("halab", "checks", "notebooks", "tests", "tools"):
+        for folder in ("halab", "halabctl", "checks", "notebooks", "tests", "tools"):
             shutil.copytree(ROOT / folder, root / folder, ignore=left_out)
 
     def replace(self, file, old, new):
@@ -77,10 +78,10 @@ def test_wording_and_other_parts_of_halab_outdate_nothing(copy):
     copy.replace("checks/**/test_01_environment.py", "forwarding is off", "nothing is passed on")
     copy.replace("checks/**/test_01_environment.py", "Every node runs", "All nodes run")
     copy.replace("checks/**/outcome.py", "looking at the service", "watching the service")
-    copy.replace("halab/course/_incident_service.py", "your ticket is on its way", "nearly ready")
+    copy.replace("halabctl/run/incident_service.py", "your ticket is on its way", "nearly ready")
     copy.replace("notebooks/incidents/aarhus.toml", 'ticket = """', 'ticket = """Help! ')
     copy.replace("tests/mutants/environment.py", "has lost its default route", "has no gateway")
-    copy.replace("halab/grading/export.py", "\n\n\ndef ", "\n\nX = 1\n\n\ndef ")
+    copy.replace("halabctl/checker/export.py", "\n\n\ndef ", "\n\nX = 1\n\n\ndef ")
     assert copy.outdated() == set()
 
 
@@ -162,7 +163,7 @@ def test_a_measurement_never_fails_for_its_age(monkeypatch):
     rows = [*proof.long_runs(), *proof.speed(), *proof.classes()]
     assert [row for row in rows if row.why or "900 days" not in row.about] == []
     targets = {row.renew.partition("make ")[2].partition(" ")[0] for row in rows} - {""}
-    assert [one for one in targets if f"\n{one}:" not in (ROOT / "Makefile").read_text()] == []
+    assert [one for one in targets if f"\n{one}:" not in MAKEFILE] == []
 
 
 @pytest.mark.parametrize(

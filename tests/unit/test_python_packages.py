@@ -1,4 +1,4 @@
-"""`.ci/python_packages.py`: which packages it installs, and where uv looks for them."""
+"""`install/python_packages.py`: which packages it installs, and where uv looks for them."""
 
 import re
 import runpy
@@ -14,7 +14,7 @@ from tests.unit.mirror import configure_apt
 from tests.unit.test_environment import bounds, project
 
 ROOT = Path(__file__).parents[2]
-script = SimpleNamespace(**runpy.run_path(str(ROOT / ".ci" / "python_packages.py")))
+script = SimpleNamespace(**runpy.run_path(str(ROOT / "install" / "python_packages.py")))
 GROUPS = script.groups((ROOT / "requirements.lock").read_text())
 
 

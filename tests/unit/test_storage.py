@@ -14,7 +14,8 @@ from halab.core import _course
 from halab.core.errors import UsageError
 from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings, load
-from halab.course import _branches, chapters
+from halab.course import chapters
+from halabctl.run import branching
 from tests.damage import PROPERTY, damaged
 
 NAME = "15-storage"
@@ -87,7 +88,7 @@ def test_the_command_for_the_second_lab_gives_one_that_can_run_the_chapter(monke
 
 
 def test_a_run_gives_it_a_lab_of_its_own_and_runs_nothing_beside_it():
-    _, branch = _branches.split(chapters.pick("14", "15"), Settings())
+    _, branch = branching.split(chapters.pick("14", "15"), Settings())
     assert (branch.settings, branch.alone) == ({"engine": "vm", "nodes": 2, "disks": True}, True)
     assert chapters.up_to(NAME) == [chapters.path(NAME)]
 

@@ -11,7 +11,8 @@ import click
 import pytest
 import yaml
 
-from halab.cli.main import main
+from halabctl.cli.main import main
+from tests.source import MAKEFILE
 
 ROOT = Path(__file__).parents[2]
 STEPS = [
@@ -21,7 +22,7 @@ STEPS = [
     for number, step in enumerate(about["steps"])
 ]
 SCRIPTS = [pytest.param(step["run"], id=name) for name, step in STEPS if "run" in step]
-TARGETS = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.M))
+TARGETS = set(re.findall(r"^([a-z-]+):", MAKEFILE, re.M))
 
 
 @pytest.mark.parametrize("script", SCRIPTS)

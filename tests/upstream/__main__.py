@@ -22,8 +22,8 @@ from typing import NamedTuple
 from rich.console import Console
 
 from halab.core.errors import HalabError
-from halab.grading import runner
 from halab.lab.lab import Lab, current
+from halabctl.checker import runner
 from tests.mutants import affected
 from tests.upstream import crash_test, cts
 from tools import inputs

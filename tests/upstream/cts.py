@@ -13,8 +13,8 @@ from pathlib import Path
 
 from halab.core.command import run_here
 from halab.core.errors import LabError
-from halab.lab.images.root_file_system import Image
 from halab.lab.lab import Lab
+from halabctl.host.images.root_file_system import Image
 from tests.upstream.watched import wait_for_recovery
 
 SCRIPT = Path(__file__).with_name("cts.sh")

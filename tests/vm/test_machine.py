@@ -12,10 +12,10 @@ import pytest
 from halab.access.addresses import Place, Sight
 from halab.core.settings import load
 from halab.core.timeouts import eventually
-from halab.lab.fence_daemon import KINDS
 from halab.lab.fence_device import FenceDevice
-from halab.lab.images import accelerator
-from halab.lab.images.accelerator import SLOWNESS
+from halabctl.host.broker.fence_daemon import KINDS
+from halabctl.host.images import accelerator
+from halabctl.host.images.accelerator import SLOWNESS
 from tests.live.livelab import Live, labs
 
 #: Seconds after which a step of these tests counts as hanging, on the busiest machine.

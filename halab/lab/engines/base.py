@@ -3,7 +3,7 @@
 An engine overrides what its capabilities promise (`halab.core.capabilities`). Everything else keeps
 the method below, which raises one clear UsageError. What all engines on libvirt have in common
 (define, start, stop, console) is the `Hypervisor`'s. A new engine is one module with one class,
-named in `halab.lab.engines.selection`.
+named in `halabctl.host.engines.selection`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from halab.access import console
 from halab.access.hypervisor import Hypervisor
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from halab.access.addresses import Place
     from halab.core.settings import Identity
     from halab.host.lab_host import Host
-    from halab.lab.images.root_file_system import Image
 
 
 class Engine(ABC):
@@ -74,7 +73,7 @@ class Engine(ABC):
     def runs(self, node: Identity, program: str) -> bool | None:
         """Tell whether a process of that name runs there, seen from outside. None: unknown."""
 
-    def prepare(self, golden: Image, build: Callable[..., None]) -> dict[str, object]:
+    def prepare(self, golden: Any, build: Callable[..., None]) -> dict[str, object]:
         """Prepare the machine, as root, before a lab host starts; return what to record of it.
 
         `build(image)` builds an image that this engine needs besides the golden one."""
@@ -210,7 +209,7 @@ class Engine(ABC):
         """Return the program that reports who holds an address (`sees_inside`).
 
         It runs as root in the lab host, polls these nodes every `every` seconds, and prints what
-        `halab.lab.engines.lxc_observer` prints."""
+        `halabctl.host.engines.lxc_observer` prints."""
         raise self._refused("observe the nodes from outside")
 
     def packet_filter(self, node: Identity) -> str:

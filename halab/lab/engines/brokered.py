@@ -1,7 +1,8 @@
 """The lab's engine as the student's side has it: the machine's side does the work.
 
-Every method that touches a node asks the broker for the verb of the same name (`halab.lab.verbs`).
-Names, paths and XML follow from the settings, so they need no question.
+Every method that touches a node asks the broker for the verb of the same name
+(`halabctl.host.broker.verbs`). Names, paths and XML follow from the settings, so they need no
+question.
 """
 
 from __future__ import annotations
@@ -21,8 +22,10 @@ from halab.core.locks import only_one
 from halab.host import student_side
 from halab.host.broker import Client
 from halab.host.lab_host import LIBVIRT_READ_ONLY
+from halab.lab.engines._domains import (
+    DOMAINS,
+)
 from halab.lab.engines.base import Engine
-from halab.lab.engines.selection import engine_for
 
 if TYPE_CHECKING:
     from halab.core.settings import Identity
@@ -34,7 +37,7 @@ class Brokered(Engine):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self._facts = engine_for(host)
+        self._facts = DOMAINS[host.settings.engine](host)
         self._broker = Client(host.paths.broker)
 
     @cached_property

@@ -5,9 +5,9 @@ from halab.classes._class_record import ClassRecord
 from halab.classes.results import Results
 from halab.cli import _jobs, _preview
 from tests.downloads import ONE, TWO
-from tests.unit.classes import test_term
+from tests.unit.halabctl.classroom.records import test_term_results
 
-term = test_term.term
+term = test_term_results.term
 
 
 def test_a_program_plans_and_repeats_jobs(term, capsys):

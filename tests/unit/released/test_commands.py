@@ -8,10 +8,10 @@ from pathlib import Path
 import click
 import pytest
 
-from halab.cli import machine_commands
-from halab.cli.main import main
 from halab.core import errors
-from tests.unit.cli.invoke import halab
+from halabctl.cli import machine_commands
+from halabctl.cli.main import main
+from tests.unit.halabctl.cli.invoke import halab
 
 HERE = Path(__file__).parent
 #: Command -> the parameters that it has always required.

@@ -16,7 +16,7 @@ import pytest
 from lxml import etree
 
 import halab
-from halab import _adapters, _moved
+from halab._compat import adapters, first_release
 from halab.access.addresses import Sight
 from halab.access.hypervisor import Hypervisor
 from halab.cluster.pacemaker import parse
@@ -94,7 +94,7 @@ def test_every_name_that_the_notebooks_and_checks_used_works_without_a_warning()
 
 
 def test_every_entry_of_the_table_leads_somewhere():
-    for old, entry in _moved.MOVED.items():
+    for old, entry in first_release.MOVED.items():
         module, *names = old.split(".")
         found = import_module(f"halab.{module}")
         if not names:
@@ -123,23 +123,27 @@ assert dir(halab) == sorted(halab.__all__)
 def test_the_old_names_load_nothing_until_a_program_uses_them():
     code = "import sys, halab; from halab import wait; print(*sys.modules)"
     loaded = {name for name in in_a_new_process(code).split() if name.startswith("halab.")}
-    assert loaded == {"halab._moved", "halab.lab", "halab.predict", "halab.wait"}
+    tables = {f"halab._compat{end}" for end in ("", ".first_release", ".modules", ".split")}
+    assert loaded == {*tables, "halab.lab", "halab.predict", "halab.wait"}
 
 
 def test_an_old_name_hides_no_name_of_today():
-    assert _moved.MODULES & {*halab.__all__} == {"faults", "until"}  # they have all old names
-    assert not [old for old in _moved.MOVED if old.startswith(("faults.", "until."))]
+    assert first_release.MODULES & {*halab.__all__} == {
+        "faults",
+        "until",
+    }  # they have all old names
+    assert not [old for old in first_release.MOVED if old.startswith(("faults.", "until."))]
     for package in pkgutil.iter_modules(halab.__path__):
-        if package.name in _moved.MOVED:
-            assert package.ispkg and _moved.MOVED[package.name] == ""
+        if package.name in first_release.MOVED:
+            assert package.ispkg and first_release.MOVED[package.name] == ""
             for module in pkgutil.iter_modules(import_module(f"halab.{package.name}").__path__):
-                assert f"{package.name}.{module.name}" not in _moved.MOVED
+                assert f"{package.name}.{module.name}" not in first_release.MOVED
 
 
 def test_an_unknown_name_fails_as_in_any_module():
     with pytest.raises(ModuleNotFoundError):
-        import_module("halab.relay")
-    assert not hasattr(halab, "relay")
+        import_module("halab.nothing")
+    assert not hasattr(halab, "nothing")
     assert not hasattr(halab.pacemaker, "nothing")
 
 
@@ -206,7 +210,7 @@ def test_fencing_is_read_from_a_cib():
 
 
 def test_a_drill_has_a_probe_with_its_history(lab, history, monkeypatch):
-    monkeypatch.setattr(_adapters.drill, "run", lambda *_, hold: DrillResult(None, history))
+    monkeypatch.setattr(adapters.drill, "run", lambda *_, hold: DrillResult(None, history))
     probe = halab.drill.run(lab, "power-cut", hold=1).probe
     assert [look.holders for look in probe.looks] == [("n1",), ("n2",)]
     assert (probe.servers, probe.lost, probe.wrong) == (["n1", "n2"], 1, [history.samples[1]])
@@ -237,7 +241,7 @@ def test_the_fence_drill_heals_the_lab_also_after_an_error(lab, monkeypatch):
 
     monkeypatch.setattr(lab, "holder", lambda: "pacemaker02")
     monkeypatch.setattr(import_module("halab.drills.fence_drill"), "drill", drill)
-    monkeypatch.setattr(_adapters, "heal", lambda lab, **keywords: calls.append(keywords))
+    monkeypatch.setattr(adapters, "heal", lambda lab, **keywords: calls.append(keywords))
     with pytest.raises(errors.LabError):
         halab.fence_drill.drill(lab)
     assert calls == ["pacemaker02", {"settings": False}]
@@ -290,7 +294,7 @@ def test_the_page_at_the_virtual_ip_is_fetched_or_explained(lab, monkeypatch):
             raise ConnectionRefusedError("nobody listens")
         return b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\nthe page"
 
-    monkeypatch.setattr("halab.desk.live_picture._exchange", exchange)
+    monkeypatch.setattr("halabctl.jupyter.live.live_picture._exchange", exchange)
     monkeypatch.setattr("halab.access._guard.require_lab_host", lambda settings: None)
     assert halab.live.served(lab, "") == ("text/html", b"the page")
     assert b"nobody listens" in halab.live.served(lab, "/other")[1]
@@ -313,7 +317,7 @@ def test_only_a_notebooks_stranger_goes_to_the_broker(lab, monkeypatch, in_a_not
         assert (verbs, defined) == ([], [device.stranger, "<domain/>"])
 
 
-@pytest.mark.parametrize("name", _moved.LEFT)
+@pytest.mark.parametrize("name", first_release.LEFT)
 def test_a_module_that_has_left_the_package_keeps_its_name(name):
     package, _, module = name.rpartition(".")
     in_a_new_process(f"from {package} import {module}; import {name}; assert {module}.__doc__")

@@ -5,15 +5,18 @@ import zipfile
 
 import nbformat
 
-from halab.classes import hand_ins, job, pool
-from halab.classes.results import Results
-from halab.cli import class_commands
-from halab.course import chapters, student_edition
-from halab.desk.jupyterlab import lay_out
-from halab.grading import runner
+from halab.course import chapters
 from halab.grading.report import Report
+from halabctl.checker import runner
+from halabctl.classroom import job
+from halabctl.classroom.graders import pool
+from halabctl.classroom.hand_ins import search
+from halabctl.classroom.records.results import Results
+from halabctl.cli import class_commands
+from halabctl.editions import student_edition
+from halabctl.jupyter.jupyterlab import lay_out
 from tests.released import unpack
-from tests.unit.cli.invoke import halab
+from tests.unit.halabctl.cli.invoke import halab
 from tests.unit.released.test_stored_by_797b6cf import BASE, answers, notebooks, sources, table
 
 
@@ -41,7 +44,7 @@ def test_every_answer_in_a_zip_of_halab_submit_is_graded(tmp_path):
     path = tmp_path / "ada.zip"
     with zipfile.ZipFile(unpack("class-3b76499", tmp_path) / "week2.zip") as download:
         path.write_bytes(download.read("Ada North_21_assignsubmission_file/ada.zip"))
-    (ada,) = hand_ins.find([path])
+    (ada,) = search.find([path])
     names = ["01-environment", "02-corosync"]
     prepared = job.prepare(ada, names, {})
     assert prepared.student == "ada"

@@ -11,22 +11,26 @@ import nbformat
 import pytest
 from nbformat.v4 import new_markdown_cell
 
-from halab.classes import hand_ins, job, pool
-from halab.classes.results import Results
-from halab.cli import class_commands, lab_commands
 from halab.core import _course
 from halab.core.settings import load
-from halab.course import _incident_files, chapters, student_edition
+from halab.course import _incident_files, chapters
 from halab.course.variant import Variant
-from halab.desk.jupyterlab import lay_out
-from halab.grading import runner
 from halab.grading.report import Report
 from halab.host import _saved
 from halab.host.lab_host import Host
-from halab.lab import _incident_record, _keeper
+from halab.lab import _incident_record
+from halabctl.checker import runner
+from halabctl.classroom import job
+from halabctl.classroom.graders import pool
+from halabctl.classroom.hand_ins import search
+from halabctl.classroom.records.results import Results
+from halabctl.cli import class_commands, lab_commands
+from halabctl.editions import student_edition
+from halabctl.host.broker import cluster_keeper
+from halabctl.jupyter.jupyterlab import lay_out
 from tests.released import unpack
-from tests.unit.cli.invoke import halab
-from tests.unit.lab.test_keeper import Engine
+from tests.unit.halabctl.cli.invoke import halab
+from tests.unit.halabctl.host.broker.test_cluster_keeper import Engine
 
 BASE = "http://127.0.0.1:8888"
 NODES = ["pacemaker01", "pacemaker02", "pacemaker03"]
@@ -107,12 +111,14 @@ def stopped(tmp_path, monkeypatch):
         lab.status = json.loads((top / f"{which}.status.json").read_text())
         monkeypatch.setattr(lab_commands, "as_root", lambda: None)
         monkeypatch.setattr(
-            _keeper.Keeper, "_connect", lambda _, saved, __: lab.given.append(saved)
+            cluster_keeper.Keeper, "_connect", lambda _, saved, __: lab.given.append(saved)
         )
-        monkeypatch.setattr(_keeper.Keeper, "_seen", lambda _: _saved.cluster(lab.paths.records))
-        monkeypatch.setattr(_keeper, "Network", lambda host: None)
+        monkeypatch.setattr(
+            cluster_keeper.Keeper, "_seen", lambda _: _saved.cluster(lab.paths.records)
+        )
+        monkeypatch.setattr(cluster_keeper, "Network", lambda host: None)
         fence = SimpleNamespace(remove=lambda: None, start=lab.given.append)
-        lab.keeper = _keeper.Keeper(lab.engine, fence)
+        lab.keeper = cluster_keeper.Keeper(lab.engine, fence)
         return lab
 
     return place
@@ -203,7 +209,7 @@ def test_an_open_incident_stays_open_and_the_students_cluster_comes_back(stopped
 
 def test_every_answer_in_a_zip_of_halab_submit_is_graded(tmp_path):
     path = unpack("class-797b6cf", tmp_path) / "hand-ins" / "ada.zip"
-    (ada,) = hand_ins.find([path])
+    (ada,) = search.find([path])
     names = ["01-environment", "02-corosync"]
     prepared = job.prepare(ada, names, {})
     assert (prepared.student, prepared.variant) == ("ada", Variant.of("ada"))

@@ -6,14 +6,16 @@ import re
 import nbformat
 import pytest
 
-from halab.classes import hand_ins, job
-from halab.classes.copies import copy_of
-from halab.classes.results import Results
 from halab.core.settings import load
-from halab.course import chapters, student_edition
+from halab.course import chapters
 from halab.course.variant import Variant
-from halab.desk.jupyterlab import WELCOME, lay_out
 from halab.grading.report import Report
+from halabctl.classroom import job
+from halabctl.classroom.hand_ins import search
+from halabctl.classroom.hand_ins.copies import copy_of
+from halabctl.classroom.records.results import Results
+from halabctl.editions import student_edition
+from halabctl.jupyter.jupyterlab import WELCOME, lay_out
 from tests.released import DATA, unpack
 
 BASE = "http://127.0.0.1:8888"
@@ -93,7 +95,7 @@ def test_a_report_of_0_1_keeps_every_field():
 
 def test_a_hand_in_and_its_results_of_0_2(tmp_path):
     unpack("class-0.2", tmp_path)
-    (ada,) = hand_ins.find([tmp_path / "hand-ins"])
+    (ada,) = search.find([tmp_path / "hand-ins"])
     prepared = job.prepare(ada, ["01-environment"], {})
     assert prepared.variant == Variant.of("ada")
     assert "masquerade" in prepared.notebooks["01-environment"]

@@ -1,0 +1,80 @@
+"""A verdict's note on answers that the cluster has, but the saved notebook lacks.
+
+A kernel only looks for stubs. If it finds one, the program `halabctl.editions.missing_answers`
+decides, because that needs the student edition and the rules of a hand-in.
+"""
+
+import json
+import re
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from halab.core.command import python, run_here
+from halab.core.errors import HalabError
+from halab.core.timeouts import seconds
+from halab.course import chapters, exercises
+from halab.course.exercises import Exercise
+from halab.grading.report import Chapter
+
+ONLY_CELLS = "Only cells are handed in, so the answer to an exercise must be in its cell."
+#: The text of each cell that this kernel ran -> when it last did.
+RAN: dict[str, float] = {}
+#: What a file raises that is no notebook, or that Jupyter is writing.
+UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError)
+
+
+def remember(info: Any) -> None:
+    """Note that a cell runs (IPython's event `pre_run_cell`)."""
+    RAN[info.raw_cell.strip()] = time.time()
+
+
+def passed(graded: Chapter, only: Exercise | None = None) -> list[str]:
+    """The exercises whose checks all passed, in the table of a chapter or of `only` one of them."""
+    good = {check.id for check in graded.checks if check.verdict in ("passed", "warning")}
+    found = []
+    for one in [only] if only else exercises._of_chapter(graded.name):
+        # A chapter's checks also pass for a student who skips an optional exercise.
+        counts = only or not one.optional or one.kind == "incident"
+        if counts and one.checks and good.issuperset(one.checks):
+            found.append(one.name)
+    return found
+
+
+def reminder(graded: Chapter) -> str:
+    """What to add if a verdict's hint sends the student to a terminal; else empty."""
+    hints = "\n".join(check.shown_message for check in graded.checks)
+    return ONLY_CELLS if re.search(r"\bterminal\b|halab (console|ssh)", hints) else ""
+
+
+def _is_blank(source: str) -> bool:
+    lines = [line.strip() for line in source.splitlines()]
+    return chapters.MISSING in lines or all(
+        line.startswith(("#", "%%")) or not line for line in lines
+    )
+
+
+def note(folder: Path, chapter: str, right: list[str]) -> str:
+    """Say which of the `right` exercises a hand-in from this folder would lack; else empty."""
+    asked = [one for one in exercises._of_chapter(chapter) if one.name in right]
+    if not asked or not any(_has_stub(path, asked) for path in folder.glob("[!.]*.ipynb")):
+        return ""
+    program = python("halabctl.editions.missing_answers", str(folder), chapter, *right)
+    with suppress(HalabError):
+        return run_here(
+            *program, input=json.dumps(RAN).encode(), timeout=seconds(30)
+        ).stdout.strip()
+    return ""
+
+
+def _has_stub(path: Path, asked: list[Exercise]) -> bool:
+    """Whether a notebook has a blank cell that may be one of these exercises."""
+    marks = {mark for one in asked for mark in (one.cell, one.name)}
+    with suppress(*UNREADABLE):
+        for cell in json.loads(path.read_bytes())["cells"] if path.is_file() else ():
+            source, nbgrader = "".join(cell["source"]), cell["metadata"].get("nbgrader", {})
+            named = re.findall(r"--exercise (\S+)", source)
+            if marks & {cell.get("id"), nbgrader.get("grade_id"), *named} and _is_blank(source):
+                return True
+    return False

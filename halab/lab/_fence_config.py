@@ -1,0 +1,27 @@
+"""The configuration of the fence daemon, which follows from the lab's settings."""
+
+from __future__ import annotations
+
+import sysconfig
+
+from halab.core.settings import Settings
+from halab.core.template import render
+
+#: The daemon's files, in the lab host's own /run: they go with the lab host.
+FOLDER = "/run/halab/fence"
+KEY = f"{FOLDER}/fence_xvm.key"
+SOCKET = f"{FOLDER}/libvirt-sock"
+#: A machine of libvirt that is no node, to try what is refused. It never runs.
+STRANGER = "stranger"
+
+
+def fence_virt_conf(settings: Settings) -> str:
+    """The text of its fence_virt.conf(5)."""
+    return render(
+        "fence_virt.conf.j2",
+        nodes=settings.identities,
+        bridge=settings.bridge,
+        key=KEY,
+        uri=settings.capabilities.libvirt_uri_through(SOCKET),
+        modules=f"/usr/lib/{sysconfig.get_config_var('MULTIARCH')}/fence-virt",
+    )

@@ -1,0 +1,1 @@
+"""Run the checks with pytest, and turn their outcomes into a report."""

@@ -1,0 +1,54 @@
+"""Run pytest on checks, in the process that `halabctl.checker.runner` starts with this file's path.
+
+    python -I -B halabctl/checker/checker.py FOLDER … -- ARGUMENT …
+
+A FOLDER has modules that checks import by bare names (`halab._checks`); the ARGUMENTs are pytest's.
+Python searches the standard library and the virtual environment first and the FOLDERs last, so that
+a `json.py` among the checks replaces nothing. `halab` is the package that lies beside this one. The
+working directory, its parents and the folder above this package are not searched.
+"""
+
+import gc
+import os
+import sys
+from importlib import import_module
+from importlib.machinery import PathFinder
+from importlib.util import module_from_spec
+from pathlib import Path
+
+#: What pytest and the checks import later. Imported early, these modules need not be compiled.
+PRELOADED = ("halab.access.ssh", "halab.cluster.effective", "unittest")
+
+
+def main() -> int:
+    """Run pytest; return its exit status."""
+    end = sys.argv.index("--")
+    folders, arguments = sys.argv[1:end], sys.argv[end + 1 :]
+    gc.disable()  # imports make no garbage, and looking for it takes a fifth of their time
+    _import_halab()
+    import pytest
+
+    from halab import _checks
+    from halabctl.checker import collection, evidence, listing, plugin
+
+    for name in PRELOADED:
+        import_module(name)
+    gc.freeze()
+    gc.enable()
+    _checks.offer_bare_names(*(Path(os.path.abspath(folder)) for folder in folders))
+    # From here on Python compiles each module itself: a .pyc file may not match its source.
+    sys.pycache_prefix = os.devnull
+    return pytest.main(arguments, plugins=[collection, listing, plugin, evidence])
+
+
+def _import_halab() -> None:
+    """Import halab without a search: an installed package could be another version."""
+    # pytest drops each ".." from the paths of the checks, and ours must match those.
+    spec = PathFinder.find_spec("halab", [str(Path(os.path.abspath(__file__)).parents[2])])
+    assert spec and spec.loader
+    sys.modules["halab"] = module_from_spec(spec)
+    spec.loader.exec_module(sys.modules["halab"])
+
+
+if __name__ == "__main__":
+    sys.exit(main())

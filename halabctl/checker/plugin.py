@@ -1,0 +1,466 @@
+"""The pytest plugin that turns checks into verdicts.
+
+A check is a test in a `test_NN_chapter.py`. The first line of its docstring is its title; one
+marker has the rest:
+
+    @pytest.mark.check(points=2, needs=("members",), hint="…", more="…", read="corosync.conf(5)")
+
+- `needs`: checks of the same chapter that must have passed; otherwise this one is skipped.
+- `hint`: help for a failure. `more`: additional help from the second failure on.
+- `partial=True`: a failed check earns points for the share of the nodes that are right.
+- `level="warning"`: a failure becomes a warning, which costs no points.
+
+When checks of several chapters run together, one mistake is one finding. A module says which checks
+of earlier chapters explain a failure of its own checks:
+
+    RESTS_ON = {"online": ("02-corosync/members",)}
+
+If `members` failed, `online` still runs, but with short waits. If it passes, it earns its points.
+If it fails, it counts as skipped and names `members`. A check that several chapters share is
+treated in the same way after its first failure. So are the checks of an exercise (`--halab-only`)
+after the first that fails. `--halab-separately` switches this off.
+
+A module whose checks change nothing says `READ_ONLY = True`. Then they share the answers to common
+questions, such as the output of `crm_mon` (`halab.core._facts`).
+
+Verdicts: passed; failed (the student's cluster: a StudentError or an assertion of the check);
+skipped (a needed check did not pass, or the check could not observe its fact); error (the lab
+failed, or the check has a defect); warning.
+An exception is never a pass, and a check that never returns is an error.
+"""
+
+import signal
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import nullcontext
+from functools import cache, partial
+from pathlib import Path
+
+import pytest
+
+from halab import _checks
+from halab.cluster import pacemaker, scheduler
+from halab.cluster.pacemaker import Element
+from halab.core import _course, _facts, _steps, answers
+from halab.core.errors import HalabError, StudentError
+from halab.core.settings import Settings
+from halab.core.timeouts import seconds, short_waits
+from halab.grading import settled
+from halab.grading.expect import require_soon
+from halab.grading.report import SIGNS, Check, Report, lab_facts
+from halab.host import student_side
+from halab.host.lab_host import Host
+from halab.lab.lab import Lab, current
+from halabctl.checker import attempts, runner, verdict
+from halabctl.checker.image_shell import ImageShell
+
+#: Seconds that one check may take: several of the longest named waits, on a busy machine.
+LIMIT = 400
+#: The report of this run. It is written after each verdict.
+REPORT = pytest.StashKey[Report]()
+#: Sends a step to whoever started this run; None if nobody listens there.
+_PARENT = pytest.StashKey[_steps.Listener | None]()
+#: id of a check -> its verdict in this run.
+_verdicts: dict[str, str] = {}
+#: id of a check that failed or was skipped -> the id of the failed check that explains it, which
+#: may be itself; "" if there is none.
+_causes: dict[str, str] = {}
+#: The verdict of a needed check in plain words.
+ENDED = {
+    "failed": "failed",
+    "skipped": "was skipped",
+    "error": "ended in an error",
+    "not run": "was not run",
+}
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the options that `halabctl.checker.runner` gives."""
+    parser.addoption("--halab-first-failure", action="store_true", help="end at a failed check")
+    parser.addoption("--halab-report", type=Path, help="where to keep the JSON report")
+    parser.addoption(
+        "--halab-only",
+        action="append",
+        default=[],
+        help="run this check, by its id, and what it needs; may be repeated",
+    )
+    parser.addoption(
+        "--halab-separately",
+        action="store_true",
+        help="give each chapter the verdicts that it would have alone",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Register the marker of a check."""
+    config.stash[_PARENT] = _steps.to_parent()
+    config.addinivalue_line(
+        "markers",
+        "check(points, needs, hint, more, read, partial, level): what a check is worth and says",
+    )
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Put each check behind those that it needs. With `--halab-only`, keep no other checks.
+
+    The checks of an exercise run in the order in which they are given: the first one that fails
+    explains the others.
+    """
+    wanted = config.getoption("--halab-only")
+    asked = [item for item in items if not wanted or id_of(item) in wanted]
+    if wanted and not config.getoption("--halab-separately"):
+        asked.sort(key=lambda item: wanted.index(id_of(item)))
+    items[:] = _after_their_needs(asked, items)
+
+
+def _after_their_needs(asked: list[pytest.Item], known: list[pytest.Item]) -> list[pytest.Item]:
+    """Return these checks and the known ones that they need, each after all that it needs."""
+    ids = {item: id_of(item) for item in known}
+    seen: set[pytest.Item] = set()
+    ordered: list[pytest.Item] = []
+
+    def add(item: pytest.Item) -> None:
+        if item in seen:
+            return
+        seen.add(item)
+        needs = _needs(item)
+        for other in known:
+            if ids[other] in needs:
+                add(other)
+        ordered.append(item)
+
+    for item in asked:
+        add(item)
+    return ordered
+
+
+def with_dependent(items: list[pytest.Item], wanted: set[str]) -> list[pytest.Item]:
+    """Return these checks, and those that need them, directly or not."""
+    needed_by: dict[str, set[str]] = {}
+    for item in items:
+        for needed in _needs(item):
+            needed_by.setdefault(needed, set()).add(id_of(item))
+    reached = _reached(wanted, needed_by)
+    return [item for item in items if id_of(item) in reached]
+
+
+def _needs(item: pytest.Item) -> set[str]:
+    """The possible ids of the checks that a check needs: public ones and held-back ones."""
+    places = [_chapter(item)]
+    if _held_back(item):
+        places.append(f"{_chapter(item)}/held-back")
+    return {f"{place}/{name}" for place in places for name in mark_of(item).get("needs", ())}
+
+
+def _rests_on(item: pytest.Function) -> list[str]:
+    """The checks that explain a failure of this one, besides those that it needs.
+
+    The module that defines this check names those of other chapters in RESTS_ON. If other chapters
+    have the same check, it is one of them. In an exercise, they are the checks listed before this.
+    """
+    if item.config.getoption("--halab-separately"):
+        return []
+    declared = item.function.__globals__.get("RESTS_ON", {})
+    found = list(declared.get(item.name.removeprefix("test_"), ()))
+    exercise = item.config.getoption("--halab-only")
+    if id_of(item) in exercise:
+        found += exercise[: exercise.index(id_of(item))]
+    for other in item.session.items:
+        same = isinstance(other, pytest.Function) and other.function is item.function
+        if same and other.path != item.path:
+            found.append(id_of(other))
+    return found
+
+
+def _cause(item: pytest.Item) -> str:
+    """The id of the earlier failed check that explains a failure of this one; "" without one."""
+    assert isinstance(item, pytest.Function)
+    found = [_causes.get(name, "") for name in [*sorted(_needs(item)), *_rests_on(item)]]
+    return next(filter(None, found), "")
+
+
+def _reached(names: set[str], ways: dict[str, set[str]]) -> set[str]:
+    """These names, and all that the ways lead to from them."""
+    found, new = set(names), set(names)
+    while new:
+        new = {name for start in new for name in ways.get(start, ())} - found
+        found |= new
+    return found
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Record every collected check as an error until it has its verdict.
+
+    So neither an old verdict nor an early, orderly end of the checker leaves a pass behind.
+    """
+    _verdicts.clear()
+    _causes.clear()
+    counts = Counter(id_of(item) for item in session.items)
+    twice = sorted(name for name, count in counts.items() if count > 1)
+    if twice:
+        raise pytest.UsageError(f"two checks have the same name: {', '.join(twice)}")
+    path = session.config.getoption("--halab-report")
+    if path:
+        again = session.config.getoption("--halab-again")
+        report = Report.load(path) if again else _report(path)
+        if again:
+            _verdicts.update({c.id: c.verdict for one in report.chapters for c in one.checks})
+        else:
+            graded = {_chapter(item) for item in session.items}
+            report.chapters = [one for one in report.chapters if one.name not in graded]
+        session.config.stash[REPORT] = report
+        for item in session.items:
+            _enter(report, item, "error", "the checker, not you: it ended before this check")
+        report.save(path)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_internalerror(excinfo: pytest.ExceptionInfo[BaseException]) -> None:
+    """End with one message instead of pytest's traceback if the lab or the machine failed.
+
+    An example is a disk that is too full for the report.
+    """
+    if isinstance(excinfo.value, (HalabError, OSError)):
+        pytest.exit(str(excinfo.value), returncode=pytest.ExitCode.INTERNAL_ERROR)
+
+
+@pytest.fixture(scope="session")
+def lab() -> Iterator[Lab]:
+    """The lab in which this process runs. All checks share its connections."""
+    lab = Lab(answers.ask(lambda: current().settings, Settings, "settings"))
+    image = answers.ask(lambda: _image(lab.host), str, "image")
+    shell = ImageShell(Path(image)) if image else None
+    settled.watched, scheduler.trusted = lab, shell
+    yield lab
+    settled.watched = scheduler.trusted = None
+    if shell:
+        shell.close()
+    lab.close()
+
+
+def _image(host: Host) -> str:
+    """The folder of the golden image; empty unless this is the machine's side of a lab host."""
+    machines_side = host.inside and host.record.two_sides and not student_side.here()
+    return host.record.image if machines_side else ""
+
+
+@pytest.fixture
+def cib(lab: Lab) -> Element:
+    """The CIB of the first node. Whether all nodes have the same CIB is a check of its own."""
+    settled._let_transition_end(lab.nodes[0])
+    # What a check compares with the CIB must not be older than it. The image only computes.
+    _facts.forget(but=ImageShell.name)
+    return require_soon(
+        lambda: pacemaker.cib(lab.nodes[0]),
+        lambda cib: True,
+        expected="the CIB can be read",
+        command="cibadmin --query",
+    )
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
+    """Let a check share facts if its module allows that.
+
+    Shorten the waits of a check that is unlikely to pass because an earlier one failed.
+    """
+    read_only = getattr(getattr(item, "module", None), "READ_ONLY", False)
+    # What a held-back check does to the cluster is in no report, so it is not told either.
+    narrates = item.config.stash[_PARENT] and not _held_back(item)
+    _send(item, _steps.Step("now", f"checking: {_title(item)}"))
+    with (
+        _facts.shared(read_only),
+        short_waits() if _cause(item) else nullcontext(),
+        _steps.listening(partial(_send, item)) if narrates else nullcontext(),
+    ):
+        yield
+
+
+def _send(item: pytest.Item, step: _steps.Step) -> None:
+    if parent := item.config.stash[_PARENT]:
+        parent(step._replace(of_check=True))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Skip a check if one that it needs did not pass."""
+    chapter = _chapter(item)
+    for needed in mark_of(item).get("needs", ()):
+        check = f"{chapter}/{needed}"
+        if check not in _verdicts:
+            check = f"{chapter}/held-back/{needed}"
+        verdict = _verdicts.get(check, "not run")
+        if verdict not in ("passed", "warning"):
+            title = _titles(item.session).get(check, needed)
+            pytest.skip(f"needs “{title}”, which {ENDED[verdict]}")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
+    """Interrupt a check at its time limit.
+
+    A check that catches the interruption and returns is late all the same.
+    """
+    limit = seconds(LIMIT)
+    overrun = verdict.Overrun(f"this check was still running after {limit:g} s")
+    late = False
+
+    def interrupt(number: int, frame: object) -> None:
+        nonlocal late
+        late = True
+        raise overrun
+
+    before = signal.signal(signal.SIGALRM, interrupt)
+    signal.setitimer(signal.ITIMER_REAL, limit, 1)
+    outcome = yield
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    signal.signal(signal.SIGALRM, before)
+    if late:
+        outcome.force_exception(overrun)  # type: ignore[attr-defined]
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Iterator[None]:
+    """Record the verdict of a check once its setup has failed or its call has ended."""
+    yield
+    if call.when == "teardown" or (call.when == "setup" and call.excinfo is None):
+        return  # what happens after a verdict does not change it
+    name = id_of(item)
+    word, share, message = _final_verdict(item, call)
+    if word == "failed":
+        _causes[name] = name
+        if item.config.getoption("--halab-first-failure"):  # `-x` would end at a warning, too
+            item.session.shouldfail = "a check failed"
+    elif word == "skipped":
+        _causes[name] = _cause(item)
+    _verdicts[name] = word
+    _send(item, _steps.Step("verdict", f"{SIGNS[word]} {word}: {_title(item)}"))
+    only = item.config.getoption("--halab-only")
+    asked = not only or name in only  # the others run only because these need them
+    tries, failures = attempts.count(name, word if asked else "")
+    lines = [message]
+    if word in ("failed", "warning"):
+        hint = getattr(call.excinfo.value, "hint", "") if call.excinfo else ""
+        lines += verdict.advice(mark_of(item), failures, hint)
+    report = item.config.stash.get(REPORT, None)
+    if report:
+        text = "\n".join(lines)
+        _enter(report, item, word, text, share=share, attempts=tries, duration=call.duration)
+        report.save(item.config.getoption("--halab-report"))
+
+
+def _final_verdict(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
+    """What `verdict.of` returns, with the check's level and an earlier failed check considered."""
+    word, share, message = verdict.of(item, call)
+    error = call.excinfo.value if call.excinfo else None
+    if word != "failed" and not isinstance(error, StudentError):
+        return word, share, message
+    if word == "failed" and mark_of(item).get("level") == "warning":
+        return "warning", share, message
+    cause = _cause(item)
+    if not cause:
+        return word, share, message
+    title, chapter = _titles(item.session)[cause], cause.partition("/")[0]
+    place = "" if chapter == _chapter(item) else f" of {chapter}"
+    return "skipped", share, f"needs “{title}”{place}, which failed"
+
+
+def _enter(
+    report: Report,
+    item: pytest.Item,
+    verdict: str,
+    message: str,
+    *,
+    share: float = 0,
+    attempts: int = 0,
+    duration: float = 0,
+) -> None:
+    """Enter a verdict in the report, in place of an earlier one of the same check."""
+    new = Check(
+        id=id_of(item),
+        title=_title(item),
+        verdict=verdict,
+        points=_points(item, verdict, share),
+        max_points=mark_of(item).get("points", 1),
+        message=message,
+        seconds=round(duration, 3),
+        attempts=attempts,
+        held_back=_held_back(item),
+    )
+    checks = report.chapter(_chapter(item)).checks
+    ids = [check.id for check in checks]
+    if new.id in ids:
+        checks[ids.index(new.id)] = new
+    else:
+        checks.append(new)
+
+
+def _report(path: Path) -> Report:
+    """The report at `path`, or an empty one if that is about another instance of the lab."""
+    about = lab_facts(Host(current().settings).record.model_dump())
+    if path.exists():
+        report = Report.load(path)
+        if report.lab == about:
+            return report
+    return Report(schema=1, lab=about)
+
+
+def _points(item: pytest.Item, verdict: str, share: float) -> float:
+    """The points that a verdict earns."""
+    worth = mark_of(item).get("points", 1)
+    if verdict in ("passed", "warning"):
+        return worth
+    return round(worth * share, 2) if mark_of(item).get("partial") else 0
+
+
+def mark_of(item: pytest.Item) -> dict:
+    """The arguments of a check's marker."""
+    mark = item.get_closest_marker("check")
+    return dict(mark.kwargs) if mark else {}
+
+
+def _held_back(item: pytest.Item) -> bool:
+    return _checks.top_of(item.path) not in _public(item.config.rootpath)
+
+
+@cache
+def _public(checks: Path) -> list[Path]:
+    """The folders of the checks that students have, too."""
+    return [checks, *_course.own_folders()]
+
+
+def _chapter(item: pytest.Item) -> str:
+    """The chapter with the number of the check's module."""
+    return _chapter_of(item.path, item.config.rootpath)
+
+
+@cache
+def _chapter_of(module: Path, checks: Path) -> str:
+    stem = module.stem.removeprefix("test_").replace("_", "-")
+    for folder in _public(checks):
+        for name in runner.chapters(folder):
+            if name[:2] == stem[:2]:
+                return name
+    return stem
+
+
+def id_of(item: pytest.Item) -> str:
+    """`02-corosync/members`, or `02-corosync/held-back/members`."""
+    place = _chapter(item)
+    if _held_back(item):
+        place += "/held-back"
+    name = item.name.removeprefix("test_")
+    return f"{place}/{name}"
+
+
+def _titles(session: pytest.Session) -> dict[str, str]:
+    """id -> title of every check in this run."""
+    return {id_of(item): _title(item) for item in session.items}
+
+
+def _title(item: pytest.Item) -> str:
+    """The first line of the docstring, or the name of a check without one."""
+    doc = item.function.__doc__ if isinstance(item, pytest.Function) else None
+    lines = (doc or item.name).strip().splitlines()
+    return lines[0].rstrip(".")

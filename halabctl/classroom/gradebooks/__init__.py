@@ -1,0 +1,1 @@
+"""Grades as tables, as pages and as files for learning platforms."""

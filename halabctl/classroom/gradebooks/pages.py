@@ -1,0 +1,140 @@
+"""Web pages with the results: one for the teacher, and one for each student.
+
+Each page is a single file that needs no network. DataTables sorts and filters the teacher's tables;
+its code comes with the package `itables`.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import itables.options
+
+from halab.core.errors import StudentError
+from halab.core.template import render
+from halab.grading.report import SIGNS, Check
+from halabctl.classroom.gradebooks import tables
+from halabctl.classroom.gradebooks.overriding import Grade
+from halabctl.classroom.hand_ins import copies
+from halabctl.classroom.job import Outcome
+
+
+@dataclass
+class Mistake:
+    """A check that students did not pass, and what it told them: message -> how often."""
+
+    chapter: str
+    title: str
+    students: list[str] = field(default_factory=list)
+    messages: Counter[str] = field(default_factory=Counter)
+
+    @property
+    def message(self) -> str:
+        """What most of these students read."""
+        return self.messages.most_common(1)[0][0]
+
+
+def mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
+    """Return the checks that somebody did not pass, the most frequent first."""
+    found: dict[tuple[str, str], Mistake] = {}
+    for outcome in outcomes:
+        for chapter in outcome.chapters:
+            for check in chapter.checks:
+                if check.verdict in ("failed", "warning"):
+                    key = (chapter.name, check.id)
+                    mistake = found.setdefault(key, Mistake(chapter.name, check.title))
+                    mistake.students.append(outcome.student)
+                    mistake.messages[check.message] += 1
+    return sorted(found.values(), key=lambda one: -len(one.students))
+
+
+@dataclass
+class Verdicts:
+    """A chapter's verdicts. `titles`: check id -> title. `rows`: student -> check id -> check."""
+
+    titles: dict[str, str] = field(default_factory=dict)
+    rows: dict[str, dict[str, Check]] = field(default_factory=dict)
+
+
+def verdicts(outcomes: Iterable[Outcome]) -> dict[str, Verdicts]:
+    """Return chapter -> the verdicts of the students who handed it in."""
+    found: dict[str, Verdicts] = defaultdict(Verdicts)
+    for outcome in outcomes:
+        for chapter in outcome.chapters:
+            table = found[chapter.name]
+            table.titles |= {check.id: check.title for check in chapter.checks}
+            table.rows[outcome.student] = {check.id: check for check in chapter.checks}
+    return dict(sorted(found.items()))
+
+
+def for_teacher(outcomes: list[Outcome], folders: dict[str, str]) -> str:
+    """The page of a class. `folders`: student -> folder with the student's files."""
+    return _for_teacher(tables._bare(outcomes), folders)
+
+
+def _for_teacher(grades: list[Grade], folders: dict[str, str], pages: Collection[str] = ()) -> str:
+    outcomes = [grade.outcome for grade in grades]
+    library = Path(itables.options.dt_bundle)
+    return render(
+        "class.html.j2",
+        grades=grades,
+        worth=tables._worth(grades),
+        folders=folders,
+        pages=pages,
+        mistakes=mistakes(outcomes),
+        verdicts=verdicts(outcomes),
+        signs=SIGNS,
+        script=base64.b64encode(library.read_bytes()).decode(),
+        style=library.with_suffix(".css").read_text(),
+    )
+
+
+def for_student(outcome: Outcome) -> str:
+    """The page of a student. It hides the messages of held-back checks."""
+    return _for_student(tables._bare([outcome])[0])
+
+
+def _for_student(grade: Grade, worth: dict[str, float] | None = None) -> str:
+    outcome = grade.outcome
+    chapters = [
+        chapter.model_copy(update={"checks": [_shown(check) for check in chapter.checks]})
+        for chapter in outcome.chapters
+        if grade.counts(chapter.name)
+    ]
+    worth = worth or tables._worth([grade])
+    return render("feedback.html.j2", grade=grade, chapters=chapters, worth=worth, signs=SIGNS)
+
+
+def _for_notebook(title: str, data: bytes) -> str:
+    """An executed notebook as a page. A student may have written all of it: it is only text."""
+    try:
+        cells = []
+        for cell in copies._read(data).cells:
+            source = re.sub(r"(?<=;base64,)[A-Za-z0-9+/=]+", "…", cell.source)  # a diagram
+            cells.append((cell.cell_type, source, _outputs(cell)))
+    except (StudentError, TypeError, AttributeError):
+        cells = [("markdown", "halab cannot read this notebook. The evidence has its file.", [])]
+    return render("notebook.html.j2", title=title, cells=cells)
+
+
+def _outputs(cell: dict) -> list[tuple[str, str]]:
+    """The text of each output, and its picture as Base64 if it has one."""
+    found = []
+    for output in cell.get("outputs", []):
+        data = output.get("data", {})
+        text = (
+            output.get("text") or data.get("text/plain") or "\n".join(output.get("traceback", []))
+        )
+        text = re.sub(r"\x1b\[[\d;]*m", "", text).encode(errors="replace").decode()
+        found.append((text, re.sub(r"[^A-Za-z0-9+/=]", "", data.get("image/png", ""))))
+    return found
+
+
+def _shown(check: Check) -> Check:
+    """A check as the student may see it."""
+    return check.model_copy(update={"message": ""}) if check.held_back else check

@@ -1,0 +1,133 @@
+"""The points of a class as tables and reports for other programs."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+from collections.abc import Iterable
+
+from halab.grading.report import Report
+from halabctl.classroom.gradebooks.overriding import Grade
+from halabctl.classroom.hand_ins.matching import Entry
+from halabctl.classroom.job import Outcome
+from halabctl.editions.maximum_points import points as _points_of_checks
+
+#: Canvas adds its assignments up. This one has what overrides add to the chapters, or take away.
+_ADJUSTMENT = "HA workbook adjustment"
+
+
+def worth(outcomes: Iterable[Outcome]) -> dict[str, float]:
+    """Chapter -> the points that it is worth, for all chapters that somebody handed in."""
+    found: dict[str, float] = {}
+    for outcome in outcomes:
+        for chapter in outcome.chapters:
+            found[chapter.name] = max(found.get(chapter.name, 0), chapter.max_points)
+    return dict(sorted(found.items()))
+
+
+def class_csv(outcomes: list[Outcome]) -> str:
+    """The points of a class as CSV, for spreadsheets and Moodle.
+
+    The points are empty for a chapter that the student did not hand in. If a student's lab failed,
+    the total is empty, and the column `error` says why.
+    """
+    return _class_csv(_bare(outcomes))
+
+
+def _bare(outcomes: list[Outcome]) -> list[Grade]:
+    """The grades of outcomes about whose students nothing else is known."""
+    return [Grade(one, Entry(student=one.student)) for one in outcomes]
+
+
+def _worth(grades: list[Grade]) -> dict[str, float]:
+    """Each assigned chapter -> the points that it is worth, also if nobody handed it in."""
+    found = worth(grade.outcome for grade in grades)
+    due = {chapter for grade in grades for chapter in grade.entry.due} or set(found)
+    return {name: found.get(name) or _points_of_checks(name) for name in sorted(due)}
+
+
+def _class_csv(grades: list[Grade]) -> str:
+    most = _worth(grades)
+    more = ["name", "submitted", "unanswered", "override"]
+    rows = [["id", *most, "points", "of", "notes", "error", *more]]
+    for one in grades:
+        entry = one.entry
+        sums = ["", ""] if one.total is None else [f"{one.total:g}", f"{sum(most.values()):g}"]
+        row = [entry.student, *_points(one.chapters, most), *sums, "; ".join(one.notes), one.error]
+        rows.append([*row, entry.name, entry.when, entry.open_exercises, one.decisions])
+    return _written(rows)
+
+
+def canvas_csv(outcomes: list[Outcome]) -> str:
+    """The points of a class as Canvas imports them, with an assignment for each chapter.
+
+    Canvas finds a student by its own number, or else by the id as a login. The first lines name the
+    assignments, and the points that they are worth (Canvas, "Import grades in the Gradebook").
+    """
+    return _canvas_csv(_bare(outcomes))
+
+
+def _canvas_csv(grades: list[Grade], *, adjusted: bool = False) -> str:
+    most = _worth(grades)
+    if adjusted or any(one.decided for one in grades):
+        most[_ADJUSTMENT] = 0
+    rows = [["Student", "ID", "SIS User ID", "SIS Login ID", "Section", *most]]
+    rows.append(["Points Possible", "", "", "", "", *(f"{points:g}" for points in most.values())])
+    for one in grades:
+        entry = one.entry
+        if one.total is not None:
+            number = entry.number if entry.platform == "Canvas" else ""
+            name = entry.name or entry.student
+            points = {key: min(value, most[key]) for key, value in one.chapters.items()}
+            points[_ADJUSTMENT] = round(
+                min(one.total, sum(most.values())) - sum(points.values()), 2
+            )
+            rows.append([name, number, "", entry.student, "", *_points(points, most)])
+    return _written(rows, kept=tuple(row[-1] for row in rows))
+
+
+def _points(points: dict[str, float], names: Iterable[str]) -> list[str]:
+    """The points in these chapters."""
+    return [f"{points[name]:g}" if name in points else "" for name in names]
+
+
+def _written(rows: list[list[str]], kept: tuple[str, ...] = ()) -> str:
+    """CSV in which text stays text. `kept` are cells that an importer needs as they are."""
+    text = io.StringIO()
+    for row in rows:
+        csv.writer(text).writerow(cell if cell in kept else _harmless(cell) for cell in row)
+    return text.getvalue()
+
+
+def _harmless(cell: str) -> str:
+    """Keep a spreadsheet from running a cell as a formula (OWASP, CSV injection)."""
+    return f"'{cell}" if cell.startswith(("=", "+", "-", "@", "\t", "\r")) else cell
+
+
+def gradescope(report: Report) -> str:
+    """The verdicts as Gradescope's autograders write them to `results.json`."""
+    return json.dumps({"tests": _tests(report)}, indent=1)
+
+
+def _gradescope(grade: Grade, most: float) -> str:
+    """The same with the total, which wins over the sum of the tests. Needs a report and a total."""
+    assert grade.outcome.report and grade.total is not None
+    result = {"score": min(grade.total, most), "tests": _tests(grade.outcome.report)}
+    return json.dumps(result, indent=1)
+
+
+def _tests(report: Report) -> list[dict[str, object]]:
+    tests: list[dict[str, object]] = []
+    for chapter in report.chapters:
+        for check in chapter.checks:
+            tests.append(
+                {
+                    "name": f"{chapter.name}: {check.title}",
+                    "score": check.points,
+                    "max_score": check.max_points,
+                    "output": check.shown_message,
+                    "visibility": "hidden" if check.held_back else "visible",
+                }
+            )
+    return tests

@@ -1,0 +1,151 @@
+"""Grade students on the workers of a Dask cluster. Each thread of a worker holds one lab.
+
+Needs `pip install halab[cluster]`. Source of the settings: distributed's "Configuration reference"
+and "Scheduling policies".
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import re
+import secrets
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager
+from functools import cache
+from importlib.metadata import version
+
+import dask
+from distributed import Client, Reschedule, get_worker
+
+from halab.core import _course
+from halab.core.errors import DiskFull, LabError, UsageError
+from halabctl.classroom.graders import pool
+from halabctl.classroom.graders.pool import Began, Graded, Submit
+from halabctl.classroom.job import Job, course
+from halabctl.folders import PACKAGES
+
+#: Addresses of schedulers to which nobody can read our connection: it is encrypted, or it stays on
+#: this machine (distributed, "Communications").
+SAFE = re.compile(r"tls://|inproc://|tcp://(127\.|localhost:|\[::1\])")
+#: Settings that the scheduler should have. With the first, students wait at the scheduler until a
+#: worker is free. With the second, one more worker tries a student whose worker died.
+SETTINGS = {"worker-saturation": 1.0, "allowed-failures": 1}
+DIFFERS = "has another version of the course, or nodes of another Debian release"
+
+
+@contextmanager
+def connected(address: str) -> Iterator[Client]:
+    """Yield a client of the scheduler at this address.
+
+    Raises UsageError if the connection is not encrypted, or if no scheduler answers. Raises
+    LabError if the block fails after the connection was lost.
+    """
+    if not SAFE.match(address):
+        raise UsageError(
+            f"the connection to {address} is not encrypted",
+            fix="start the scheduler with --protocol tls, and use its tls:// address",
+        )
+    try:
+        client = Client(address)
+    except (OSError, ValueError) as error:
+        message = f"no scheduler answers at {address}: {error}"
+        raise UsageError(message, fix="dask scheduler --protocol tls") from None
+    with client:
+        try:
+            yield client
+        except Exception:  # without a scheduler, Dask raises many kinds
+            if client.status == "running":
+                raise
+            logging.getLogger("distributed.client").disabled = True  # it would add a traceback
+            raise LabError(
+                "lost the connection to the scheduler",
+                fix="start the scheduler and its workers, then run the same command to continue",
+            ) from None
+
+
+def advice(client: Client) -> list[str]:
+    """Return a sentence for each wrong setting of the scheduler, and each worker that differs.
+
+    Raises UsageError if all workers differ from this machine.
+    """
+    found = client.run_on_scheduler(_settings)
+    sentences = [
+        f"the scheduler has {name} = {found[name]}; set it to {value}"
+        for name, value in SETTINGS.items()
+        if found[name] != value
+    ]
+    versions = client.run(_version, on_error="return")
+    different = [worker for worker in versions if versions[worker] != _version()]
+    if versions and len(different) == len(versions):
+        fix = "use the same commit and settings on all machines"
+        raise UsageError(f"every worker {DIFFERS}", fix=fix)
+    return sentences + [f"the worker {one} {DIFFERS}, so it grades nobody" for one in different]
+
+
+def workers(client: Client, began: Began) -> Submit:
+    """Return a function that submits a job to the workers.
+
+    The second attempt runs on another worker than the first one, if possible. If a worker dies, the
+    scheduler gives its students to other workers.
+    """
+    topic = f"halab-{secrets.token_hex(8)}"  # others may use the same scheduler
+    executor = client.get_executor(pure=False, retries=0)
+    tried: dict[str, str] = {}  # student -> worker
+
+    def heard(event: tuple[float, tuple[str, str, str]]) -> None:
+        _, (student, chapter, worker) = event
+        tried[student] = worker
+        began(student, chapter)
+
+    def submit(job: Job, attempt: int) -> Future[Graded]:
+        if client.status != "running":  # Dask would accept the job, and cancel it later
+            raise ConnectionError(client.status)
+        options: dict[str, object] = {"key": f"grade-{job.digest[:16]}-{attempt}"}
+        known = client.scheduler_info(n_workers=-1)["workers"]
+        others = [worker for worker in known if worker != tried.get(job.student)]
+        if attempt > 1 and others:
+            options |= {"workers": others, "allow_other_workers": True}
+        return executor.submit(_grade, job, topic, _version(), **options)
+
+    client.subscribe_topic(topic, heard)
+    return submit
+
+
+def _settings() -> dict[str, object]:
+    """What the scheduler is configured with; it runs this function."""
+    return {name: dask.config.get(f"distributed.scheduler.{name}") for name in SETTINGS}
+
+
+@cache
+def _version() -> str:
+    """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
+    digest = hashlib.sha256(f"{version('halab')} {course()}".encode())
+    for package in PACKAGES:
+        for path in sorted(package.rglob("*.py")):
+            digest.update(path.read_bytes())
+    for record in _course.records().values():
+        digest.update(record.notebook.read_bytes())
+        digest.update(record.model_dump_json(exclude={"folder"}).encode())
+    return digest.hexdigest()
+
+
+def _grade(job: Job, topic: str, expected: str) -> Graded:
+    """Grade a student on the worker that runs this, and report each chapter that begins.
+
+    A worker without the `expected` version, or with a full disk, returns the student to the
+    scheduler and exits. If it stayed, it would always be idle, and would get every student.
+    """
+    worker = get_worker()
+    if _version() != expected:
+        worker.loop.add_callback(worker.close, reason=f"this worker {DIFFERS}")
+        raise Reschedule
+    try:
+        pool.require_space()
+    except DiskFull as error:
+        worker.loop.add_callback(worker.close, reason=error.one_line)
+        raise Reschedule from None
+    return pool.grade(
+        job, lambda student, name: worker.log_event(topic, (student, name, worker.address))
+    )

@@ -1,0 +1,69 @@
+"""The first cells of an executed notebook that failed. Their text is the student's."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+
+from nbformat import NotebookNode
+from pydantic import BaseModel
+
+from halab.core.errors import StudentError
+from halab.course import chapters
+from halabctl.classroom.hand_ins import choosing, copies
+
+#: Later errors mostly follow from the first ones.
+MAX_CELLS = 3
+MAX_CHARACTERS = 600
+
+
+class FailedCell(BaseModel):
+    """`name` says which cell it is. `source` is its beginning, and `error` what it ended with."""
+
+    name: str
+    source: str
+    error: str
+
+
+def failed_cells(executed: bytes) -> list[FailedCell]:
+    """The cells that failed; none if the notebook is damaged."""
+    found, exercise = [], ""
+    with suppress(StudentError, TypeError, AttributeError):
+        for cell in copies._read(executed).cells:
+            name = f'a cell after the exercise "{exercise}"' if exercise else "a cell"
+            if copies._is_exercise(cell):
+                exercise = _shortened(copies._name(cell))
+                name = f'the cell of the exercise "{exercise}"'
+            if (error := _error(cell)) and not _is_expected(cell):
+                found.append(FailedCell(name=name, source=_shortened(cell.source), error=error))
+    return found[:MAX_CELLS]
+
+
+def _error(cell: NotebookNode) -> str:
+    """The last lines that a failed cell printed, and its error; empty if it did not fail."""
+    outputs = cell.get("outputs", [])
+    printed = "".join(output.get("text", "") for output in outputs)
+    last_lines = "\n".join(printed.splitlines()[-5:])[-MAX_CHARACTERS:]
+    for output in outputs:
+        if output.get("output_type") == "error":
+            error = f"{output.get('ename')}: {output.get('evalue')}"
+            return f"{_shortened(last_lines)}\n{_shortened(error)}".strip()
+    # IPython reports a wrong `%%` line only on stderr.
+    if "%%" in cell.source and [output.get("name") for output in outputs] == ["stderr"]:
+        return _shortened(last_lines)
+    return ""
+
+
+def _is_expected(cell: NotebookNode) -> bool:
+    """True for a cell without an answer, and for one that only fails in the lab of a grading."""
+    meant_to_fail = cell.metadata.get("tags", []).count("raises-exception") > 1
+    lines = [line for line in cell.source.splitlines() if line.strip() not in ("", "import halab")]
+    allowed = all(line.removeprefix("!").startswith(choosing.ALLOWED) for line in lines)
+    return meant_to_fail or allowed or chapters.MISSING in map(str.strip, lines)
+
+
+def _shortened(text: str) -> str:
+    """Without colours and other control characters."""
+    shown = re.sub(r"\x1b\[[\d;]*m", "", text).strip().expandtabs()
+    shown = shown if len(shown) <= MAX_CHARACTERS else f"{shown[:MAX_CHARACTERS]}…"
+    return "".join(one if one.isprintable() or one == "\n" else "?" for one in shown)

@@ -1,0 +1,39 @@
+"""Remove the labs and the temporary folders of graders that were killed."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import tempfile
+from pathlib import Path
+
+from halab.core.files import caller
+from halabctl.run import other_labs
+
+#: The labs of `grade_one` and `dask_worker`, with the id of their process.
+NAME = re.compile(r"grade-(?:[0-9a-f]{6}|proof)-([0-9]{1,9})")
+#: The temporary folders of `pool.grade`, with the id of their process.
+FOLDER = re.compile(r"halab-grade-([0-9]{1,9})-\w+")
+
+
+def remove() -> list[str]:
+    """End each grading lab whose process no longer runs. Return the names of these labs.
+
+    The temporary folders of such processes are removed, too, if they belong to us.
+    """
+    for folder in Path(tempfile.gettempdir()).iterdir():
+        ours = FOLDER.fullmatch(folder.name)
+        if ours and not other_labs.is_halab(int(ours[1])) and folder.lstat().st_uid in _us():
+            shutil.rmtree(folder, ignore_errors=True)
+    return remove_labs()
+
+
+def remove_labs() -> list[str]:
+    """End the same labs as `remove`, but leave the temporary folders."""
+    return other_labs.remove_orphans(NAME)
+
+
+def _us() -> tuple[int, int]:
+    """The possible owners of such a folder: root makes it and gives it to the caller."""
+    return os.geteuid(), caller().pw_uid

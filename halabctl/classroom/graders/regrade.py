@@ -1,0 +1,102 @@
+"""Grade students again with changed checks, from the evidence of their first grading.
+
+A changed check gets the answers that the cluster gave then. A check that breaks the cluster, or
+asks something new, needs a new lab.
+"""
+
+from __future__ import annotations
+
+import lzma
+import tarfile
+import tempfile
+from pathlib import Path
+
+from halab.core.errors import LabError
+from halab.grading.report import Report
+from halabctl.checker import runner
+from halabctl.classroom.job import Job, Outcome
+from halabctl.classroom.job import course as present_course
+
+
+def regrade(
+    outcome: Outcome, evidence: Path, checks: dict[str, str] | None
+) -> tuple[Job, Outcome | None]:
+    """Return the student's job with the present checks, and the outcome with their verdicts.
+
+    `evidence` is the archive of the first grading. `checks` are the held-back checks: file -> text;
+    by default those of the first grading.
+
+    The outcome is None when a changed check needs a cluster. Raises LabError when the archive is
+    damaged, or when the checks do not run.
+    """
+    try:
+        with tarfile.open(evidence) as archive:
+            job = Job.model_validate_json(_read(archive, "job.json"))
+            before = Outcome.model_validate_json(_read(archive, "outcome.json"))
+            graded = [chapter.name for chapter in before.chapters]
+            answers = "".join(_read(archive, f"{chapter}.answers") for chapter in graded)
+    except (OSError, EOFError, KeyError, ValueError, tarfile.TarError, lzma.LZMAError) as error:
+        why = f"the evidence of {outcome.student} cannot be read: {error}"
+        raise LabError(why, fix="grade the hand-ins again without --regrade") from None
+    checks = job.checks if checks is None else checks
+    job = job.model_copy(update={"checks": checks, "course": present_course()})
+    report = before.report
+    if report:
+        with tempfile.TemporaryDirectory(prefix="halab-again-") as folder:
+            report = _again(report, answers, checks, Path(folder))
+        if any(check.verdict == "error" for one in report.chapters for check in one.checks):
+            return job, None
+    update = {"checks": job._part().checks}
+    names = outcome.parts.keys() & job.notebooks.keys()  # evidence may have been lost
+    parts = {name: outcome.parts[name].model_copy(update=update) for name in sorted(names)}
+    return job, outcome.model_copy(update={"digest": job.digest, "report": report, "parts": parts})
+
+
+def _again(report: Report, answers: str, checks: dict[str, str], folder: Path) -> Report:
+    """Grade the chapters of a report again from kept answers. `folder` is empty."""
+    path, kept, held_back = (folder / name for name in ("report.json", "answers", "checks"))
+    report.save(path)
+    kept.write_text(answers)
+    held_back.mkdir()
+    for file, text in checks.items():
+        (held_back / file).write_text(text)
+    chapters = [chapter.name for chapter in report.chapters]
+    return runner.again(chapters, path, kept, more=held_back if checks else None)
+
+
+def _read(archive: tarfile.TarFile, name: str) -> str:
+    """Read a file of an archive. Raises KeyError when there is none."""
+    file = archive.extractfile(f"./{name}")
+    return file.read().decode() if file else ""
+
+
+def differences(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[str]:
+    """Say which verdicts of a class differ, one line for each. Both: student -> outcome."""
+    lines = []
+    for name, outcome in before.items():
+        old, new = _verdicts(outcome), _verdicts(after.get(name, outcome))
+        for check in sorted({*old, *new}):
+            if old.get(check) != new.get(check):
+                change = f"{old.get(check, 'new')} -> {new.get(check, 'removed')}"
+                lines.append(f"{name}: {check}: {change}")
+    return lines
+
+
+def _changed_points(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[str]:
+    """One line for each chapter that had points, and has others now."""
+    lines = []
+    for name, outcome in after.items():
+        new = {chapter.name: chapter.score for chapter in outcome.chapters}
+        for chapter in before[name].chapters if name in before else ():
+            if (now := new.get(chapter.name, "no points")) != chapter.score:
+                lines.append(f"{name}: {chapter.name}: {chapter.score} -> {now}")
+    return lines
+
+
+def _verdicts(outcome: Outcome) -> dict[str, str]:
+    """Check -> verdict and points."""
+    return {
+        check.id: f"{check.verdict} {check.score}"
+        for chapter in outcome.chapters
+        for check in chapter.checks
+    }

@@ -1,0 +1,218 @@
+"""Put a student's answers into the released chapter, so that the notebook can be graded.
+
+The *release* is the chapter as it is in the student edition. Students edit notebooks in other
+programs, which lose the ids of cells, rename files and keep old outputs. So halab takes only the
+code from the student, and the text from the release. It leaves out locked cells: they only check,
+and the checks run afterwards, where no notebook can change them.
+
+A notebook from another version of the course does not fit the release. Its own code runs instead.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from copy import deepcopy
+from dataclasses import dataclass
+from itertools import islice
+
+import nbformat
+from nbformat import NotebookNode
+from nbformat.v4 import new_code_cell
+
+from halab.core.errors import StudentError
+from halab.course import chapters
+from halab.course.variant import Variant
+from halabctl.classroom.hand_ins import decoding
+from halabctl.editions import split_answers
+from halabctl.editions.cell_matching import (
+    CHECK,
+    SHARE,
+    _checks,
+    _is_exercise,
+    _locked,
+    _matched,
+    _name,
+    _release,
+    shares_of,
+)
+from halabctl.editions.merging import Stamp, _as_stamped
+
+UNREADABLE = "Jupyter cannot open the file as a notebook"
+#: A line or a value of JSON costs about 100 bytes of memory, however short it is in the file.
+_MOST_LINES = 2_000_000
+_TOO_LONG = f"the notebook has more than {_MOST_LINES:,} lines; clear its outputs and pasted logs"
+#: JSON up to the next comma or opening bracket outside a string, or to the end.
+_VALUE = re.compile(rb'(?s)(?:[^",\[{]++|"(?:[^"\\]++|\\.)*+"?)*+.?')
+#: The tags of the cells that papermill adds, and its parameters in a file that has lost its tags.
+_PAPERMILL = ("injected-parameters", "papermill-error-cell-tag")
+_PARAMETERS = re.compile(
+    r'# Parameters(\n(engine = ".*"|nodes = \d+))+\s*'
+    r'|# Parameters(?=(\n.*)*\nlab_name = ")(\n\w+ = .*+)+\s*'
+)
+
+
+@dataclass(frozen=True)
+class Copy:
+    """A chapter with a student's code. `notes` name the missing exercises."""
+
+    chapter: str
+    variant: Variant
+    notebook: NotebookNode
+    notes: tuple[str, ...]
+
+    @property
+    def _code(self) -> list[str]:
+        """What the grader runs."""
+        cells = [cell for cell in self.notebook.cells if cell.cell_type == "code"]
+        return [cell.source.strip() for cell in cells if cell.source.strip()]
+
+
+def copy_of(data: bytes) -> Copy:
+    """Find out which chapter this notebook is, and return that chapter with the student's code.
+
+    Every cell will run, even after one that fails (nbclient, "raises-exception").
+
+    Raises StudentError when `data` is not a notebook, or not a chapter of this course.
+    """
+    handed_in = _read(data)
+    variant = Variant.in_notebook(handed_in)
+    chapter = _chapter(handed_in, variant.node_name)
+    release = _release(chapter, variant.node_name)
+    if _is_other_version(handed_in, release):
+        return Copy(chapter, variant, _own_code(handed_in, release), ())
+    cells = _of_one_edition(handed_in, release)
+    own, added = _matched(handed_in.cells, cells)
+    made = deepcopy(release)
+    made.cells = []
+    for original in cells:
+        cell = deepcopy(original)
+        if cell.cell_type == "code":
+            cell.source = own.get(cell.id, cell.source)
+        if not _locked(cell):
+            made.cells.append(cell)
+        for number, source in enumerate(added[cell.id], 1):
+            made.cells.append(new_code_cell(source, id=f"{cell.id}-added-{number}"))
+    split_answers.keep(handed_in, made)
+    return Copy(chapter, variant, _going_on(made), tuple(_notes(release.cells, own)))
+
+
+def _of_one_edition(handed_in: NotebookNode, release: NotebookNode) -> list[NotebookNode]:
+    """The release's cells without the given ones that we added after the student got the chapter.
+
+    Given cells of two editions may not work together. So if a deleted cell comes back with a newer
+    text, all new cells stay, and the hand-in's unedited ones get their newer text, too.
+    """
+    stamp = Stamp.on(handed_in) if isinstance(handed_in.metadata.get("halab"), dict) else None
+    if not stamp:
+        return release.cells
+    given = {c.id: c for c in release.cells if c.cell_type == "code" and not _is_exercise(c)}
+    absent = given.keys() - {cell.id for cell in handed_in.cells}
+    if all(_as_stamped(given[name], stamp) for name in absent & stamp.cells.keys()):
+        return [cell for cell in release.cells if cell.id not in absent - stamp.cells.keys()]
+    for cell in handed_in.cells:
+        if cell.id in given and _as_stamped(cell, stamp):
+            cell.source = given[cell.id].source
+    return release.cells
+
+
+def _going_on(notebook: NotebookNode) -> NotebookNode:
+    """Let every cell of a notebook run, even after one that fails."""
+    for cell in notebook.cells:
+        if cell.cell_type == "code":
+            cell.metadata["tags"] = [*cell.metadata.get("tags", []), "raises-exception"]
+    return notebook
+
+
+def _is_other_version(notebook: NotebookNode, release: NotebookNode) -> bool:
+    """True if the notebook has a whole chapter's code, and most of ours is not in it."""
+    ours, theirs = _given_code(release), _given_code(notebook)
+    return 2 * len(ours & theirs) < len(ours) < 3 * len(theirs - ours)
+
+
+def _given_code(notebook: NotebookNode) -> set[str]:
+    """The texts of the code cells that are neither exercises nor checks."""
+    code = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    return {cell.source.strip() for cell in code if not (_is_exercise(cell) or _checks(cell))}
+
+
+def _own_code(notebook: NotebookNode, release: NotebookNode) -> NotebookNode:
+    """A notebook with the code of this one, without the cells that check."""
+    made = deepcopy(release)
+    made.cells = [cell for cell in made.cells if "parameters" in cell.metadata.get("tags", [])]
+    for number, cell in enumerate(notebook.cells):
+        if cell.cell_type == "code" and not _checks(cell):
+            made.cells.append(new_code_cell(cell.source, id=f"own-{number}"))
+    return _going_on(made)
+
+
+def _read(data: bytes) -> NotebookNode:
+    """Parse a notebook, without papermill's cells: their parameters name the student's own lab."""
+    notebook = _parsed(data)
+    notebook.cells = [cell for cell in notebook.cells if not _is_injected(cell)]
+    return notebook
+
+
+def _is_injected(cell: NotebookNode) -> bool:
+    tags = cell["metadata"].get("tags")
+    tagged = isinstance(tags, list) and any(tag in _PAPERMILL for tag in tags)
+    return tagged or _PARAMETERS.fullmatch(cell["source"]) is not None
+
+
+def _parsed(data: bytes) -> NotebookNode:
+    """Parse a notebook of any version of the format, as the newest one."""
+    if _has_too_many_values(data):
+        raise StudentError(_TOO_LONG)
+    try:
+        # Without validation: it takes ten times as long, and nbformat only logs what it finds.
+        notebook = nbformat.convert(nbformat.reader.reads(data.decode(decoding.encoding(data))), 4)
+        for number, cell in enumerate(notebook.cells):
+            cell.setdefault("id", f"without-id-{number}")
+            text = cell.source.replace("\r\n", "\n").replace("\r", "\n")
+            cell.source = text.encode(errors="replace").decode()  # half of a character
+            _refuse_malformed(cell)
+        if not isinstance(notebook.metadata, dict):
+            raise TypeError("metadata")
+    except Exception as error:  # nbformat raises many kinds
+        why = type(error).__name__
+        if conflict := re.search(rb"(?m)^<{7} ", data):
+            line = data.count(b"\n", 0, conflict.start()) + 1
+            why = f"line {line} begins a Git merge conflict; keep one side, and remove the marks"
+        raise StudentError(f"{UNREADABLE} ({why})") from None
+    if sum(cell.source.count("\n") for cell in notebook.cells) > _MOST_LINES:
+        raise StudentError(_TOO_LONG)  # some editors write a cell as one string
+    return notebook
+
+
+def _has_too_many_values(data: bytes) -> bool:
+    """Count the values of a JSON text without making them. Jupyter writes one for each line."""
+    if sum(map(data.count, b",[{")) <= _MOST_LINES:
+        return False
+    return any(islice(_VALUE.finditer(data), _MOST_LINES, None))
+
+
+def _refuse_malformed(cell: NotebookNode) -> None:
+    """Raise TypeError if a cell lacks a field that we read. nbformat only logs this."""
+    for field, kind in (("cell_type", str), ("id", str), ("metadata", dict)):
+        if not isinstance(cell.get(field), kind):
+            raise TypeError(field)
+
+
+def _chapter(notebook: NotebookNode, node_name: str) -> str:
+    """Return the chapter with the most cells in common. Raises StudentError when there is none."""
+    shares = shares_of(notebook, node_name, chapters.names())
+    best = max(shares, key=shares.__getitem__)
+    if shares[best] >= SHARE:
+        return best
+    for cell in reversed(notebook.cells):  # another version ends with the same checks
+        found = CHECK.fullmatch(cell.source.strip())
+        if found and found[1] in shares:
+            return found[1]
+    raise StudentError("the notebook is not a chapter of this course")
+
+
+def _notes(release: list[NotebookNode], own: dict[str, str]) -> Iterator[str]:
+    """Say which exercises are missing."""
+    for cell in release:
+        if _is_exercise(cell) and cell.id not in own:
+            yield f"the cell of the exercise {_name(cell)} is missing"

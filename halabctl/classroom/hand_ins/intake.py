@@ -1,0 +1,151 @@
+"""Add the attempts in a teacher's downloads to the record of a class."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import zlib
+from collections import defaultdict
+from collections.abc import Collection
+from functools import partial
+from pathlib import Path
+
+from halab.core.errors import LabError
+from halab.core.files import write_bytes
+from halabctl.classroom import job
+from halabctl.classroom.hand_ins import copies
+from halabctl.classroom.hand_ins.choosing import Found
+from halabctl.classroom.hand_ins.matching import Planned
+from halabctl.classroom.records import old_results, term_results
+from halabctl.classroom.records.class_record import ClassRecord
+from halabctl.classroom.records.counting import Attempt, with_attempt
+from halabctl.classroom.records.results import Results
+
+
+def add(
+    record: ClassRecord,
+    planned: list[Planned],
+    kept: Results | None,
+    only: Collection[str],
+    *,
+    preview: bool,
+) -> None:
+    """Record each attempt. With `only`, those of other chapters do not count. Raises LabError."""
+    for one in planned:
+        _date_by_worksheet(one, record.uploads.setdefault(one.entry.student, {}))
+        _name_works(one, record.attempts.setdefault(one.entry.student, {}), kept, preview=preview)
+    files = [(one.entry.student, *found) for one in planned for found in one.found]
+    old = old_results.downloads(
+        (new, record.attempts[student].get(seen.chapter, [])) for student, seen, new in files
+    )
+    graded_from = old_results.graded_from(record.attempts.values())
+    for student, seen, new in files:
+        own = record.attempts[student]
+        known = own.get(seen.chapter, [])
+        left_out = old_results.was_left_out(new, seen.chapter, own, old, graded_from)
+        new.aside = seen.chapter not in only if only else left_out
+        earlier = old_results.came_earlier(new, known, old)
+        record.attempts[student][seen.chapter] = with_attempt(known, new, seen_before=earlier)
+        if kept and not preview:
+            _keep(kept, Found(seen, new))
+    _take_from_wrong_owners(record, planned)
+
+
+def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
+    """Give the uploads to Moodle their time. `times`: digest of a known upload -> its time.
+
+    A worksheet may be older or newer than the download. So an upload keeps the time with which
+    halab first saw it, and a time belongs only to the first upload that came with it.
+    Unpacking or downloading again changes the times of the files, so an upload that came without
+    a time never gets one.
+    """
+    uploads = defaultdict(list)
+    for seen, attempt in one.found:
+        if (sender := seen.file.sender) and sender.platform == "Moodle":
+            uploads[sender.above, sender.number].append(attempt)
+    for (_, number), attempts in uploads.items():
+        digest = job._short(repr([number, sorted((a.notebook, a.changed) for a in attempts)]))
+        time = one.worksheet.get(number, "") if len(one.worksheet) == 1 else ""
+        is_in_doubt = time in times.values() or [n for _, n in uploads].count(number) > 1
+        content = job._short(repr([number, sorted(a.notebook for a in attempts)]))
+        times.setdefault(digest, "" if is_in_doubt or times.get(content) == "" else time)
+        times.setdefault(content, times[digest])
+        for attempt in attempts:
+            attempt.when = times[digest]
+
+
+def _name_works(
+    one: Planned, known: dict[str, list[Attempt]], kept: Results | None, *, preview: bool
+) -> None:
+    """Find out which content each file has.
+
+    A known file stays the same work when an update of the course changes the cells around it.
+    """
+    chapters = [seen.chapter for seen, _ in one.found]
+    for seen, new in one.found:
+        attempts = known.get(seen.chapter, [])
+        works = {digest: old.work for old in attempts for digest in old.digests}
+        new.digests, new.work = [new.notebook], works.get(new.notebook, "")
+        if preview and not attempts and chapters.count(seen.chapter) == 1:
+            new.work = new.notebook  # there is nothing to compare it with
+        if not new.work:
+            data = seen.file.read()
+            code = job._work(copies.copy_of(data))
+            ran = partial(_graded_notebook, kept, one.entry.student, seen.chapter)
+            new.work = works.get(code) or old_results.same_work(data, attempts, ran) or code
+            new.digests.append(code)
+
+
+def _graded_notebook(kept: Results | None, student: str, chapter: str) -> str:
+    evidence = term_results.unpacked(kept.evidence(student)) if kept else {}
+    return term_results.stored_job(evidence).notebooks.get(chapter, "")
+
+
+def _take_from_wrong_owners(record: ClassRecord, planned: list[Planned]) -> None:
+    """After a correction of the roster, a file is no attempt of its former owner any more.
+
+    The files of a team stay with a member who has left it.
+    """
+    owners = defaultdict(set)
+    for one in planned:
+        for seen, new in one.found:
+            if one.confirmed and not (seen.file.sender and seen.file.sender.team):
+                owners[new.place, new.notebook].add(one.entry.student)
+    for id in (one.entry.student for one in planned):
+        for attempts in record.attempts[id].values():
+            attempts[:] = [a for a in attempts if id in owners.get((a.place, a.notebook), [id])]
+
+
+# -- the notebooks ---------------------------------------------------------------------------------
+
+
+def _path(kept: Results, attempt: Attempt) -> Path:
+    return kept.folder / "attempts" / f"{attempt.notebook}.ipynb.gz"
+
+
+def _keep(kept: Results, found: Found) -> None:
+    """Save a notebook without its outputs, because a later command may have to grade it."""
+    path = _path(kept, found.attempt)
+    if notebook(kept, found.attempt):
+        return
+    handed_in = copies._read(found.seen.file.read())
+    for cell in handed_in.cells:
+        cell.pop("attachments", None)
+        cell.update({"outputs": []} if "outputs" in cell else {})
+    try:
+        path.parent.mkdir(exist_ok=True)
+        write_bytes(path, gzip.compress(json.dumps(handed_in).encode()))
+        kept._give(path.parent, path)
+    except OSError as error:
+        raise LabError(
+            f"halab cannot save {path}: {error.strerror or error}",
+            fix="free some space or correct the permissions, and run the same command again",
+        ) from None
+
+
+def notebook(kept: Results, attempt: Attempt) -> bytes:
+    """The notebook of an attempt; empty if the results lack it, or if it is damaged."""
+    try:
+        return gzip.decompress(_path(kept, attempt).read_bytes())
+    except (OSError, EOFError, zlib.error):
+        return b""

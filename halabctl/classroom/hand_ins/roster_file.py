@@ -1,0 +1,185 @@
+"""What the columns of a roster mean, in our own form and in the exports of learning platforms."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from halab.core.errors import UsageError
+from halabctl.classroom.hand_ins import spreadsheet
+from halabctl.classroom.hand_ins.decoding import plain
+from halabctl.classroom.hand_ins.spreadsheet import Sheet
+
+FIX = "write a CSV file whose first line names its columns, one of them `id`"
+#: What a column means -> the names that it may have, as `plain` writes them.
+COLUMNS = {
+    "id": "id",
+    "login": "username login loginid sisloginid userid netid benutzername anmeldename 用户名",
+    "number": "studentid studentnumber studentno idnumber orgdefinedid sisuserid sid "
+    "matrikelnummer idnummer 学号",
+    "email": "email emailaddress mail emailadresse adressedecourriel correo 邮箱 电子邮件地址",
+    "first": "firstname first givenname vorname prenom nombre 名",
+    "last": "lastname last surname familyname nachname nom apellido apellidos 姓",
+    "name": "name fullname student studentname vollstandigername nomcomplet nombrecompleto 姓名",
+    "participant": "identifier identifiant identificador",
+    "submitted": "lastmodifiedsubmission zuletztgeandertabgabe",
+    "status": "status",
+    "team": "group team gruppe groupe grupo 小组",
+}
+MEANINGS = {name: meaning for meaning, names in COLUMNS.items() for name in names.split()}
+#: The first of these that a line has is the student's id.
+IDS = ("id", "login", "number", "email", "identifier", "participant", "canvas")
+#: Moodle's worksheet writes `Participant 3101`, in the teacher's language.
+PARTICIPANT = re.compile(r"\D+(\d+)")
+#: Titles of its grades, and those that only the German worksheet has. There the identifier is `ID`.
+GRADES = {"grade", "bewertung", "note", "nota", "calificacion", "成绩"}
+GERMAN = {"vollstandigername", "bestwertung", "skala", "zuletztgeandertbewertung"}
+#: Moodle's own word marks a worksheet whose titles halab does not know.
+MOODLES_WORD = re.compile(r"(Participante?|Partecipante|Deelnemer|Teilnehmer/in) ?\d+")
+FOOTER = re.compile(r"(?i)(total|sum|count|end of|exported|generated|source|notes?)\b|# ")
+
+
+@dataclass(frozen=True)
+class Student:
+    """A line of a roster.
+
+    Attributes:
+        id: names the student in the results.
+        names: the names that a hand-in of this student may have (`decoding.plain`).
+        name: the name for people to read.
+        logins: the id, logins, student numbers and the address, as the roster writes them.
+        platform, number: the platform that exported the roster, and its number of the student.
+        submitted, late: when the student handed in, if the export tells it.
+        line: the line of the file.
+        team: the group, which may hand in together.
+        cells: all that the line says, such as the last name alone.
+    """
+
+    id: str
+    names: frozenset[str]
+    name: str = ""
+    logins: tuple[str, ...] = ()
+    platform: str = ""
+    number: str = ""
+    submitted: str = ""
+    late: bool = False
+    line: int = 0
+    team: str = ""
+    cells: tuple[str, ...] = ()
+
+
+def sheet(path: Path) -> Sheet:
+    """Read the table of a roster. Raises UsageError."""
+    return spreadsheet.read(
+        path, "the roster", lambda title: MEANINGS.get(plain(title)), spare=True
+    )
+
+
+def columns(table: Sheet) -> dict[str, int]:
+    """Meaning -> the number of its column. Raises UsageError if none identifies a student."""
+    found: dict[str, int] = {}
+    for number, title in enumerate(table.header):
+        if meaning := MEANINGS.get(plain(title)):
+            found.setdefault(meaning, number)
+    titles = set(map(plain, table.header))
+    firsts = [row[0] for row in table.rows.values()]
+    moodle = any(map(MOODLES_WORD.fullmatch, firsts))
+    if "id" in table.header and "Points Possible" not in firsts:  # our own form; Canvas writes `ID`
+        found["id"] = table.header.index("id")
+    elif "id" in found and "section" in titles and titles & {"student", "sisloginid", "sisuserid"}:
+        found["canvas"] = found.pop("id")
+    elif found.get("id") == 0 and (moodle or ("bewertung" in titles and titles & GERMAN)):
+        found["participant"] = found.pop("id")
+    worksheet = moodle or titles & {*GRADES, "maximumgrade"}
+    if "participant" in found and ("id" in found or not worksheet):
+        found.setdefault("identifier", found.pop("participant"))
+    if not found.keys() & set(IDS):
+        has = ", ".join(table.header)[:200]
+        raise UsageError(f"{table.path} has a line without an id: its columns are {has}", fix=FIX)
+    return found
+
+
+def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
+    """The students of a roster. `say` gets a sentence for each line that is in doubt.
+
+    Raises UsageError for a line without an id, and for an id twice.
+    """
+    places = columns(table)
+    found: dict[str, Student] = {}
+    # Brightspace writes `#` before ids, so that Excel keeps their zeros. It has no column `id`.
+    mark = "" if "id" in table.header else "#"
+    for number, row in table.rows.items():
+        line = {meaning: row[at].removeprefix(mark) for meaning, at in places.items()}
+        name = line.get("name") or f"{line.get('last')}, {line.get('first')}"
+        if "canvas" in line and (not line["canvas"] or name == "Student, Test"):
+            continue  # its lines about the assignments, and its test student
+        filled = [cell for cell in row if cell]
+        if _is_footer(line, filled, found):
+            say(f"{table.path}, line {number}, is no student, and was skipped: {' '.join(filled)}")
+            continue
+        student = _student(line, filled, number, f"{table.path}, line {number},")
+        # A platform ignores capitals. In the teacher's own column `id`, they may tell two apart.
+        key = student.id if "id" in table.header else student.id.casefold()
+        if other := found.get(key):
+            message = f"{table.path} has {student.id} twice, in lines {other.line} and {number}"
+            raise UsageError(message, fix="give every student an id of their own")
+        found[key] = student
+        if number in table.long and places.get("id"):  # nothing can shift the first column
+            say(f"{table.path}, line {number}, has more cells than titles; is {student.id} the id?")
+    if not found:
+        raise UsageError(f"{table.path} has no student", fix="write one line for each student")
+    return list(found.values())
+
+
+def _is_footer(line: dict[str, str], filled: list[str], above: dict[str, Student]) -> bool:
+    """True for a remark or a count. Its first word proves nothing: a student may be called Sum."""
+    if not FOOTER.match(filled[0]) or len(filled) > 2 or any("@" in cell for cell in filled):
+        return False
+    id = next((line[meaning] for meaning in IDS if meaning in line), "")
+    names = [line[key] for key in ("first", "last", "name", "email") if line.get(key)]
+    if re.fullmatch(r"# \w*\d", id):  # a number, and no comment
+        return False
+    if not id or filled[0].startswith("# ") or any(name[0].isdigit() for name in names):
+        return True
+    if FOOTER.fullmatch(filled[0]) and filled[1:] == [str(len(above))]:
+        return True
+    unlike_the_ids = bool(above) and not any(" " in other for other in above)
+    remark = re.search(r"(?i):$|:\s|\s\d|^(end of|exported|generated)\s", id)  # not `Sum Li`
+    return unlike_the_ids and not names and remark is not None
+
+
+def _student(line: dict[str, str], filled: list[str], number: int, where: str) -> Student:
+    if participant := PARTICIPANT.fullmatch(line.get("participant", "")):
+        line["participant"] = participant[1]
+    ids = [line[meaning] for meaning in IDS if line.get(meaning)]
+    if not ids or line.get("id") == "":
+        raise UsageError(f"{where} is a line without an id", fix="give every student an id")
+    if re.fullmatch(r"\d[.,]\d+E\+\d+", ids[0]):
+        message = f"{where} has the id {ids[0]}: a spreadsheet has rounded a long number"
+        raise UsageError(message, fix="export the list again, or format that column as text")
+    first, last, name = (line.get(meaning, "") for meaning in ("first", "last", "name"))
+    cells = (*filled, first + last, last + first)
+    if first and not last:  # `Name, Vorname`
+        last, name = name, ""
+    if "," in name:
+        last, first = (part.strip() for part in name.split(",", 1))
+    elif name and not last:
+        first, _, last = name.rpartition(" ")
+    logins = tuple(line[meaning] for meaning in IDS[:5] if line.get(meaning))
+    platform = "Moodle" if participant else "Canvas" if "canvas" in line else ""
+    names = frozenset(filter(None, map(plain, (name, first + last, last + first, *logins))))
+    return Student(
+        id=ids[0],
+        names=names,
+        name=f"{first} {last}".strip(),
+        logins=logins,
+        platform=platform,
+        number=line.get("participant") or line.get("canvas", ""),
+        submitted=line.get("submitted", "").strip("-"),
+        late=re.search(r"(?i)\blate\b|zu spät", line.get("status", "")) is not None,
+        line=number,
+        team=line.get("team", ""),
+        cells=cells,
+    )

@@ -1,0 +1,187 @@
+"""The input and the result of grading one student. Both can be sent to another machine."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from importlib.metadata import version
+
+import nbformat
+from pydantic import BaseModel
+
+from halab.core.settings import load
+from halab.course import chapters as _chapters
+from halab.course.variant import Variant
+from halab.grading.report import Chapter, Report
+from halabctl.classroom.graders.failed_cells import FailedCell
+from halabctl.classroom.hand_ins import choosing
+from halabctl.classroom.hand_ins.copies import Copy, copy_of
+from halabctl.classroom.hand_ins.search import HandIn
+from halabctl.digest import course_digest
+from halabctl.host.broker.reference import IRRELEVANT
+from halabctl.host.images.root_file_system import Image
+
+
+class _Attempt(BaseModel):
+    """`work` names the content of a notebook (`halabctl.classroom.records.counting`)."""
+
+    work: str
+
+
+class _Part(BaseModel):
+    """What the grade of one chapter is for, and what decided it. See `Job` for the digests."""
+
+    work: str = ""
+    variant: Variant = Variant()
+    checks: str = ""
+    conditions: str = ""
+    #: Why the last lab gave no grade.
+    error: str = ""
+    #: The chapters that ran before it in the same lab -> their work. halab 0.4 did not record it.
+    after: dict[str, str] | None = None
+    failed_cells: list[FailedCell] = []
+
+
+class Job(BaseModel):
+    """One student's chapters, ready to be graded.
+
+    `notebooks`: chapter -> the notebook as text. `checks`: name of a file -> the held-back checks
+    in it. `notes` say what was missing, refused or there twice, one sentence each. `course` is a
+    digest of the course, of halab and of the image of the nodes. `variant` has the names and
+    addresses of the student's cluster. `conditions` is a digest of what the notebooks run with,
+    such as the incidents. A regrade leaves it as it is, because it repeats only the checks.
+    `attempts`: chapter -> which work its notebook is. `upload` names a team's common upload.
+    """
+
+    student: str
+    notebooks: dict[str, str]
+    checks: dict[str, str] = {}
+    notes: list[str] = []
+    course: str = ""
+    variant: Variant = Variant()
+    conditions: str = ""
+    attempts: dict[str, _Attempt] = {}
+    upload: str = ""
+
+    def _part(self, work: str = "") -> _Part:
+        checks = _short(f"{self.course} {json.dumps(self.checks, sort_keys=True)}")
+        return _Part(work=work, variant=self.variant, checks=checks, conditions=self.conditions)
+
+    def _parts(self) -> dict[str, _Part]:
+        """The record of each chapter."""
+        return _chained({name: self._part(self.attempts[name].work) for name in self.notebooks})
+
+    @property
+    def digest(self) -> str:
+        """A hash of the student's work, and of all else that decides the grade."""
+        text = f"{version('halab')} {self.model_dump_json(exclude={'attempts'})}"
+        return hashlib.sha256(text.encode()).hexdigest()
+
+
+class Outcome(BaseModel):
+    """What became of a job: the verdicts, or the reason why the lab could give none."""
+
+    student: str
+    digest: str
+    report: Report | None = None
+    notes: list[str] = []
+    error: str = ""
+    seconds: float = 0
+    #: Chapter -> its record, in the results of a class (`halabctl.classroom.records.term_results`).
+    parts: dict[str, _Part] = {}
+
+    @property
+    def has_evidence(self) -> bool:
+        """False if the lab failed. A grade that halab withholds has evidence."""
+        return self.seconds > 0
+
+    @property
+    def chapters(self) -> list[Chapter]:
+        """The graded chapters."""
+        return self.report.chapters if self.report else []
+
+    @property
+    def points(self) -> float:
+        """The points earned in all chapters."""
+        return sum(chapter.points for chapter in self.chapters)
+
+
+def course() -> str:
+    """Return a digest of the whole course, of halab, and of the recipe of the nodes' image."""
+    return _short(f"{Image(load()).digest} {course_digest.of_course()}")
+
+
+def _conditions() -> str:
+    """A digest of the labs' settings, of halab, and of the course without its checks."""
+    settings = load().model_dump_json(exclude=set(IRRELEVANT))
+    return _short(f"{settings} {course_digest.of_course(checks=False)}")
+
+
+def _short(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:12]
+
+
+def _work(copy: Copy) -> str:
+    """A digest of the code that the grader runs."""
+    return _short(json.dumps(["runs", *copy._code]))
+
+
+def _chained(parts: dict[str, _Part]) -> dict[str, _Part]:
+    """The records of chapters that ran in one lab, each with the chapters that it builds on."""
+    found: dict[str, _Part] = {}
+    known, after, previous = _chapters.names(), dict[str, str](), None
+    for name, part in sorted(parts.items()):
+        if not (name in known and _chapters._goes_on(name, previous)):
+            after = {}
+        found[name] = part.model_copy(update={"after": after})
+        after, previous = after | {name: part.work}, name
+    return found
+
+
+def _empty(checks: dict[str, str]) -> Job:
+    """A job without a student, for the present halab and these held-back checks."""
+    return Job(student="", notebooks={}, checks=checks, course=course(), conditions=_conditions())
+
+
+def prepare(
+    hand_in: HandIn, chapters: list[str], checks: dict[str, str], own: Variant | None = None
+) -> Job:
+    """Prepare a student's notebooks for grading: one for each of `chapters`.
+
+    `halabctl.classroom.hand_ins.choosing` says which notebook counts. `own`: for which cluster the
+    student's edition was made, if known.
+    """
+    choice = choosing.choose(hand_in, chapters)
+    copies = {name: copy_of(one.seen.file.read()) for name, one in choice.counts.items()}
+    notes = []
+    for chapter, copy in copies.items():
+        notes += [f"{chapter}: {note}" for note in copy.notes]
+        notes += _other_cluster(chapter, copy.variant, own)
+    update = {
+        "student": hand_in.student,
+        "notebooks": {name: nbformat.writes(copy.notebook) for name, copy in copies.items()},
+        "notes": notes + choice.problems,
+        "variant": _variant([copy.variant for copy in copies.values()], own),
+        "attempts": {name: _Attempt(work=_work(copy)) for name, copy in copies.items()},
+    }
+    return _empty(checks).model_copy(update=update)
+
+
+def _other_cluster(chapter: str, variant: Variant, own: Variant | None) -> list[str]:
+    """A note if a notebook is neither from the student's own edition nor from the plain one."""
+    if own and variant not in (own, Variant(node_name=own.node_name), Variant()):
+        return [f"{chapter} was made for another student's cluster"]
+    return []
+
+
+def _variant(found: list[Variant], own: Variant | None) -> Variant:
+    """The variant of the first notebook.
+
+    A notebook without metadata tells only the nodes' name. Then the other values come from another
+    notebook or from the roster, if the name is the same there.
+    """
+    bare = Variant(node_name=found[0].node_name) if found else Variant()
+    for variant in [*found, own]:
+        if variant and variant != bare and variant.node_name == bare.node_name:
+            return variant
+    return bare

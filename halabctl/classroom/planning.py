@@ -1,0 +1,92 @@
+"""Which chapters of which students need a lab, and the jobs for them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+
+import nbformat
+
+from halab.core.errors import LabError
+from halabctl.classroom.graders.failed_cells import failed_cells
+from halabctl.classroom.graders.pool import Graded
+from halabctl.classroom.hand_ins import copies, intake
+from halabctl.classroom.job import Job, Outcome, _Attempt
+from halabctl.classroom.records import term_results
+from halabctl.classroom.records.counting import Attempt
+from halabctl.classroom.records.results import Results
+
+
+def to_grade(
+    counts: dict[str, Attempt], outcome: Outcome | None, due: list[str], named: Collection[str]
+) -> list[str]:
+    """The chapters of `due` whose attempt has no grade, or lost points after a corrected chapter.
+
+    A chapter whose lab failed gets another one only if it is `named`: in the present download.
+    """
+    parts = outcome.parts if outcome else {}
+    lost = [c.name for c in outcome.chapters if c.points < c.max_points] if outcome else []
+    works, names = {name: part.work for name, part in parts.items()}, []
+    for name in filter(counts.__contains__, due):
+        if works.get(name) != counts[name].work:
+            needs_lab = bool(counts[name].notebook)  # an older halab has kept none
+        elif parts[name].error:
+            needs_lab = name in named
+        else:
+            after = parts[name].after or {}
+            corrected = {one for one, work in after.items() if works.get(one) != work}
+            failed = {one for one, part in parts.items() if part.error and one not in names}
+            needs_lab = name in lost and bool(corrected) and corrected.isdisjoint(failed)
+        if needs_lab:
+            names.append(name)
+            works[name] = counts[name].work
+    return names
+
+
+def prepare(
+    empty: Job, attempts: dict[str, Attempt], outcome: Outcome | None, kept: Results
+) -> list[Job]:
+    """Fill a job with these attempts, which are by chapter: one job for each edition.
+
+    Raises LabError if the results have lost a notebook.
+    """
+    jobs: dict[str, Job] = {}
+    for name, attempt in sorted(attempts.items()):
+        if data := intake.notebook(kept, attempt):
+            copy, variant = copies.copy_of(data), attempt.variant
+            text = nbformat.writes(copy.notebook)
+            notes = [f"{name}: {note}" for note in copy.notes] + attempt.problems
+        else:
+            part = outcome.parts.get(name) if outcome else None
+            stored = term_results.stored_job(term_results.unpacked(kept.evidence(empty.student)))
+            text = stored.notebooks.get(name, "")
+            if not (part and text and part.work == attempt.work):
+                raise LabError(f"the results lack the notebook of {name}", fix="name its download")
+            variant, notes = part.variant, [n for n in stored.notes if n.startswith(name)]
+        job = jobs.setdefault(variant.toml, empty.model_copy(deep=True))
+        job.variant, job.notes = variant, notes + job.notes
+        job.notebooks[name], job.attempts[name] = text, _Attempt(work=attempt.work)
+        job.upload += f"{attempt.place or empty.student}\n"
+    return list(jobs.values())
+
+
+def by_upload(jobs: list[Job]) -> dict[str, list[Job]]:
+    """The members of a team share one lab: the digest of the first one's job -> all their jobs."""
+    teams = defaultdict(list)
+    for job in jobs:
+        teams[job.upload or job.student, repr(job._parts())].append(job)
+    return {team[0].digest: team for team in teams.values()}
+
+
+def for_each_member(graded: Iterable[Graded], teams: dict[str, list[Job]]) -> Iterator[Graded]:
+    """Each result once for each member, with the record of its chapters."""
+    for one in graded:
+        first, *_ = team = teams[one.outcome.digest]
+        found = [note for note in one.outcome.notes if note not in first.notes]
+        parts, evidence = first._parts(), term_results.unpacked(one.evidence)
+        for name, part in parts.items():
+            part.error = one.outcome.error
+            part.failed_cells = failed_cells(evidence.get(f"./executed/{name}.ipynb", b""))
+        for job in team:
+            update = {"student": job.student, "notes": [*job.notes, *found], "parts": parts}
+            yield one._replace(outcome=one.outcome.model_copy(update=update))

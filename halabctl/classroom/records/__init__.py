@@ -1,0 +1,1 @@
+"""What a folder of results keeps during a term."""

@@ -1,0 +1,148 @@
+"""Results of halab 0.4 and earlier. They kept no notebooks, and their digests are of another kind.
+
+Nor did they record a draft of a chapter that was not assigned, or the time of `halab submit`.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from pathlib import PurePosixPath
+
+import nbformat
+
+from halabctl.classroom import job
+from halabctl.classroom.hand_ins import choosing, copies
+from halabctl.classroom.hand_ins.layouts import worksheet_time
+from halabctl.classroom.hand_ins.matching import OF_AN_ATTEMPT, Entry
+from halabctl.classroom.job import Outcome, _Part
+from halabctl.classroom.records import term_results
+from halabctl.classroom.records.counting import Attempt
+
+#: Some packers give every file the year 1980. Seconds since 1970.
+YEAR_2000 = 946_684_800
+
+
+def outcome(
+    old: Outcome, entry: Entry | None, evidence: Callable[[], term_results.Files]
+) -> Outcome:
+    """An outcome with the record of its chapters. They may all have run in one lab."""
+    parts = old.parts
+    if not parts and (old.report or old.error):  # halab 0.3
+        stored = term_results.stored_job(evidence())
+        parts = {one.name: _Part() for one in old.chapters}
+        parts |= {name: stored._part(work(n.encode())) for name, n in stored.notebooks.items()}
+        if old.error and entry:
+            parts |= {name: _Part() for name in entry.files}
+        for part in parts.values():
+            part.error = old.error
+    if all(part.after is not None for part in parts.values()):
+        return old
+    return old.model_copy(update={"parts": job._chained(parts)})
+
+
+def attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> list[Attempt]:
+    """One attempt for each content. The last one counted, and the entry has its notes."""
+    found: dict[str, Attempt] = {}
+    for one in old:
+        before = found.pop(one.work, None)
+        one.old_files = [*(before.old_files if before else ()), (one.place, one.changed)]
+        if before:
+            one.when, one.guessed = max(one.when, before.when), one.guessed and before.guessed
+        one.begun, one.aside = one.answered, one.work != old[-1].work
+        found[one.work] = one
+    if entry:
+        last = old[-1]
+        last.submitted, last.late = entry.submitted, entry.late
+        if entry.number and f"_{entry.number}_assignsubmission_" in last.place:
+            last.when = worksheet_time(entry.submitted)  # the worksheet of this very upload
+        last.unanswered = entry.unanswered.get(chapter, [])
+        last.notes, last.problems = _about(chapter, entry.notes), _about(chapter, entry.problems)
+    return list(found.values())
+
+
+def _about(chapter: str, notes: list[str]) -> list[str]:
+    return [note for note in notes if note.startswith(chapter) and OF_AN_ATTEMPT.match(note)]
+
+
+def same_work(data: bytes, known: list[Attempt], ran: Callable[[], str]) -> str:
+    """The work of the old attempt that this notebook is; empty if it is none of them.
+
+    `ran` returns the notebook that was graded. Only that shows the code in a duplicated check.
+    """
+    unmatched = {one.work for one in known if not one.digests}
+    if not unmatched:
+        return ""
+    copy = copies.copy_of(data)
+    # halab 0.3 knew only our copy of the notebook, in which no given cell is missing.
+    works = {job._work(copy), work(data), work(nbformat.writes(copy.notebook).encode())}
+    typed = filter(choosing._is_typed_into, copies._read(data).cells)
+    hidden = {cell.source.strip() for cell in typed}.intersection(copy._code)
+    if hidden and (text := ran()):
+        graded = {cell.source.strip() for cell in copies._read(text.encode()).cells}
+        works = works if hidden <= graded else set()
+    return min(works & unmatched, default="")
+
+
+def work(notebook: bytes) -> str:
+    """The old digest of a notebook's code."""
+    code = []
+    for cell in copies._parsed(notebook).cells:
+        runs = cell.cell_type == "code" or copies._is_exercise(cell)
+        if runs and not (copies._locked(cell) or copies._checks(cell)):
+            code.append(cell.source.strip())
+    return job._short(json.dumps(list(dict.fromkeys(code))))
+
+
+def downloads(files: Iterable[tuple[Attempt, list[Attempt]]]) -> set[str]:
+    """The names of the downloads that an old halab has read: its files in them are unchanged.
+
+    `files` are the attempts in the downloads, each with the known ones of its student and chapter.
+    """
+    same, changed = set[str](), set[str]()
+    for new, known in files:
+        if works := {one.work for one in known if new.place in dict(one.old_files)}:
+            (same if new.work in works else changed).add(_download(new.place))
+    return same - changed
+
+
+def came_earlier(new: Attempt, known: list[Attempt], old_downloads: set[str]) -> bool:
+    """Whether a file is older than the one that an old halab has graded, such as a draft."""
+    graded = [one.old_files[-1] for one in known if one.old_files and not one.aside]
+    if not graded:
+        return False
+    place, changed = graded[-1]
+    is_other_download = _download(new.place) in old_downloads - {_download(place)}
+    times = [time for one in known if one.work == new.work for _, time in one.old_files]
+    return is_other_download or new.changed in times or YEAR_2000 < new.changed < changed
+
+
+def graded_from(students: Iterable[dict[str, list[Attempt]]]) -> dict[str, set[str]]:
+    """Chapter -> the downloads from which an old halab has taken it, for any of these students."""
+    found: dict[str, set[str]] = defaultdict(set)
+    for own in students:
+        for chapter, known in own.items():
+            found[chapter] |= {_download(place) for one in known for place, _ in one.old_files}
+    return found
+
+
+def was_left_out(
+    new: Attempt,
+    chapter: str,
+    own: dict[str, list[Attempt]],
+    old_downloads: set[str],
+    sources: dict[str, set[str]],
+) -> bool:
+    """Whether a file is a student's only attempt at a chapter that an old halab graded without it.
+
+    `own` are the student's attempts by chapter, and `sources` is what `graded_from` returns.
+    """
+    download = _download(new.place)
+    was_read = download in old_downloads and any(download in d for d in graded_from([own]).values())
+    is_alone = all(one.work == new.work for one in own.get(chapter, ()))
+    return was_read and is_alone and bool(sources[chapter]) and download not in sources[chapter]
+
+
+def _download(place: str) -> str:
+    return "".join(PurePosixPath(place).parts[:1])

@@ -1,0 +1,116 @@
+"""What a teacher asks of `halab grade`, and what grading needs from the command line."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from importlib.util import find_spec
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+from halab.core.errors import UsageError
+from halab.core.paths import IN_CHECKOUT
+from halab.course import chapters
+from halabctl.host.isolation import student_mounts
+
+if TYPE_CHECKING:
+    from halab.core.settings import Settings
+    from halabctl.classroom.hand_ins.matching import Planned
+    from halabctl.classroom.job import Outcome
+
+
+@dataclass(frozen=True)
+class Request:
+    """The arguments of `halab grade`."""
+
+    hand_ins: tuple[Path, ...] = ()
+    out: Path | None = None
+    first: str | None = None
+    last: str | None = None
+    listed: str | None = None
+    only: str | None = None
+    roster: Path | None = None
+    pattern: str | None = None
+    checks: Path | None = None
+    scheduler: str | None = None
+    labs: int | None = None
+    gradebook: Path | None = None
+    regrade: bool = False
+    again: bool = False
+    dry_run: bool = False
+    fill: Path | None = None
+    assignment: str | None = None
+    pass_points: float | None = None
+
+    @property
+    def has_results(self) -> bool:
+        """Whether an earlier command has used the folder."""
+        return any(self.out and (self.out / n).exists() for n in ("results.jsonl", "class.json"))
+
+    @property
+    def week(self) -> list[str]:
+        """The chapters of `--only`. Raises UsageError."""
+        return [] if self.only is None else chapters._chosen(None, None, self.only)
+
+    def refuse_wrong_use(self) -> None:
+        """Raise UsageError for options that contradict each other, or that cannot work."""
+        if self.dry_run and not self.hand_ins:
+            fix = "name the download, or leave out --dry-run to work on the results in --out"
+            raise UsageError("--dry-run previews only a download, and you named none", fix=fix)
+        if not (self.hand_ins or self.regrade or self.has_results):
+            if self.fill:
+                fix = "name the folder of the results with --out, or a download to grade"
+                raise UsageError(f"there are no results to fill into {self.fill}", fix=fix)
+            raise UsageError("there is nothing to grade", fix="name the folder of the hand-ins")
+        if self.regrade and self.again:
+            fix = "use --again, which repeats everything"
+            raise UsageError("--regrade excludes --again", fix=fix)
+        if self.listed is not None and (self.regrade or (self.again and not self.hand_ins)):
+            fix = "leave out --chapters"
+            raise UsageError("--regrade and --again repeat all chapters", fix=fix)
+        if self.week and (self.first or self.last or self.listed is not None or self.regrade):
+            message = "--only excludes --chapters, --from, --to and --regrade"
+            raise UsageError(message, fix="leave out one of them")
+        if (self.first or self.last) and not (self.hand_ins or self.regrade):
+            raise UsageError("--from and --to need hand-ins", fix="say what counts with --chapters")
+        chapters._chosen(self.first, self.last, self.listed)
+        if not self.dry_run:
+            self._refuse_for_labs()
+
+    def _refuse_for_labs(self) -> None:
+        if self.out is None:
+            raise UsageError("the results have no folder", fix="add --out FOLDER, or --dry-run")
+        for path in filter(None, [*self.hand_ins, self.out, self.checks]):
+            if student_mounts.visible(path):
+                raise UsageError(
+                    f"notebooks could read {path}, because they can read the course and the system",
+                    fix="use a folder in your home, outside the checkout",
+                )
+        if self.gradebook and not find_spec("nbgrader"):
+            install = "make setup" if IN_CHECKOUT else "pip install nbgrader"
+            raise UsageError("nbgrader is not installed", fix=install)
+        if self.scheduler and not find_spec("distributed"):
+            install = "make setup" if IN_CHECKOUT else "pip install 'halab[cluster]'"
+            raise UsageError("Dask is not installed", fix=install)
+
+
+class Progress(Protocol):
+    """Shows the labs while they run."""
+
+    def expect(self, students: int) -> None: ...
+    def began(self, student: str, chapter: str) -> None: ...
+    def graded(self, outcome: Outcome) -> None: ...
+
+
+@dataclass(frozen=True)
+class Terminal:
+    """`say` prints a result, and `warn` a remark. `require` raises if the machine lacks a lab."""
+
+    say: Callable[[str], None]
+    warn: Callable[[str], None]
+    preview: Callable[[list[Planned]], None]
+    progress: Callable[[], AbstractContextManager[Progress]]
+    as_root: Callable[[], None]
+    as_owner: Callable[[], AbstractContextManager[None]]
+    require: Callable[[Settings], object]

@@ -1,0 +1,100 @@
+"""Show the progress of `halab grade`: a live table for people, lines of JSON for programs."""
+
+from __future__ import annotations
+
+import json
+import time
+from types import TracebackType
+from typing import TYPE_CHECKING
+
+import click
+from rich.console import Console, Group, RenderableType
+from rich.live import Live
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+from rich.table import Table
+
+if TYPE_CHECKING:
+    from halabctl.classroom.job import Outcome
+
+#: The table shows at most this many students.
+SHOWN = 16
+
+
+class Display:
+    """What the terminal shows while a class is graded.
+
+    With `as_json`, each event is a line of JSON on stdout: a student's chapter begins, or a student
+    is graded.
+    """
+
+    def __init__(self, console: Console, *, as_json: bool) -> None:
+        self.as_json = as_json
+        self.running: dict[str, tuple[str, float]] = {}  # student -> chapter, when it began
+        columns = (
+            BarColumn(),
+            MofNCompleteColumn(),
+            TextColumn("graded, {task.fields[rate]:.0f} an hour, time left"),
+            TimeRemainingColumn(),
+        )
+        self.progress = Progress(*columns, console=console)
+        self.task = self.progress.add_task("", total=None, rate=0)
+        self.began_at = time.monotonic()
+        self.live = Live(console=console, get_renderable=self._table, transient=True)
+        self.shown = console.is_interactive and not as_json
+
+    def __enter__(self) -> Display:
+        if self.shown:
+            self.live.start()
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        if self.shown:
+            self.live.stop()
+
+    def expect(self, students: int) -> None:
+        """Say how many students will be graded."""
+        self.progress.update(self.task, total=students)
+
+    def began(self, student: str, chapter: str) -> None:
+        """A student's chapter begins to run."""
+        self.running[student] = (chapter, time.monotonic())
+        if self.as_json:
+            click.echo(json.dumps({"student": student, "running": chapter}))
+
+    def graded(self, outcome: Outcome) -> None:
+        """A student's work is graded, or could not be."""
+        self.running.pop(outcome.student, None)
+        self.progress.advance(self.task)
+        done = self.progress.tasks[0].completed
+        self.progress.update(self.task, rate=3600 * done / (time.monotonic() - self.began_at))
+        if self.as_json:
+            click.echo(_json(outcome))
+        else:
+            self.live.console.print(line(outcome), markup=False, highlight=False)
+
+    def _table(self) -> RenderableType:
+        """The students whose labs run now, above the bar."""
+        table = Table("student", "chapter", "minutes", box=None)
+        for student, (chapter, since) in list(self.running.items())[:SHOWN]:
+            table.add_row(student, chapter, f"{(time.monotonic() - since) / 60:.1f}")
+        return Group(table, self.progress) if self.running else self.progress
+
+
+def line(outcome: Outcome) -> str:
+    """Return a student's result as one line of text."""
+    if outcome.error:
+        return f"{outcome.student}: no grade, {outcome.error}"
+    scores = [f"{chapter.name[:2]}: {chapter.score}" for chapter in outcome.chapters]
+    return f"{outcome.student}: {', '.join(scores) or 'nothing to grade'}"
+
+
+def _json(outcome: Outcome) -> str:
+    """Return a student's result as one line of JSON."""
+    points = {chapter.name: chapter.points for chapter in outcome.chapters}
+    facts = {"student": outcome.student, "points": points, "seconds": outcome.seconds}
+    return json.dumps(facts | {"notes": outcome.notes, "error": outcome.error})

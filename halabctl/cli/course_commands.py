@@ -1,0 +1,494 @@
+"""The commands about the course: JupyterLab, chapters, checks, drills, the student edition."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from collections.abc import Callable
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from halab.core import _course
+from halab.core.command import python
+from halab.core.errors import UsageError
+from halab.core.files import full_path, write_text
+from halab.core.locks import only_one
+from halab.course import _clusters, _texts
+from halab.desk._narration import narrated
+from halab.host import _saved, student_side
+from halab.lab.lab import current
+from halabctl.cli import reference_lab
+from halabctl.cli.lab_host_entry import (
+    _run_and_publish,
+    as_owner,
+    jupyterlab_open,
+    only_run,
+    printer,
+    rerun_inside,
+    screen,
+    start_and_rerun_inside,
+    started_host,
+)
+from halabctl.host import container
+from halabctl.run import exchange
+
+if TYPE_CHECKING:
+    from halab.lab.lab import Lab
+
+# Imports that take long stand in the functions: `halab --help` must be quick.
+
+#: The type of an option that names a file to write.
+OUTPUT = click.Path(path_type=Path, dir_okay=False)
+FOLDER = click.Path(path_type=Path, file_okay=False)
+
+
+@click.command(name="lab")
+@click.argument("folder", default="work", type=FOLDER)
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65535),
+    help="port on 127.0.0.1; by default 8888, or a free one",
+)
+@click.option(
+    "--address",
+    type=IPv4Address,
+    metavar="ADDRESS",
+    default="127.0.0.1",
+    help="address to listen on: 0.0.0.0 in a container whose port is published",
+)
+@click.option(
+    "--browser/--no-browser", default=True, help="open the page in a browser, if there is one"
+)
+@click.option("--solved", is_flag=True, help="open the complete chapters, with all solutions")
+def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, solved: bool) -> int:
+    """Open JupyterLab with your own copies of the chapters.
+
+    They are in FOLDER, by default `work`. Starts the lab host if it is not running, and resumes a
+    stopped lab. Ctrl-C closes JupyterLab; the lab keeps running.
+
+    Example: halab lab --port 9000 my-work
+    """
+    from halabctl.jupyter.proxy import open_jupyterlab
+
+    if current().host.inside:
+        raise UsageError(
+            "halab lab cannot run inside the lab host", fix="run it in another terminal"
+        )
+    if not address.is_loopback and not container.inside():
+        screen.print(
+            f"warning: JupyterLab listens on {address}, so other machines can reach it. Anyone who "
+            "learns the token in its address can run programs on this machine."
+        )
+    folder = full_path(folder)
+    up = python("halab", "up", "--empty", "--work", str(folder))
+    screen.print("starting the lab …")
+    started = subprocess.run(up, check=False)
+    if started.returncode:
+        return started.returncode
+    screen.print("starting JupyterLab …")
+    return open_jupyterlab(
+        folder,
+        "solved" if solved else "student",
+        port,
+        current().settings.paths.desk,
+        printer(),
+        address=str(address),
+        browser=browser,
+    )
+
+
+@click.command()
+@click.option("--from", "first", help="first chapter: its name or number")
+@click.option("--to", "last", help="last chapter: its name or number")
+@click.option("--chapters", "listed", metavar="LIST", help="these chapters, such as 01-07,12")
+@click.option(
+    "--notebooks", type=FOLDER, help="run the copies of the chapters in this folder, with answers"
+)
+@click.option(
+    "--results", type=FOLDER, help="write the results to this folder, not to `runs/latest`"
+)
+@click.option(
+    "--json", "as_json", is_flag=True, help="print the report as JSON, and progress on stderr"
+)
+@click.option(
+    "--markdown", "markdown_file", type=OUTPUT, help="write the report to this file, as Markdown"
+)
+@click.option(
+    "--labs",
+    type=click.IntRange(1),
+    default=3,
+    help="run branches in so many labs at most, by default 3; 1 runs them in turn",
+)
+@click.option("--part", hidden=True, help="what a run tells the process of one of its branches")
+def run(
+    first: str | None,
+    last: str | None,
+    notebooks: Path | None,
+    results: Path | None,
+    as_json: bool,
+    markdown_file: Path | None,
+    labs: int = 3,
+    part: str | None = None,
+    listed: str | None = None,
+) -> int:
+    """Execute the chapters in order, and grade each at its end.
+
+    Chapters that do not build on each other run side by side, in labs of their own. After a chapter
+    that does not pass, no other branch begins. The results are the executed notebooks and
+    `report.json`; they go to `runs/latest/`. A run from chapter 01 replaces your cluster, and
+    `halab restore` brings it back. A run from a later chapter goes on with your cluster. If the lab
+    has no nodes, halab first brings it to the start of that chapter, except with --notebooks.
+
+    Example: halab run --from 03 --to 05
+    """
+    from halab.course import chapters
+    from halabctl.checker import export
+    from halabctl.cli import run_command
+
+    screen.stderr = as_json
+    request = run_command.Request(
+        asked=chapters._chosen(first, last, listed),
+        notebooks=full_path(notebooks) if notebooks else None,
+        results=full_path(results) if results else None,
+        labs=labs,
+        as_json=as_json,
+        part=run_command.Part.model_validate_json(part) if part else None,
+    )
+    lab = current()
+    if markdown_file and not lab.host.inside:  # notebooks cannot write there
+        _refuse_output(markdown_file.absolute(), {})
+    code, path = run_command.execute(lab, request)
+    if markdown_file and path:
+        report = run_command.graded(lab, path)
+        with as_owner():
+            _write(markdown_file, export.as_markdown(report))
+    return code
+
+
+@click.command()
+@click.argument("chapters", nargs=-1)
+@click.option("--json", "json_file", type=OUTPUT, help="write the report to this file, as JSON")
+@click.option(
+    "--junit", "junit_file", type=OUTPUT, help="write the report to this file, as JUnit XML"
+)
+@click.option(
+    "--csv",
+    "csv_file",
+    type=OUTPUT,
+    help="write the report to this file, as CSV, one line per check",
+)
+@click.option(
+    "--markdown", "markdown_file", type=OUTPUT, help="write the report to this file, as Markdown"
+)
+@click.option("--checks", "more", type=FOLDER, help="also run the checks in this folder")
+@click.option(
+    "--evidence", type=OUTPUT, help="write the queries of the checks, and the answers, to this file"
+)
+@click.option("--verbose", is_flag=True, help="also print the output of pytest")
+def check(
+    chapters: tuple[str, ...],
+    json_file: Path | None,
+    junit_file: Path | None,
+    csv_file: Path | None,
+    markdown_file: Path | None,
+    more: Path | None,
+    evidence: Path | None,
+    verbose: bool,
+) -> int:
+    """Grade the lab as it is now.
+
+    Runs the checks of CHAPTERS (names or numbers), or of those that `halab run` executes.
+
+    Example: halab check 02-corosync 03-pacemaker --json report.json
+    """
+    from halab.course.chapters import named, pick, possible
+    from halab.grading import client
+    from halabctl.checker import export, runner
+    from halabctl.cli import verdict_table
+
+    outputs: dict[Path, Callable] = {}
+    for path, render in (
+        (json_file, export.as_json),
+        (junit_file, export.as_junit),
+        (csv_file, export.as_csv),
+        (markdown_file, export.as_markdown),
+    ):
+        if path:
+            _refuse_output(path.absolute(), outputs)
+            outputs[path.absolute()] = render
+    if evidence:
+        _refuse_output(evidence.absolute(), outputs)
+    known = runner.chapters()
+    names = [named(name, known) for name in chapters]
+    if more and not more.is_dir():
+        raise UsageError(f"--checks: no such folder: {more}", fix="name an existing folder")
+    lab = current()
+    if not lab.host.inside:
+        return rerun_inside(machine=lab.settings.capabilities.private_host)
+    _clusters.refuse_tour(lab)
+    names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
+    with narrated("checking"), runner.temporary_folder() as folder:
+        path, kept = folder / "report.json", folder / "answers"
+        if student_side.here():
+            _refuse_own_checker(more, verbose, evidence)
+            report = client.grade(names, path)
+        else:
+            keep = kept if evidence else None
+            report = runner.run(names, path, more=more, verbose=verbose, keep=keep)
+        answers = kept.read_text() if kept.exists() else ""
+        with as_owner():
+            for path, render in outputs.items():
+                _write(path, render(report))
+            if evidence:
+                _write(evidence.absolute(), answers)
+        verdict_table.show(report)
+    lab.close()
+    return report.exit_code
+
+
+def _refuse_own_checker(more: Path | None, verbose: bool, evidence: Path | None) -> None:
+    """Raise UsageError for options that need the checks in this process's reach."""
+    for option, given in (("--checks", more), ("--verbose", verbose), ("--evidence", evidence)):
+        if given:
+            raise UsageError(
+                f"{option} does not work inside the lab host, where notebooks run",
+                fix="run this command in a terminal of your machine",
+            )
+
+
+def _write(path: Path, text: str) -> None:
+    """Write a file of the report. A link that a notebook put there is replaced, not followed."""
+    if path.is_file() or not path.exists():
+        write_text(path, text)
+    else:
+        path.write_text(text)  # such as /dev/stdout
+
+
+def _refuse_output(path: Path, taken: dict[Path, Callable]) -> None:
+    """Raise UsageError if this file cannot take the report.
+
+    `taken`: the files of its other forms.
+    """
+    if path in taken:
+        raise UsageError(f"two forms of the report cannot share {path}", fix="name another FILE")
+    if not (path.parent.is_dir() and os.access(path.parent, os.W_OK)):
+        raise UsageError(
+            f"cannot write the report: {path.parent} is not a folder that you can write to",
+            fix="name another FILE",
+        )
+
+
+@click.command()
+@click.argument("fault", required=False)
+@click.option("--fencing", is_flag=True, help="refuse to start if fencing is off")
+@click.option("--json", "as_json", is_flag=True, help="print JSON")
+@click.option(
+    "--resource",
+    "service",
+    multiple=True,
+    help="a resource of the service, in the order of their start; by default the course's",
+)
+def drill(fault: str | None, fencing: bool, as_json: bool, service: tuple[str, ...] = ()) -> int:
+    """Break a node, measure the failover, and repair the node.
+
+    Breaks the node that serves the page. FAULT says how. Without FAULT, the
+    command lists the faults.
+
+    Example: halab drill power-cut
+    """
+    from halab.course import chapters, prerequisites
+    from halab.drills import drill as drills
+    from halab.drills.measure import SERVICE
+
+    if fault is None:
+        _print_faults(as_json=as_json)
+        return 0
+    drills.find(fault)
+    lab = current()
+    if not lab.host.inside:
+        return rerun_inside()
+    if fencing and not drills.fencing_enabled(lab):
+        raise UsageError(
+            "fencing is off: stonith-enabled is false",
+            fix="do chapter 07, or run the drill without --fencing",
+        )
+    with only_one(lab.settings.paths.drill_lock, "a drill"):
+        reached = prerequisites.reached(lab)  # another drill would disturb this look
+        if reached < len(chapters.up_to(_course.with_service().name)):
+            raise UsageError(
+                f"a drill needs {prerequisites.PREREQUISITES[reached].what}",
+                fix="correct that, or run `halab reset 06`, which makes new nodes",
+            )
+        done = drills.run(lab, fault, service=service or SERVICE)
+    click.echo(json.dumps(done.measurement.json, indent=1) if as_json else done.text)
+    lab.close()
+    return 0
+
+
+def _print_faults(*, as_json: bool) -> None:
+    """Print the name of each fault, and what it breaks."""
+    from halab.drills.faults.catalogue import FAULTS
+
+    faults = {name: fault.about for name, fault in FAULTS.items()}
+    if as_json:
+        click.echo(json.dumps(faults, indent=1))
+        return
+    for name, about in faults.items():
+        screen.print(f"  {name:30}{about}", markup=False)
+
+
+@click.command()
+@click.argument("chapter")
+def reset(chapter: str) -> int:
+    """Bring the lab to the start of a chapter.
+
+    halab uses disks that an earlier run saved, or it replays the chapters before it. It keeps your
+    own cluster, and `halab restore` brings that back.
+
+    Example: halab reset 03-pacemaker
+    """
+    from halab.course import chapters
+
+    (name,) = chapters.pick(chapter, chapter)
+    lab = current()
+    if lab.host.inside and _saved.confined(lab.settings.paths).exists():
+        # A hand-in cannot run our solutions, so a reset would leave it without a cluster.
+        screen.print("halab resets nothing while it grades a hand-in")
+        return 0
+    chapters.refuse_strangers_folder()
+    if not lab.host.inside:
+        host = started_host()
+        reference_lab.fill_cache(host, name)
+        return _run_and_publish(host)
+    from halabctl.run.reset import reset_to
+
+    with only_run(lab), narrated("resetting"):
+        reset_to(lab, name, printer())
+    screen.print(f"the lab is at the start of {name}")
+    _mention_kernels(lab)
+    return 0
+
+
+@click.command()
+@click.argument("number", required=False, type=int)
+def restore(number: int | None) -> int:
+    """Bring back a cluster that a reset or a run has replaced.
+
+    Without NUMBER, this is your cluster that was replaced last; if you have none, it is halab's
+    last. `halab status` lists all of them. halab keeps the present cluster in the same way.
+
+    Example: halab restore
+    """
+    lab = current()
+    number = exchange.choose(lab, number)
+    if not lab.host.inside:
+        return start_and_rerun_inside()
+    with only_run(lab):
+        exchange.restore(lab, number, printer())
+    screen.print(f"cluster {number} is back")
+    _mention_kernels(lab)
+    return 0
+
+
+def _mention_kernels(lab: Lab) -> None:
+    if jupyterlab_open(lab):
+        which = "other" if _texts.FOR_CELL in os.environ else "open"
+        screen.print(f"restart the kernels of your {which} notebooks: they know the old nodes")
+
+
+@click.command()
+@click.argument("folder", type=click.Path(path_type=Path))
+@click.option(
+    "--nbgrader",
+    "course",
+    is_flag=True,
+    help="for teachers: write a course for nbgrader, with the solutions",
+)
+@click.option(
+    "--roster",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="for teachers: write an edition for each student on this list, with other names and "
+    "addresses for each cluster",
+)
+@click.option(
+    "--github",
+    metavar="OWNER/NAME[@REF]",
+    help="for teachers: a GitHub repository that contains this course, so that GitHub can grade "
+    "what students push; by default the repository that you cloned",
+)
+@click.option(
+    "--pass-points",
+    type=click.FloatRange(0),
+    default=0,
+    help="for teachers: on GitHub, a run with fewer points is red",
+)
+@click.option(
+    "--chapters",
+    "listed",
+    metavar="LIST",
+    help="for teachers: only these chapters, such as 01-07,12",
+)
+def student(
+    folder: Path,
+    course: bool,
+    roster: Path | None,
+    github: str | None,
+    pass_points: float = 0,
+    listed: str | None = None,
+) -> int:
+    """Write the student edition of the chapters, as a Git repository.
+
+    FOLDER must be new or empty. With --roster, this applies to each student's FOLDER/ID. halab
+    first examines the chapters, and writes nothing if it finds a mistake.
+
+    Example: halab student ~/workbook
+    """
+    from halab.course import chapters
+    from halabctl.editions import examination, repository
+    from halabctl.editions.student_edition import write_course, write_student
+
+    only = None if listed is None else chapters._chosen(None, None, listed)
+    github = github or repository.origin()
+    if github and (roster or not course):
+        repository._name_and_ref(github)  # half an edition would block the corrected command
+    elif pass_points:
+        click.echo("warning: --pass-points has an effect only in an edition for GitHub", err=True)
+    examination.examine(only or chapters.names())
+    if roster:
+        if course:
+            click.echo("warning: --nbgrader has no effect with --roster", err=True)
+        count = _write_editions(folder, roster, github, pass_points, only)
+        screen.print(f"{count} editions in {folder}", markup=False)
+        return 0
+    if course:
+        written, start = write_course(folder, only), "nbgrader_config.py"
+    else:
+        written, start = write_student(folder, only=only), "README.md"
+        repository.make(folder, github, pass_points, only)
+    screen.print(f"{len(written)} files in {folder}; begin with {start}", markup=False)
+    return 0
+
+
+def _write_editions(
+    folder: Path, roster: Path, github: str | None, pass_points: float, only: list[str] | None
+) -> int:
+    """Write an edition for each student of a class. Returns how many students it has."""
+    from halab.course.variant import Variant
+    from halabctl.classroom.hand_ins import roster as class_list
+    from halabctl.classroom.records import results
+    from halabctl.editions import repository
+    from halabctl.editions.student_edition import write_student
+
+    students = class_list.read(roster, lambda text: click.echo(f"note: {text}", err=True))
+    for one in students:
+        own = folder / results.folder_name(one.id)
+        write_student(own, Variant.of(one.id), only)
+        repository.make(own, github, pass_points, only)
+    return len(students)
+
+
+COMMANDS = (desk, run, check, drill, reset, restore, student)

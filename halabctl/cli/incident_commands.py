@@ -1,0 +1,248 @@
+"""`halab incident`: repair a cluster that was broken in a way that nobody tells you."""
+
+import json
+import os
+import random
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+from functools import wraps
+from itertools import groupby
+
+import click
+
+from halab.core import _messages, _steps
+from halab.core.errors import UsageError
+from halab.course import _clusters, _texts
+from halab.desk._narration import narrated
+from halab.host import _saved
+from halab.host.broker import Client, read_answer
+from halab.lab import _incident_record as record
+from halab.lab.lab import Lab, current
+from halabctl.cli import reference_lab
+from halabctl.cli.lab_host_entry import (
+    _run_and_publish,
+    only_run,
+    printer,
+    rerun_inside,
+    started_host,
+)
+from halabctl.run import exchange
+
+ADVICE = """Find the cause, and repair it. Then run `halab incident check`.
+
+If you are stuck, run `halab incident hint`."""
+
+stay = click.option("--stay", is_flag=True, help="keep the incident's cluster, not your own")
+
+
+@click.group()
+def incident() -> None:
+    """Repair a cluster from a ticket that gives only the symptom.
+
+    halab keeps your own cluster meanwhile, and brings it back afterwards.
+
+    Example: halab incident start --level 1
+    """
+
+
+def inside(command: Callable[..., None]) -> Callable[..., int]:
+    """Run a command in the lab host, and give it the lab."""
+
+    @wraps(command)
+    def run(**options: object) -> int:
+        lab = current()
+        if not lab.host.inside:
+            return rerun_inside()
+        _resume_practice(lab)
+        command(lab, **options)
+        return 0
+
+    return run
+
+
+def _resume_practice(lab: Lab) -> None:
+    """Boot an incident's cluster, if the machine was rebooted meanwhile."""
+    if _clusters.in_practice(lab) and _saved.stopped(lab.settings.paths).exists():
+        from halabctl.run import booting
+
+        booting.resume(lab, printer())
+
+
+def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
+    """Ask the machine's side (`halabctl.run.incident_service`)."""
+    talk = Client(lab.settings.paths.broker).talk("incident", action=action, name=name, seed=seed)
+    with talk as link, link.makefile("rb") as answers:
+        return read_answer(answers, "incident")
+
+
+@contextmanager
+def _alone(lab: Lab) -> Iterator[None]:
+    """Hold the lab, unless the run that executes this notebook holds it."""
+    with (
+        nullcontext() if _clusters.in_command() else only_run(lab),
+        _clusters.one_command(),
+        narrated(),
+    ):
+        record.wait_for_work(lab.settings.paths)
+        yield
+
+
+def _show(text: _texts.Text) -> None:
+    """Print a text, or pass it to the cell that runs this command (`halab.course.begin`)."""
+    for_cell = _texts.FOR_CELL in os.environ
+    click.echo(_texts.MARK + json.dumps(text.blocks) if for_cell else f"\n{text.plain()}\n")
+
+
+@incident.command(name="list")
+@click.option("--json", "as_json", is_flag=True, help="print JSON")
+def list_(as_json: bool) -> int:
+    """List the incidents, with their levels, their symptoms and your results in this lab."""
+    from halab.course._incident_files import catalogue
+
+    states = {one.name: one.state for one in record.attempts(current().settings.paths)}
+    rows = []
+    for one in sorted(catalogue().values(), key=lambda one: (one.after, one.level)):
+        state = states.get(one.name, "")
+        rows.append({"name": one.name, "level": one.level, "after": one.after, "state": state})
+        rows[-1]["summary"] = one.summary
+    lines = []
+    for after, some in groupby(rows, key=lambda row: row["after"]):
+        lines.append(f"on the cluster of {after}:")
+        for row in some:
+            state = f" ({row['state']})" if row["state"] else ""
+            lines.append("  {name:9} level {level}  {summary}".format(**row).rstrip() + state)
+    click.echo(json.dumps(rows, indent=1) if as_json else "\n".join(lines))
+    return 0
+
+
+@incident.command()
+@click.argument("name", required=False)
+@click.option("--level", type=click.IntRange(1, 3), help="1: plain; 2: hidden; 3: two causes")
+@click.option("--seed", type=click.IntRange(0, 10**9), help="the same seed gives the same incident")
+def start(name: str | None, level: int | None, seed: int | None) -> int:
+    """Break a healthy cluster, and show the ticket.
+
+    Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
+    prefers one that you have not tried.
+    """
+    from halab.course import chapters
+    from halab.course._incident_files import find
+    from halabctl.run import checkpoints, reset
+
+    lab, line = current(), printer()
+    if name and level:
+        raise UsageError("an incident has its level", fix="give either NAME or --level")
+    name = name or _draw(lab, level, seed)
+    seed = random.randrange(10_000) if seed is None else seed
+    confined = lab.host.inside and _saved.confined(lab.settings.paths).exists()
+    after = _ask(lab, "after", name) if confined else find(name).after
+    chapters.require_nodes(chapters.possible([after], lab.settings), lab.settings.nodes)
+    chapters.refuse_strangers_folder()
+    way = chapters.up_to(after)
+    if not lab.host.inside:
+        host = started_host()
+        reference_lab.fill_cache_to_end(host, after)
+        return _run_and_publish(host)
+    with _alone(lab):
+        _resume_practice(lab)
+        if attempt := record.current(lab.settings.paths):
+            fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
+            raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
+        if confined and checkpoints.newest(lab, way) < len(way):
+            checkpoints.keep(lab, way, line)  # a hand-in cannot run our chapters
+        _clusters.begin_practice(lab, line)
+        quick = checkpoints.newest(lab, way) == len(way)
+        line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
+        try:
+            reset._to_end_of(lab, way, (lambda text: None) if quick else line)
+            text = _ask(lab, "start", name, seed)
+        except BaseException:
+            line("the incident has not begun; `halab incident leave` brings your own cluster back")
+            raise
+    advice = _messages.with_functions(ADVICE) if _texts.FOR_CELL in os.environ else ADVICE
+    _show(_texts.titled(f"{text}\n\n{advice}"))
+    return 0
+
+
+def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
+    from halab.core import _course
+    from halab.course._incident_files import catalogue
+
+    records = _course.records()
+    fit = [one for one in catalogue().values() if not records[one.after].optional]
+    names = [one.name for one in fit if level in (None, one.level)]
+    if seed is None:
+        tried = [one.name for one in record.attempts(lab.settings.paths)]
+        names = [name for name in names if name not in tried] or names
+    return random.Random(seed).choice(names)
+
+
+@incident.command()
+@inside
+def ticket(lab: Lab) -> None:
+    """Show the ticket again."""
+    _show(_texts.titled(_ask(lab, "ticket")))
+
+
+@incident.command()
+@inside
+def hint(lab: Lab) -> None:
+    """Show one more of three hints."""
+    _show(_texts.prose(_ask(lab, "hint")))
+
+
+@incident.command()
+@click.option("--explain", is_flag=True, help="show the last result in full, even the cause")
+@stay
+@inside
+def check(lab: Lab, explain: bool, stay: bool) -> None:
+    """Test your repair. This crashes each node once, and takes a few minutes."""
+    with _alone(lab):
+        attempt = record.current(lab.settings.paths)
+        if attempt and attempt.result and explain:
+            click.echo(f"Your last check said:\n{attempt.result.verdicts}\n")
+            click.echo("getting the details; nodes crash only if halab sees a change since then")
+        elif attempt:
+            _steps.say("checking; if the service is back, nodes crash, which takes minutes")
+        found = record.attempts(lab.settings.paths)
+        if found and found[-1].state == "solved" and _clusters.in_practice(lab):
+            click.echo(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")
+        else:
+            click.echo(_ask(lab, "explain" if explain else "check"))
+        _leave_unless(lab, stay)
+
+
+@incident.command(name="give-up")
+@stay
+@inside
+def give_up(lab: Lab, stay: bool) -> None:
+    """End the incident, and show its debriefing."""
+    with _alone(lab):
+        _show(_texts.debriefing(_ask(lab, "give-up")))
+        _leave_unless(lab, stay)
+
+
+def _leave_unless(lab: Lab, stay: bool) -> None:
+    if stay:
+        click.echo("`halab incident leave` brings your own cluster back.")
+    else:
+        exchange.end_practice(lab, printer())
+
+
+@incident.command()
+def debrief() -> int:
+    """Show the cause, the log lines, a repair and the timeline of your last incident."""
+    found = record.attempts(current().settings.paths)
+    if not found or not found[-1].debriefing:
+        fix = "solve an incident, or run `halab incident give-up`"
+        raise UsageError("there is no debriefing yet", fix=fix)
+    _show(_texts.debriefing(found[-1].debriefing))
+    return 0
+
+
+@incident.command()
+@inside
+def leave(lab: Lab) -> None:
+    """Bring your own cluster back, after --stay or an interruption. An open incident ends."""
+    with _alone(lab):
+        exchange.end_practice(lab, printer())

@@ -1,0 +1,366 @@
+"""The commands about the lab: start it, look at it, work in it, end it."""
+
+import json
+import os
+import shlex
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import NoReturn
+
+import click
+
+from halab.access import _guard, terminal
+from halab.core.errors import HalabError, UsageError
+from halab.core.files import full_path
+from halab.core.settings import CONSOLE_PASSWORD, load
+from halab.course import _clusters
+from halab.host import _saved, student_side
+from halab.host.broker import Client
+from halab.host.lab_host import Host
+from halab.lab.lab import Lab, current
+from halabctl.cli import own_folders, reference_lab
+from halabctl.cli.lab_host_entry import (
+    _started_host,
+    as_root,
+    course_folders,
+    end,
+    enter,
+    jupyterlab_open,
+    printer,
+    run_inside,
+    screen,
+    start_host,
+    waiting,
+)
+from halabctl.folders import TEMPLATES
+from halabctl.host import ending
+from halabctl.host.images import package_requests
+from halabctl.jupyter.kernel import papermill_arguments, papermill_paths
+
+#: Options after a command's first argument belong to the program that it starts.
+VERBATIM = {"ignore_unknown_options": True, "allow_interspersed_args": False}
+
+
+@click.command()
+@click.option("--empty", is_flag=True, help="start the lab host only; chapter 01 makes the nodes")
+@click.option(
+    "--yes",
+    "agreed",
+    is_flag=True,
+    help="with engine ssh: agree to the changes that halab makes on your machines",
+)
+@click.option(
+    "--work",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="a folder that notebooks may write to, besides `work` and `runs`",
+)
+def up(empty: bool, agreed: bool, work: Path | None) -> int:
+    """Start the lab.
+
+    Builds the image if it is missing, then starts the lab host, the network and the nodes.
+    Resumes a lab that is stopped, also after a reboot or a crash, and completes one that is
+    incomplete.
+
+    Example: HALAB_NODES=4 halab up
+    """
+    lab = current()
+    if not lab.host.inside:
+        as_root()
+        host = Host(load())
+        with host.locked(waiting):
+            start_host(host, agreed=agreed)
+            own_folders.lend(host, course_folders(), [full_path(work)] if work else [])
+            return _resume_inside(host) if empty else run_inside(host, "up")
+    whole = False
+    if _saved.stopped(lab.settings.paths).exists():
+        from halabctl.run import booting  # slow to import
+
+        whole = booting.resume(lab, printer())
+    # `lab.up` replaces the student's own rule for NAT, so a lab that is whole again does without.
+    if not whole and not empty:
+        lab.up(printer())
+    return 0
+
+
+def _resume_inside(host: Host) -> int:
+    """Boot the nodes if the lab was stopped. Returns the exit code."""
+    return run_inside(host, "up", "--empty") if _saved.stopped(host.paths).exists() else 0
+
+
+@click.command()
+@click.option("--json", "as_json", is_flag=True, help="print JSON")
+def status(as_json: bool) -> int:
+    """Show the actual state of the lab and of each node.
+
+    Also shows the size of a stopped lab, and the clusters that `halab restore` can bring back. The
+    exit code is 0 if the lab runs, else 3.
+
+    Example: halab status --json
+    """
+    lab = current()
+    if not lab.host.inside:
+        as_root()
+        if lab.host.running:
+            return run_inside(lab.host, *sys.argv[1:])
+    seen = lab.status()
+    seen["run"] = seen["running"] and _saved.in_a_run(lab.settings.paths)
+    seen |= _on_disk(lab, running=seen["running"])
+    if as_json:
+        click.echo(json.dumps(seen, indent=1))
+    else:
+        _print_status(lab, seen)
+    return 0 if seen["running"] else 3
+
+
+def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
+    """Is the lab stopped, with how many bytes, and which clusters has it replaced?"""
+    host, paths = lab.host, lab.settings.paths
+    stopped = not (running or host.process or host.survives) and _saved.resumable(paths)
+    return {
+        "stopped": stopped,
+        "size": _saved.size(paths.folder) if stopped else None,
+        "incident": _clusters.in_practice(lab),
+        "replaced": [one.model_dump() for one in _saved.replaced(paths)],
+    }
+
+
+def _print_status(lab: Lab, seen: dict) -> None:
+    """Print what `Lab.status` returns: a line for the lab, and one for each node."""
+    if seen["running"]:
+        state = "running"
+    elif not lab.host.inside and lab.host.process:
+        state = "does not answer (halab up says why)"
+    elif lab.host.survives:
+        state = "incomplete: its machines still run (halab up, or halab down)"
+    elif seen["stopped"]:
+        size = f"{seen['size'] / 10**6:.0f} MB"
+        state = f"not running; it is stopped, and takes {size} of disk (halab up resumes it)"
+    else:
+        state = "not running"
+    screen.print(f"lab {seen['name']} ({seen['engine']}, {seen['release']}): {state}")
+    if seen["run"]:
+        screen.print("  `halab run` is in progress")
+    for node in seen["nodes"]:
+        answers = ", answers" if node["ssh"] else ""
+        screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
+    if _clusters.on_tour(lab):
+        screen.print("  the cluster is the tour's; `halab tour --end` brings your own back")
+    elif seen["incident"]:
+        screen.print("  the cluster is an incident's; `halab incident leave` brings your own back")
+    for one in seen["replaced"]:
+        whose = "halab's" if one["maker"] else "your"
+        by = "an incident or the tour" if one["by"] == _saved.INCIDENT else one["by"]
+        what = f"{whose} cluster that {by} replaced on {one['time']}"
+        if one["incident"]:
+            what += ", made for an incident"
+        elif one["chapters"]:
+            what += f", with the results of chapter {one['chapters']:02d}"
+        screen.print(f"  `halab restore {one['number']}`: {what}")
+
+
+@click.command(context_settings=VERBATIM)
+@click.argument("node")
+@click.argument("command", nargs=-1, type=click.UNPROCESSED)
+def ssh(node: str, command: tuple[str, ...]) -> NoReturn:
+    """Log in to a node as root, or run a command there.
+
+    Example: halab ssh pacemaker01 crm_mon -1
+    """
+    lab = enter()
+    target = lab.node(node)
+    options = {
+        "IdentityFile": lab.keys.private_key(target.identity),
+        "UserKnownHostsFile": lab.keys.known_hosts(lab.settings.identities),
+        "StrictHostKeyChecking": "yes",
+        "IdentitiesOnly": "yes",
+        "LogLevel": "ERROR",
+    }
+    if target.ssh.root:  # The user is not root: sudo(8) makes them root on the node.
+        if command:
+            command = ("sudo", "--non-interactive", "bash", "-c", shlex.quote(" ".join(command)))
+            options["RequestTTY"] = "auto"
+        else:
+            command = ("sudo", "--login")
+            options["RequestTTY"] = "yes"
+    argv = ["ssh", "-F", "/dev/null"]
+    argv += [f"-o{name}={value}" for name, value in options.items()]
+    argv += [f"{target.ssh.user}@{target.address}", *command]
+    os.execvp("ssh", argv)
+
+
+@click.command()
+@click.argument("node")
+def console(node: str) -> None:
+    """Open a node's console, which needs no network. Ctrl-] leaves it.
+
+    Example: halab console pacemaker01
+    """
+    lab = enter()
+    with lab.engine.console(lab.node(node).identity) as link:
+        click.echo(f"Press Enter. If {node} asks, log in as root, password {CONSOLE_PASSWORD}.")
+        terminal.attach(link.fileno())
+
+
+@click.command()
+def stop() -> int:
+    """Stop the lab, and keep its cluster.
+
+    Frees the lab's memory. `halab up` and `halab lab` boot the same disks again.
+
+    Example: halab stop
+    """
+    lab = current()
+    host, name = lab.host, lab.settings.name
+    if host.inside:
+        raise UsageError(
+            "halab stop cannot run inside the lab host, which it ends",
+            fix="run it in a terminal of your machine",
+        )
+    as_root()
+    if host.survives or not lab.settings.capabilities.private_host:
+        raise UsageError(
+            f"the nodes of lab {name} do not run in its lab host, so halab does not stop them",
+            fix="shut them down yourself; `halab up` goes on when they are back",
+        )
+    desk = jupyterlab_open(lab)
+    with suppress(HalabError):  # it is stopped already, or its broker is gone
+        Client(host.paths.broker).ask("save_cluster")
+    reference_lab.remove(host)
+    ending.end(host)  # This also ends a command that runs in it and holds the lock.
+    with host.locked(waiting):
+        if _saved.resumable(host.paths):
+            ending.stop(host)
+            screen.print(f"lab {name} is stopped; `halab up` or `halab lab` resumes it")
+        else:
+            ending.remove(host)
+            screen.print(f"lab {name} is not running, and has no nodes to keep")
+    _mention_jupyterlab(desk)
+    return 0
+
+
+@click.command()
+@click.option("--yes", "agreed", is_flag=True, help="do not ask before removing your work")
+def down(agreed: bool = False) -> int:
+    """End the lab, and remove its cluster.
+
+    Removes the nodes, with everything on them, and the lab host. If you type this command and have
+    worked in the lab, it asks first; in a script it does not. `halab stop` keeps the cluster.
+
+    Inside the lab host, it removes only the nodes. Without --yes, `halab restore` brings them back.
+
+    Example: halab down
+    """
+    lab = current()
+    if lab.host.inside:
+        if not agreed:  # here we cannot tell a person from a script
+            _clusters.make_room(lab, "halab down", printer())
+        lab.down(printer())
+        return 0
+    if not agreed and _typed() and _saved.has_work(lab.settings.paths):
+        question = (
+            f"This removes lab {lab.settings.name}: your work on its nodes, and all that `halab "
+            "restore` could bring back. `halab stop` would keep both. Remove them?"
+        )
+        if not click.confirm(question):
+            screen.print("nothing was removed")
+            return 0
+    sys.argv.append("--yes")  # behind sudo, a script looks like a person
+    as_root()
+    desk = jupyterlab_open(lab)
+    reference_lab.remove(lab.host)
+    end(lab.host)
+    screen.print(f"lab {lab.settings.name} has ended")
+    _mention_jupyterlab(desk)
+    return 0
+
+
+def _mention_jupyterlab(was_open: bool) -> None:
+    if was_open:
+        screen.print("this also ended JupyterLab; run `halab lab` to open it again")
+
+
+def _typed() -> bool:
+    """True if a person typed this command.
+
+    A script may have a terminal, too. But only an interactive shell starts each command in a
+    process group of its own (bash(1), "Job control").
+    """
+    if not (sys.stdin.isatty() and sys.stdout.isatty()):
+        return False
+    try:
+        os.tcgetpgrp(sys.stdin.fileno())
+    except OSError:  # no job control here
+        return True
+    return os.getpgrp() in (os.getpid(), os.getppid() if "SUDO_UID" in os.environ else None)
+
+
+@click.command(name="exec", context_settings=VERBATIM)
+@click.option("--root", "machine", is_flag=True, help="run it as root of your machine")
+@click.option("--up", "start", is_flag=True, help="first start the lab host, if it is not running")
+@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoReturn:
+    """Run a program inside the lab host.
+
+    It has the privileges of a notebook: it can change the lab's network, but not your machine.
+    It can write to `runs` and `work`. Programs of halab's own Python, such as papermill and pytest,
+    need no path.
+
+    Example: halab exec -- ipython
+    """
+    if not current().host.inside:
+        papermill_arguments.choose_lab(command, f"{_guard.halab_command()} exec --up -- ")
+    if start and not current().host.inside and (code := _resume_inside(_started_host())):
+        sys.exit(code)
+    if not current().host.inside:
+        as_root()
+        package_requests.serve(current().host)
+    enter(machine=machine)
+    papermill_paths.check(command)
+    os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
+    # pytest would warn that it cannot write its cache into the checkout.
+    if student_side.here():
+        os.environ.setdefault("PYTEST_ADDOPTS", "-W ignore::pytest.PytestCacheWarning")
+    try:
+        os.execvp(command[0], command)
+    except OSError as error:
+        raise UsageError(f"cannot run {command[0]}: {error.strerror}") from None
+
+
+@click.command(name="kernel")
+@click.option("--install", is_flag=True, help="only offer the kernel to all your Jupyter clients")
+def _kernel(install: bool) -> int:
+    """Prepare the lab for the Jupyter kernel `halab`.
+
+    The kernel starts the lab by itself, but it cannot wait for a first image or ask for sudo's
+    password. After this command, it needs neither, until the lab stops or no kernel has run for 10
+    minutes.
+
+    Example: halab kernel && papermill notebooks/01-environment.ipynb build/01.ipynb
+    """
+    from jupyter_core.paths import jupyter_data_dir
+
+    from halabctl.jupyter.kernel import relay
+
+    if install:
+        spec = json.loads((TEMPLATES / "kernel.json").read_text())
+        spec["argv"][0] = sys.executable
+        folder = Path(jupyter_data_dir(), "kernels", "halab")
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / "kernel.json").write_text(json.dumps(spec, indent=1))
+        click.echo(f"the kernel halab is in {folder}")
+        return 0
+    if not (host := current().host).inside:
+        if code := _resume_inside(_started_host()):
+            return code
+        if host.record.uid:
+            relay.serve(host)
+            click.echo(
+                "halab now starts your kernels through root, without a password; this ends when "
+                f"no kernel has run for {relay.IDLE // 60} minutes, or with `halab stop`"
+            )
+    click.echo(f"lab {host.settings.name} is ready; run your command now, or restart your kernel")
+    return 0
+
+
+COMMANDS = (up, status, ssh, console, stop, down, execute, _kernel)

@@ -1,0 +1,442 @@
+"""The way into the lab host: root by sudo, the lab host started, the same command again inside it.
+
+Outside the lab host a command only prepares. What it is about happens inside, as the lab's owner.
+"""
+
+import os
+import pwd
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from importlib import metadata
+from pathlib import Path
+from typing import IO, NoReturn
+
+import psutil
+from rich.console import Console as Screen
+
+from halab.access import terminal
+from halab.core.command import python
+from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
+from halab.core.files import caller
+from halab.core.locks import only_one
+from halab.core.paths import IN_CHECKOUT, RUNS, WRITABLE, LabPaths
+from halab.core.settings import PREFIX, Settings, load
+from halab.core.timeouts import eventually
+from halab.course import _clusters
+from halab.host import _saved, student_side
+from halab.host.broker import Client
+from halab.host.lab_host import Host, readable
+from halab.lab.lab import Lab, current
+from halabctl.checker.busy import at_work
+from halabctl.cli import own_folders
+from halabctl.host import ending, inotify, system_host
+from halabctl.host.broker import reference
+from halabctl.host.broker.listener import peer
+from halabctl.host.engines.selection import engine_for
+from halabctl.host.images import mirror_access, package_requests
+from halabctl.host.images.machine_disk import MachineImage
+from halabctl.host.images.root_file_system import Image
+from halabctl.host.isolation import student_namespaces
+from halabctl.host.startup import start
+from halabctl.jupyter import proxy
+from halabctl.machine import doctor
+
+#: The exit code of a command that a person interrupted (bash(1): 128 + SIGINT).
+INTERRUPTED = 130
+#: Where commands print. No emoji: rich would read a heart into `ocf:heartbeat:apache`.
+screen = Screen(highlight=False, soft_wrap=True, emoji=False)
+
+
+def handle_signals() -> None:
+    """Let Ctrl-C and SIGTERM end this command in order, also if its parent ignores them."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, _interrupt)
+
+
+def end_at_once() -> None:
+    """Let Ctrl-C and SIGTERM end this process without a word: Python would print a traceback.
+
+    This is for the moment between the end of a command and that of its process.
+    """
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.SIG_DFL)
+
+
+def _interrupt(number: int, frame: object) -> NoReturn:
+    """Treat SIGTERM as Ctrl-C, once: a second one must not disturb the end of the first."""
+    signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
+def as_root() -> None:
+    """Return if this process is root; otherwise run the same command again through sudo.
+
+    Raises MachineLacks if there is no sudo, or if it refuses.
+    """
+    if os.geteuid() == 0:
+        return
+    if not shutil.which("sudo"):
+        user = pwd.getpwuid(os.getuid()).pw_name
+        raise MachineLacks(
+            f"no root access: you are {user}, and sudo is not installed",
+            fix="run halab as root, or install sudo",
+        )
+    if subprocess.run(["sudo", "env", "true"], check=False).returncode:
+        raise MachineLacks(
+            "sudo does not let you become root",
+            fix="run halab as root, or as a user who may use sudo",
+        )
+    settings = [f"{k}={v}" for k, v in os.environ.items() if k.startswith(PREFIX)]
+    keep = mirror_access.sudo_options()
+    if keep and subprocess.run(["sudo", *keep, "env", "true"], check=False).returncode:
+        keep = []  # sudo has said why; most commands download nothing
+    os.execvp("sudo", ["sudo", *keep, "env", *settings, *python("halab", *sys.argv[1:])])
+
+
+@contextmanager
+def as_owner() -> Iterator[None]:
+    """Let root write files in the block as the user who called halab (seteuid(2))."""
+    if os.geteuid() or student_side.here():
+        yield
+        return
+    user = caller()
+    os.setegid(user.pw_gid)
+    os.seteuid(user.pw_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(0)
+
+
+def enter(*, machine: bool = False) -> Lab:
+    """The lab, seen from inside its host.
+
+    Outside the lab host, this process becomes the same command inside, with `machine` on the
+    machine's side. Raises HostDown.
+    """
+    lab = current()
+    if not lab.host.inside:
+        as_root()
+        touch(lab.host)
+        command = _command_inside(lab.host, *sys.argv[1:], machine=machine)
+        os.execvp(command[0], command)
+    _clusters.enter(lab)
+    return lab
+
+
+def touch(host: Host) -> None:
+    """Note that somebody works in this lab: `halab down` asks, and the cache takes no disks."""
+    _saved.untouched(host.paths).unlink(missing_ok=True)
+
+
+def rerun_inside(*, machine: bool = False) -> int:
+    """Run this command again inside the lab host; return its exit code. Raises HostDown.
+
+    With `machine` it runs on the machine's side, as root. Unlike `enter`, this process waits, so
+    that an interrupted command can end in order.
+    """
+    as_root()
+    return run_inside(current().host, *sys.argv[1:], machine=machine)
+
+
+def start_and_rerun_inside(*folders: Path, options: Sequence[str] = ()) -> int:
+    """Start the lab host unless it runs, and run this command again inside.
+
+    Notebooks may write to these folders there. `options` override those of the command line.
+    Returns the command's exit code.
+    """
+    return run_inside(started_host(*folders), *sys.argv[1:], *options)
+
+
+def started_host(*folders: Path) -> Host:
+    """Become root, start the lab host unless it runs, and let notebooks write to these folders.
+
+    They may also write to `runs/`, where the commands that run chapters put their results.
+    """
+    return _started_host(*([RUNS] if RUNS in course_folders() else []), *folders)
+
+
+def _started_host(*folders: Path) -> Host:
+    """The same for a command without results, which leaves an unrelated `runs/` alone."""
+    as_root()
+    host = Host(load())
+    with host.locked(waiting):
+        start_host(host)
+        own_folders.lend(host, course_folders(), folders)
+    return host
+
+
+def course_folders() -> list[Path]:
+    """The folders for results of an installed package; a lab host knows those of a checkout."""
+    # In the container, halab runs in /work, which needs no second `work`.
+    wanted = [one for one in WRITABLE if one.name != one.parent.name or one.exists()]
+    return [] if IN_CHECKOUT else wanted
+
+
+def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
+    """Run `halab ARGV` inside the lab host; return its exit code. Raises HostDown.
+
+    With `machine` it runs on the machine's side, as root.
+    A terminal's Ctrl-C also reaches nsenter, which would end before the command that it runs. So
+    nsenter ignores it; the command inside handles it again (`handle_signals`).
+    """
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    package_requests.serve(host)
+    command = _command_inside(host, *argv, machine=machine)
+    with subprocess.Popen(command, pass_fds=host.lock) as nsenter:
+        received = forward_signals(nsenter.pid)
+        status = nsenter.wait()
+    if signal.SIGINT in received:
+        # nsenter ignores the signal, so its status does not say that the command ended by it.
+        return INTERRUPTED
+    if status < 0 or host.process is None:
+        raise HostDown(
+            f"lab {host.settings.name} was ended while this command ran in it", fix="halab up"
+        )
+    return status
+
+
+def _run_and_publish(host: Host, *options: str) -> int:
+    """Run this command again inside the lab host; then offer its kept disks to the cache."""
+    code = run_inside(host, *sys.argv[1:], *options)
+    if code != INTERRUPTED:
+        with suppress(OSError, LabError):  # a cache that cannot be written changes no verdict
+            reference.publish(host)
+    return code
+
+
+def _command_inside(host: Host, *argv: str, machine: bool) -> list[str]:
+    """The command line that runs `halab ARGV` inside the lab host.
+
+    Notebooks can trace what runs on their side, and use its terminal: they could type commands on
+    it (ioctl_tty(2), TIOCSTI). So nothing there gets ours, nor our keyring.
+    """
+    command = host.command_inside(*python("halab", *argv), as_root=machine)
+    if machine or not host.record.two_sides:
+        return command
+    student_namespaces.leave_keyring()
+    if all(os.isatty(stream) for stream in range(3)):
+        return [sys.executable, "-I", terminal.__file__, *command]
+    return ["setsid", "--wait", "setpriv", "--pdeathsig", "TERM", *command]
+
+
+def forward_signals(nsenter: int) -> list[int]:
+    """Forward SIGINT and SIGTERM to the children of the process `nsenter`.
+
+    Returns the list that collects the signals as they arrive. `kill`, and CI that ends a job,
+    reach only this process. So does a terminal's Ctrl-C, unless the children share the terminal.
+    """
+    received: list[int] = []
+
+    def forward(number: int, frame: object) -> None:
+        """Pass one signal on (signal(7))."""
+        received.append(number)
+        if number == signal.SIGTERM or not sys.stdin.isatty():
+            with suppress(psutil.NoSuchProcess):  # the command has just ended
+                for child in psutil.Process(nsenter).children():
+                    child.terminate()
+
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, forward)
+    return received
+
+
+@readable()
+def start_host(host: Host, *, agreed: bool = False) -> None:
+    """Build the image and start the lab host, as far as they are missing. Needs root.
+
+    `agreed`: the user agrees to the changes on the machines of an inventory. Raises MachineLacks,
+    LabError, and UsageError if the lab runs with other settings.
+    """
+    settings = host.settings
+    golden = Image(settings) if settings.capabilities.makes_nodes else None
+    facts: dict[str, object] = {}
+    doctor.require(settings)
+    _require_inotify(host)
+    if host.process or host.survives:  # It keeps the image that it was started with.
+        same_settings(host, settings)
+        _end_older_broker(host)
+        if host.survives:
+            system_host.admit_again(settings, port=not host.process)
+    elif _resumes(host):  # So does a lab that is stopped.
+        doctor.require_memory(settings)
+    elif golden:
+        facts = _prepare(host, golden)
+    else:
+        from halabctl.host.engines.ssh_admission import admit  # slow to import
+
+        facts = admit(settings, printer(), agreed=agreed)
+    start(host, golden, caller(), facts)
+
+
+def _require_inotify(host: Host) -> None:
+    """Raise MachineLacks if other labs leave too few inotify instances for one more."""
+    settings = host.settings
+    starts = settings.capabilities.shares_kernel and not (host.process or host.survives)
+    if starts and not inotify.room_for(settings.nodes):
+        raise inotify.exhausted(f"lab {settings.name}")
+
+
+def _end_older_broker(host: Host) -> None:
+    """End the broker of another version of halab, which lacks verbs. `start` starts a new one."""
+    broker = Client(host.paths.broker)
+    if not broker.answers or _saved.in_a_run(host.paths):
+        return
+    with suppress(UsageError):  # 0.2 does not know this verb
+        if broker.ask("version", str) == metadata.version("halab"):
+            return
+    with broker._connected() as link:
+        pid, _ = peer(link)
+    if pid:  # 0 if it is invisible here, and kill(2) would then end our own group
+        os.kill(pid, signal.SIGKILL)
+        eventually(lambda: not broker.answers, within="daemon", what="the old broker has ended")
+
+
+def _resumes(host: Host) -> bool:
+    """True for a stopped lab that fits the settings and the image. Raises UsageError, LabError.
+
+    One that does not fit gives way to a new lab, if nobody has worked in it.
+    """
+    if not _saved.resumable(host.paths):
+        return False
+    try:
+        same_settings(host, host.settings)
+        _same_image(host)
+    except (UsageError, LabError):
+        if not _saved.untouched(host.paths).exists():
+            raise
+        ending.remove(host)
+        return False
+    return True
+
+
+def _same_image(host: Host) -> None:
+    """Raise ImageError if the image of a stopped lab was built again, with other packages."""
+    record, golden = host.record, Image(host.settings)
+    if (
+        str(golden.folder) == record.image
+        and golden.built
+        and golden.contents != record.image_digest
+    ):
+        raise ImageError(
+            f"the disks of lab {host.settings.name} need the image {record.image_digest}, "
+            f"but {golden.folder} has newer packages",
+            fix="put the old image back; to give up the disks instead: halab down, then halab up",
+        )
+
+
+def _prepare(host: Host, golden: Image) -> dict[str, object]:
+    """Build what the nodes start from; return what the lab host records about it."""
+    settings = host.settings
+    doctor.require_memory(settings)
+    facts = {} if settings.capabilities.private_host else system_host.admit(settings)
+    build(golden)
+    facts |= engine_for(host).prepare(golden, build)
+    doctor.require_memory(settings)  # An emulated machine needs more, and now we know which it is.
+    if "accel" in facts:
+        screen.print(
+            f"accelerator of the machines: {facts['accel']} ({facts['why']})", markup=False
+        )
+    return facts
+
+
+def end(host: Host) -> None:
+    """End a lab and remove everything of it. Needs root; safe if there is no such lab."""
+    ending.end(host)  # This also ends a command that runs in it and holds the lock.
+    with host.locked(waiting):
+        if host.survives:
+            _remove_survivors(host)
+        ending.remove(host)
+
+
+def _remove_survivors(host: Host) -> None:
+    """Remove nodes and network of a lab on this machine's own libvirtd (`host = "system"`).
+
+    They outlive the lab host, so it is started once more to remove them.
+    """
+    settings = host.settings
+    if record := host.readable_record:
+        # The lab's owner may have changed the record. It does not say where root writes.
+        here = {"name": settings.name, "state": settings.state, "cache": settings.cache}
+        settings = record.load_settings().model_copy(update=here)
+    lab = Lab(settings)
+    system_host.admit_again(lab.settings, port=False)
+    start(lab.host, None, caller(), {})
+    lab.down(printer())
+    ending.end(lab.host)
+    with suppress(OSError):  # Other labs may use this folder.
+        system_host.RUN.rmdir()
+
+
+def same_settings(host: Host, settings: Settings) -> None:
+    """Raise UsageError if the lab was started with other settings; `timeout_scale` may differ."""
+    recorded = host.record.settings
+    for key, value in settings.model_dump(mode="json").items():
+        # An older halab did not record the settings that it did not know: they had their defaults.
+        before = recorded.get(key, Settings.model_fields[key].default)
+        if key == "course" and before != value:
+            if not host.process:  # it leaves no trace on the nodes
+                continue
+            message = f"lab {settings.name} runs with course={before}, but you ask for {value}"
+            raise UsageError(message, fix="`halab stop` keeps its nodes; then try again")
+        if key != "timeout_scale" and before != value:
+            started = f"lab {settings.name} was started with {key}={before}"
+            raise UsageError(
+                f"{started}, but you ask for {key}={value}",
+                fix="use its settings, or another HALAB_NAME; "
+                "to give up its nodes instead: halab down, then halab up",
+            )
+
+
+def build(image: Image | MachineImage) -> None:
+    """Build an image unless it is built: one changing line on a terminal, plain lines in a log."""
+    if image.built:
+        return
+
+    def show_line(text: str) -> None:
+        """Print what mmdebstrap says about its steps and errors."""
+        if text.startswith(("I:", "E:")):
+            screen.print(f"  {text}", markup=False)
+
+    building = f"building the image {image.folder.name}"
+    if not screen.is_interactive:
+        screen.print(f"{building} (about a minute)")
+        image.build(show_line)
+        return
+    with screen.status(building) as status:
+        image.build(lambda text: status.update(f"{building}: {text[:90]}"))
+
+
+def waiting() -> None:
+    """Say why this command waits."""
+    screen.print("another command changes this lab; waiting for it")
+
+
+def printer() -> Callable[[str], None]:
+    """A function that prints one line, without reading `[…]` as markup."""
+    return lambda text: screen.print(text, markup=False)
+
+
+def jupyterlab_open(lab: Lab) -> bool:
+    """True if somebody has JupyterLab open in this lab."""
+    return any(map(proxy.answers, lab.settings.paths.desk.glob(f"*/{proxy.SOCKET}")))
+
+
+@contextmanager
+def only_run(lab: Lab) -> Iterator[IO]:
+    """Hold the lab for one run. Raises UsageError if another one is in progress."""
+    _refuse_run(lab.settings.paths)
+    with only_one(lab.settings.paths.run_lock, "a run") as held, at_work(lab.settings.paths):
+        yield held
+
+
+def _refuse_run(paths: LabPaths) -> None:
+    """Raise UsageError while a run is in progress, even if it is busy in other labs only."""
+    if _saved.in_a_run(paths):
+        message = "a run is already in progress in this lab; only one can run at a time"
+        raise UsageError(message, fix="wait for it to end, or interrupt it")

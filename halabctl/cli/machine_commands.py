@@ -1,0 +1,197 @@
+"""The commands about this machine: what it has and lacks, what halab installs and removes."""
+
+import json
+import os
+import subprocess
+import tempfile
+from pathlib import Path
+
+import click
+from rich.table import Table
+
+from halab.core.errors import ImageError, UsageError
+from halab.core.files import caller
+from halab.core.paths import IN_CHECKOUT, ROOT
+from halab.core.settings import PREFIX, Settings, load
+from halab.course import chapters
+from halab.host.lab_host import Host, readable
+from halab.lab.lab import current
+from halabctl.cli.lab_host_entry import as_root, build, end, printer, screen
+from halabctl.host.engines.selection import engine_for
+from halabctl.host.images import archive, chapter_packages
+from halabctl.host.images.root_file_system import Image
+from halabctl.machine import programs, uninstalling
+from halabctl.machine.doctor import examine, require_for_image
+
+#: Installs the named Debian packages. `install/setup` calls it too, before there is a Python.
+INSTALL = programs.TABLE.with_name("install-packages.sh")
+#: In a checkout: downloads everything that `install/setup` installs.
+DOWNLOAD = ROOT / "install" / "download"
+#: The type of an option that names a file.
+FILE = click.Path(path_type=Path, dir_okay=False)
+
+
+@click.command()
+def setup() -> int:
+    """Install the Debian packages that a lab needs.
+
+    Your settings decide which packages. Uses sudo unless you are root. Leaves installed packages as
+    they are, and starts no service.
+
+    Example: HALAB_ENGINE=vm halab setup
+    """
+    names = _packages(*programs.groups(load()))
+    code = subprocess.run(["sh", str(INSTALL), *names], check=False).returncode
+    if code == 0:
+        screen.print("setup: every Debian package that a lab needs is installed")
+    return code
+
+
+def _packages(*groups: str) -> list[str]:
+    """The Debian packages that these groups of the table need."""
+    return [package.name for package in programs.packages() if package.needed_by in groups]
+
+
+@click.command()
+@click.option("--json", "as_json", is_flag=True, help="print JSON")
+@click.option("--settings", "show", is_flag=True, help="list the settings and what they mean")
+def doctor(as_json: bool, show: bool) -> int:
+    """List what this machine has and lacks for a lab.
+
+    Shows a fix for each thing that is missing. Root also sees whether the kernel allows what a lab
+    mounts and filters. The exit code is 3 if something other than the image is missing.
+
+    Example: halab doctor --json
+    """
+    settings = load()
+    if show:
+        _print_settings(settings, as_json=as_json)
+        return 0
+    findings = examine(settings)
+    if as_json:
+        click.echo(json.dumps([finding.json() for finding in findings], indent=1))
+    else:
+        for finding in findings:
+            mark = "[green]✔[/]" if finding.ok else "[red]✘[/]"
+            screen.print(f"{mark} {finding.what}: {finding.seen}")
+            if not finding.ok:
+                screen.print(f"    fix: {finding.fix}")
+    complete = all(finding.ok for finding in findings if "golden image" not in finding.what)
+    return 0 if complete else 3
+
+
+def _print_settings(settings: Settings, *, as_json: bool) -> None:
+    """Print each setting with the value in force: a table with meanings, or JSON."""
+    if as_json:
+        click.echo(settings.model_dump_json(indent=1))
+        return
+    table = Table("setting", "value", "meaning")
+    for name, field in Settings.model_fields.items():
+        value = str(getattr(settings, name))
+        table.add_row(f"{PREFIX}{name.upper()}", value, field.description or "")
+    screen.print(table)
+
+
+@click.command()
+@click.option("--json", "as_json", is_flag=True, help="print JSON")
+@click.option(
+    "--export", "target", type=FILE, help="write the image to this file, for other machines"
+)
+@click.option("--import", "source", type=FILE, help="take the image from this file")
+@click.option("--chapter", help='also download the packages of this optional chapter, or of "all"')
+def image(as_json: bool, target: Path | None, source: Path | None, chapter: str = "") -> int:
+    """Build the image that the nodes start from.
+
+    Does nothing if the image is built already. In a checkout, an exported file also holds all that
+    `make setup` and the chapters download. With it, a machine without a network can set up a lab.
+
+    Example: halab image --export class.tar.gz
+    """
+    if target and not target.absolute().parent.is_dir():
+        raise UsageError(f"no such folder: {target.parent}", fix="name another FILE")
+    golden = Image(load())
+    names = [chapters.named(chapter)] if chapter and chapter != "all" else []
+    if target or chapter == "all":
+        names = [one for one in chapters.names() if not chapters._other_settings(one, load())]
+    as_root()
+    screen.stderr = as_json
+    engine = engine_for(Host(golden.settings))
+    with readable():
+        if source:
+            archive.load(golden, source, printer())
+        if not golden.built:
+            require_for_image(golden.settings)
+            build(golden)
+        engine.prepare(golden, build)
+        for name in names:
+            record = chapters._records()[name]
+            chapter_packages.fetch(golden.folder, golden.settings, record, printer())
+        if target:
+            _export(golden, target.absolute())
+    about = {"folder": str(golden.folder), **golden.about}
+    if as_json:
+        click.echo(json.dumps(about))
+    else:
+        count = len(about["packages"])
+        click.echo(f"{golden} in {golden.folder}, {count} packages to install from")
+    return 0
+
+
+def _export(golden: Image, target: Path) -> None:
+    """Write an image to a file of the user who called halab. Raises ImageError."""
+    with tempfile.TemporaryDirectory(prefix=".export-", dir=golden.settings.cache) as folder:
+        downloads = Path(folder) / archive.MACHINE if IN_CHECKOUT else None
+        if downloads:
+            screen.print("downloading what `make setup` installs")
+            names = _packages("setup", *programs.groups(golden.settings))
+            done = subprocess.run(["sh", str(DOWNLOAD), str(downloads), *names], check=False)
+            if done.returncode:
+                raise ImageError("could not download the packages", fix="repair the network")
+        screen.print(f"writing {target}", markup=False)
+        archive.write(golden, target, downloads)
+    user = caller()
+    os.chown(target, user.pw_uid, user.pw_gid)
+
+
+@click.command()
+@click.option("--yes", "agreed", is_flag=True, help="do not ask before removing")
+def uninstall(agreed: bool) -> int:
+    """Remove all labs and all images.
+
+    Lists what it will remove, with sizes, and asks. Then ends the labs and removes everything. The
+    Debian packages, the Python package, `runs/` and your copies of the chapters stay.
+
+    Example: halab uninstall --yes
+    """
+    if current().host.inside:
+        raise UsageError(
+            "halab uninstall cannot run inside the lab host, which it ends",
+            fix="run it in another terminal",
+        )
+    as_root()
+    settings = load()
+    labs = uninstalling.labs(settings)
+    files = uninstalling.files(settings)
+    if not labs and not files:
+        screen.print(f"nothing to remove in {settings.state} and {settings.cache}")
+        return 0
+    for host in labs:
+        state = "running lab" if host.process else "lab"
+        screen.print(
+            f"  {uninstalling.size(host.folder):>9}  {host.folder} ({state})", markup=False
+        )
+    for path in files:
+        screen.print(f"  {uninstalling.size(path):>9}  {path}", markup=False)
+    if not agreed and not click.confirm("End these labs and remove all of this?"):
+        screen.print("nothing was removed")
+        return 0
+    for host in labs:
+        end(host)
+        screen.print(f"lab {host.settings.name} has ended")
+    for left in uninstalling.remove(settings):
+        screen.print(f"{left} stays: it has files that halab did not make", markup=False)
+    screen.print("removed; `pip uninstall halab` removes the Python package")
+    return 0
+
+
+COMMANDS = (setup, doctor, image, uninstall)

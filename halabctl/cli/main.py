@@ -1,0 +1,138 @@
+"""The command line: the group of all commands, and how an error becomes a message and an exit code.
+
+The commands are in `lab_commands`, `course_commands`, `class_commands` and `machine_commands`. The
+exit codes are 0 (good), 1 (the student's work falls short), 2 (wrong use or configuration), 3 (the
+lab or the machine failed) and 130 (interrupted).
+"""
+
+import locale
+import os
+import sys
+import traceback
+from typing import Any, NoReturn
+
+import click
+
+from halab.core.errors import HalabError, LabError, UsageError, unknown
+from halab.core.settings import CONFIG
+from halab.host.lab_host import INSIDE
+from halabctl.cli import (
+    class_commands,
+    course_commands,
+    incident_commands,
+    lab_commands,
+    machine_commands,
+    tour_command,
+)
+from halabctl.cli.lab_host_entry import INTERRUPTED, end_at_once, handle_signals, screen
+
+#: A JupyterHub always names this file of settings, but need not have it.
+_OF_A_HUB = "/etc/halab.toml"
+
+
+class Commands(click.Group):
+    """The group of all commands. Every error ends as one message and an exit code."""
+
+    def main(self, *args: Any, **kwargs: Any) -> NoReturn:
+        """Run a command and end this process with its exit code."""
+        _use_utf8()
+        handle_signals()
+        screen.stderr = False  # as in a new process
+        kwargs["standalone_mode"] = False
+        try:
+            code = super().main(*args, **kwargs)
+        except HalabError as error:
+            code = _report(error)
+        except click.NoSuchOption as error:
+            code = _report(_unknown_option(error))
+        except click.ClickException as error:
+            error.show()
+            code = UsageError.exit_code
+        except click.Abort:
+            click.echo("halab: interrupted; `halab status` shows the lab's state", err=True)
+            code = INTERRUPTED
+        except OSError as error:
+            code = _report(LabError(f"operating-system error: {error}", fix="halab doctor"))
+        except Exception:  # A bug in halab is never the student's fault.
+            traceback.print_exc()
+            code = LabError.exit_code
+        end_at_once()
+        _forget_interrupts()
+        sys.exit(code)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """The command that the first argument names. Raises UsageError with similar names."""
+        name = args[0]
+        known = self.list_commands(ctx)
+        if name in ("resume", "start"):  # the most similar name, `reset`, would replace the cluster
+            raise UsageError(
+                f'unknown command "{name}"', fix="`halab up` starts or resumes the lab"
+            )
+        if name not in known and not name.startswith("-"):
+            raise unknown("command", name, known, see="halab --help")
+        if not {"-h", "--help"} & set(args):
+            _require_settings_file()
+        return super().resolve_command(ctx, args)
+
+
+def _require_settings_file() -> None:
+    """Raise UsageError if HALAB_CONFIG names no file. A lab host may hide it, and needs none."""
+    named = os.environ.get(CONFIG)
+    if named and named != _OF_A_HUB and INSIDE not in os.environ and not os.path.isfile(named):
+        message = f"{CONFIG} names {named}, which is not a file"
+        raise UsageError(message, fix=f"correct the path, or unset {CONFIG}")
+
+
+def _use_utf8() -> None:
+    """Start this command again in Python's UTF-8 mode if the locale has another encoding.
+
+    The texts of the course, and the signs that halab prints, do not exist in every encoding.
+    """
+    if locale.getencoding().lower() not in ("utf-8", "utf8") and not sys.flags.utf8_mode:
+        os.environ["PYTHONUTF8"] = "1"
+        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
+
+
+def _forget_interrupts() -> None:
+    """Let `python -m halab` end with its exit code, also after Ctrl-C.
+
+    Python ends itself by SIGINT instead if an interrupt arrived while it ran code from a string, as
+    dataclasses do (CPython, Modules/main.c, `exit_sigint`). Any later code from a string resets it.
+    """
+    exec("")
+
+
+def _report(error: HalabError) -> int:
+    """Print an error; return its exit code."""
+    click.echo(f"halab: {error}", err=True)
+    return error.exit_code
+
+
+def _unknown_option(error: click.NoSuchOption) -> UsageError:
+    """The error for an option that a command does not have, with the ones that it has."""
+    if error.ctx is None:
+        return UsageError(error.format_message())
+    known = []
+    for parameter in error.ctx.command.get_params(error.ctx):
+        if isinstance(parameter, click.Option) and not parameter.hidden:
+            known += [*parameter.opts, *parameter.secondary_opts]
+    command = f"halab {error.ctx.info_name}" if error.ctx.parent else "halab"
+    return unknown("option", error.option_name, known, see=f"{command} --help")
+
+
+@click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(package_name="halab", prog_name="halab")
+def main() -> None:
+    """A real three-node HA cluster for the notebooks of this course.
+
+    Example: halab up && halab ssh pacemaker01
+    """
+
+
+for module in (machine_commands, lab_commands, course_commands, class_commands):
+    for command in module.COMMANDS:
+        main.add_command(command)
+main.add_command(incident_commands.incident)
+main.add_command(tour_command.tour)

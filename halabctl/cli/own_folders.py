@@ -1,0 +1,55 @@
+"""Choose the folders of the working directory that an installed halab lends to notebooks.
+
+`work` and `runs` are common names, so a folder of that name may hold anything.
+"""
+
+import os
+import shlex
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from halab.host.lab_host import Host
+from halabctl.host import lending
+
+#: An extended attribute (xattr(7)) and no file, because `halab student` needs an empty folder.
+MADE = "user.halab.made"
+#: Files that together show a folder of ours without that attribute: an edition, or results.
+TRACES = (
+    ("map.md", "glossary.md", "[0-9][0-9]-*.ipynb"),
+    ("latest/report.json", "latest/[0-9][0-9]-*.ipynb"),
+    ("checks/*/[0-9][0-9]-*.json",),
+)
+
+
+def lend(host: Host, usual: Sequence[Path], named: Sequence[Path]) -> None:
+    """Lend the named folders, and those of the usual ones that halab made or makes now."""
+    if not host.record.two_sides:
+        return
+    new = [folder for folder in usual if not os.path.lexists(folder)]
+    ours = []
+    for folder in usual:
+        if folder in new or made_by_halab(folder):
+            ours.append(folder)
+        elif not any(folder.is_relative_to(other) for other in named):
+            print(
+                f"halab did not make {folder}, so it does not open it to notebooks; "
+                f"to allow that: halab up --empty --work {shlex.quote(str(folder))}",
+                file=sys.stderr,
+            )
+    lending.share(host, *ours, *named)
+    for folder in new:
+        with suppress(OSError):  # not every file system has such attributes
+            os.setxattr(folder, MADE, b"", follow_symlinks=False)
+
+
+def made_by_halab(folder: Path) -> bool:
+    """Whether an existing folder is halab's own."""
+    with suppress(OSError):
+        if MADE in os.listxattr(folder):
+            return True
+    with suppress(OSError):
+        if folder.is_mount() and not any(folder.iterdir()):  # as `halab grade` prepares them
+            return True
+    return any(all(any(folder.glob(pattern)) for pattern in trace) for trace in TRACES)

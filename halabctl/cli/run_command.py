@@ -1,0 +1,256 @@
+"""`halab run`: on the machine it prepares, and inside a lab host it executes the chapters."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+from rich.table import Table
+
+from halab.core.errors import UsageError
+from halab.core.files import caller, make_folder, refuse_untrusted
+from halab.core.locks import only_one
+from halab.core.paths import RUNS
+from halab.course import _clusters, chapters
+from halab.grading.report import Report, summary
+from halab.host import _saved
+from halab.host.lab_host import Host
+from halabctl.checker import export
+from halabctl.cli import run_progress, verdict_table
+from halabctl.cli.lab_host_entry import (
+    INTERRUPTED,
+    _refuse_run,
+    _run_and_publish,
+    as_owner,
+    as_root,
+    end,
+    only_run,
+    printer,
+    screen,
+    started_host,
+    touch,
+)
+from halabctl.cli.side_by_side import Cell, Part, SideBySide
+from halabctl.host.broker import reference
+from halabctl.host.isolation import ownership
+from halabctl.run import branching, other_labs
+
+if TYPE_CHECKING:
+    from halab.lab.lab import Lab
+
+# Imports that take long stand in the functions: each part of a run comes through here twice.
+
+
+@dataclass
+class Request:
+    """What the command line asks for. The folders have full paths."""
+
+    asked: list[str]
+    notebooks: Path | None
+    results: Path | None
+    labs: int
+    as_json: bool
+    part: Part | None
+
+
+def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
+    """Run the chapters. Returns the exit code and, on the machine, the new report's path."""
+    names = _possible(lab, request.asked)
+    chapters.require_nodes(names, lab.settings.nodes)
+    notebooks = request.notebooks
+    if notebooks and ownership.taken(notebooks):
+        as_root()
+        ownership.give_back(notebooks, caller().pw_uid, caller().pw_gid)
+    chapters.refuse_strangers_folder()
+    if notebooks:
+        _require_notebooks(notebooks, names)
+    if lab.host.inside:
+        return _inside(lab, request, names), None
+    if request.part and request.part.beside:
+        return _in_own_lab(lab, request, request.part.beside), None
+    before = _newest_run()
+    code = _outside(lab, request, names)
+    if request.results:
+        return code, request.results / "report.json"
+    return code, _newest_run() if _newest_run() != before else None
+
+
+def graded(lab: Lab, path: Path) -> Report:
+    """The report that the machine's side keeps, where notebooks can write only to a copy."""
+    copy = Report.load(path)
+    if not lab.host.record.two_sides:
+        return copy
+    report = Report.load(lab.settings.paths.report)
+    names = {chapter.name for chapter in copy.chapters}
+    kept = [chapter for chapter in report.chapters if chapter.name in names]
+    report.chapters = sorted(kept, key=lambda chapter: chapter.name)
+    return report
+
+
+def _possible(lab: Lab, asked: list[str]) -> list[str]:
+    """The chapters that run. Only a command on the machine can start a lab with other settings."""
+    settings, other = lab.settings, []
+    if not lab.host.inside and settings.capabilities.private_host:
+        other = [name for name in asked if chapters._lacking(name, settings)]
+    fitting = chapters.possible([name for name in asked if name not in other], settings)
+    return sorted([*fitting, *other])
+
+
+def _require_notebooks(folder: Path, names: list[str]) -> None:
+    """Raise UsageError if a chapter is missing in this folder, or if others may write to it."""
+    refuse_untrusted(folder, "notebooks")
+    for name in names:
+        if not (folder / f"{name}.ipynb").is_file():
+            raise UsageError(
+                f"{folder} has no {name}.ipynb",
+                fix=f"run `halab lab {folder}`, which puts your copies there, or choose --to",
+            )
+
+
+# -- on the machine --------------------------------------------------------------------------------
+
+
+def _outside(lab: Lab, request: Request, names: list[str]) -> int:
+    """Run this command again inside the lab host, or its branches side by side."""
+    host, options = _started(request)
+    labs = min(request.labs, other_labs.labs_here(host.settings))
+    if not host.settings.capabilities.private_host:  # two such labs would have the same addresses
+        labs = 1
+    schedule = branching.Schedule(branching.split(names, host.settings, host.record.accel), labs)
+    if not schedule.needs_other_labs:
+        return _run_and_publish(host, *options)
+    _refuse_run(host.paths)
+    _name_left_out(lab, request.asked, names)
+    with only_one(_saved.branches_lock(host.paths), "a run"):
+        folder = request.results or _new_folder()
+        run = SideBySide(host, schedule, folder, request.notebooks)
+        code = run_progress.execute(run)
+    _print_report(run.report, folder, as_json=request.as_json)
+    return code
+
+
+def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
+    """Run a branch in a new lab. If the run was killed, nobody else would remove that lab."""
+    from halabctl.run import checkpoints
+
+    code, run = INTERRUPTED, os.getppid()
+    try:
+        host, options = _started(request)
+        if before := chapters.up_to(request.asked[0])[:-1]:
+            users = Host(lab.settings.model_copy(update={"name": beside}))
+            reference.borrow(host, users, checkpoints.name_of(before))
+        code = _run_and_publish(host, *options)
+    finally:
+        if code == INTERRUPTED or os.getppid() != run:  # a broken pipe may come first
+            end(lab.host)
+    return code
+
+
+def _started(request: Request) -> tuple[Host, list[str]]:
+    """Start the lab host with the folders of a run. Returns it, and the options that name them."""
+    if request.results:
+        _make_results_folder(request.results)
+    folders, options = [], []
+    for option, folder in (("--notebooks", request.notebooks), ("--results", request.results)):
+        if folder:  # the lab host may not see our working directory
+            folders.append(folder)
+            options += [option, str(folder)]
+    host = started_host(*folders)
+    if request.notebooks:
+        touch(host)
+    return host, options
+
+
+def _make_results_folder(results: Path) -> None:
+    """Make the folder for the results. Raises UsageError."""
+    try:
+        with as_owner():
+            make_folder(results)
+    except OSError as error:
+        message = f"--results: cannot make {results}: {error.strerror}"
+        raise UsageError(message, fix="name a folder that you can write to") from None
+
+
+def _new_folder() -> Path:
+    """Make the folder of a run in `runs/`, as the latest. Raises UsageError."""
+    from halabctl.run import chain
+
+    try:
+        with as_owner():
+            folder = chain._new_folder()
+            chain._point_latest(folder)
+    except OSError as error:
+        message = f"cannot make a folder in {RUNS}: {error.strerror}"
+        raise UsageError(message, fix="name a folder of your own with --results") from None
+    return folder
+
+
+def _newest_run() -> Path:
+    """The report of the newest run."""
+    return (RUNS / "latest").resolve() / "report.json"
+
+
+# -- in the lab host -------------------------------------------------------------------------------
+
+
+def _inside(lab: Lab, request: Request, names: list[str]) -> int:
+    """Run the chapters `names` in turn, and print the verdicts."""
+    from halabctl.run import booting, chain
+    from halabctl.run.reset import reset_to
+
+    part, line = request.part, printer()
+    _name_left_out(lab, request.asked, names)
+    alone = only_one(lab.settings.paths.run_lock, "a run") if part else only_run(lab)
+    with alone, _clusters.one_command(part.command if part else ""):
+        first = request.asked[0]
+        anew = first == chapters.names()[0] and lab.settings.capabilities.makes_nodes
+        if anew:
+            _clusters.make_room(lab, "halab run", line)
+            if first not in names:  # No chapter makes the nodes.
+                lab.up(line)
+        elif part and part.reset:
+            reset_to(lab, first, line)
+        else:
+            booting.resume(lab, line)
+            # A student's notebooks never get our solutions: `halab grade` has confined that lab.
+            if not request.notebooks and _clusters.is_empty(lab):
+                reset_to(lab, names[0], line)
+        run = chain.Run(lab, names, folder=request.results, notebooks=request.notebooks)
+        run.keeps_disks = part.keeps_disks if part else anew
+        run.on_branch = lambda chapter: reset_to(lab, chapter, line)
+        if part:
+            run.on_cell = _tell_the_run
+            return run.execute(line)
+        code = run_progress.execute(run)
+    _print_report(run.report, run.folder, as_json=request.as_json)
+    return code
+
+
+def _tell_the_run(chapter: str, done: int, cells: int) -> None:
+    click.echo(Cell(chapter=chapter, done=done, cells=cells).model_dump_json())
+
+
+def _name_left_out(lab: Lab, asked: list[str], names: list[str]) -> None:
+    because: dict[str, list[str]] = {}
+    for name in asked:
+        if name not in names:
+            lacks = chapters._other_settings(name, lab.settings)
+            because.setdefault(lacks or "hypervisor and network of its own", []).append(name)
+    for lacks, some in because.items():
+        screen.print(f"left out, because this lab has no {lacks}: {', '.join(some)}")
+
+
+def _print_report(report: Report, folder: Path, *, as_json: bool) -> None:
+    if screen.is_terminal and not as_json:
+        short = [chapter for chapter in report.chapters if chapter.exit_code == 1]
+        if short:
+            verdict_table.show(report.model_copy(update={"chapters": short}))
+    table = Table("chapter", "points", "verdict", title=str(folder))
+    for row in summary(report.chapters):
+        table.add_row(*row)
+    screen.print(table)
+    if as_json:
+        click.echo(export.as_json(report))

@@ -1,0 +1,58 @@
+"""How far `halab run` is: on a terminal a bar for each chapter that runs, and lines in a log."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
+
+from halabctl.cli.lab_host_entry import printer, screen
+
+if TYPE_CHECKING:
+    from halabctl.cli.side_by_side import SideBySide
+    from halabctl.run.chain import Run
+
+#: Least seconds between two lines about the cells of a chapter.
+EVERY = 30
+
+
+def execute(run: Run | SideBySide) -> int:
+    """Execute a run and show its progress. Returns its exit code."""
+    if not screen.is_interactive:
+        run.on_cell = cell_lines(printer())
+        return run.execute(printer())
+    columns = (TextColumn("{task.description}"), BarColumn(), TimeElapsedColumn())
+    with Progress(*columns, console=screen, transient=True, refresh_per_second=2) as progress:
+        bars: dict[str, TaskID] = {}
+
+        def on_cell(chapter: str, done: int, cells: int) -> None:
+            place = f"{run.names.index(chapter) + 1} of {len(run.names)}"
+            text = f"{chapter} ({place}), cell {done + 1} of {cells}"
+            if chapter not in bars:
+                bars[chapter] = progress.add_task(text)
+            progress.update(bars[chapter], description=text, completed=done, total=cells)
+
+        def show(text: str) -> None:
+            if text.removesuffix(" …") not in run.names:  # a bar names the chapter that begins
+                progress.console.print(text, markup=False)
+            chapter = text.partition(":")[0]
+            if chapter in bars:  # its verdict
+                progress.remove_task(bars.pop(chapter))
+
+        run.on_cell = on_cell
+        return run.execute(show)
+
+
+def cell_lines(line: Callable[[str], None]) -> Callable[[str, int, int], None]:
+    """Return a function for `Run.on_cell` that calls `line` only now and then."""
+    last: dict[str, float] = {}
+
+    def on_cell(chapter: str, done: int, cells: int) -> None:
+        now = time.monotonic()
+        if now - last.setdefault(chapter, now) >= EVERY:
+            last[chapter] = now
+            line(f"  {chapter}: cell {done + 1} of {cells}")
+
+    return on_cell

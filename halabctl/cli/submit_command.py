@@ -1,0 +1,158 @@
+"""The command for a student's hand-in: `halab submit`."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import tempfile
+from pathlib import Path, PurePosixPath
+from textwrap import indent
+from typing import TYPE_CHECKING
+
+import click
+
+from halab.core.command import python
+from halab.core.errors import LabError, StudentError, UsageError
+from halab.core.files import write_bytes
+from halab.lab.lab import current
+
+if TYPE_CHECKING:
+    from halabctl.editions.submission import Manifest
+
+#: What `halab grade` says about a class, and about a folder that `--check` removes.
+FOR_TEACHERS = ("students: ", "the points are in ", "chapters that count: ")
+
+
+@click.command()
+@click.argument("folder", required=False, type=click.Path(path_type=Path, file_okay=False))
+@click.option(
+    "--student", required=True, metavar="ID", help="your id in the course, such as your login"
+)
+@click.option(
+    "--to", "last", help="last chapter: its name or number; by default all that you began"
+)
+@click.option("--chapters", "listed", metavar="LIST", help="only these chapters, such as 01-07,12")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="the zip file; by default ID.zip beside your notebooks",
+)
+@click.option(
+    "--check", is_flag=True, help="also grade the file on a new lab, as your teacher will"
+)
+def submit(
+    folder: Path | None,
+    student: str,
+    last: str | None,
+    out: Path | None,
+    check: bool,
+    listed: str | None = None,
+) -> int:
+    """Pack your notebooks into one zip file that you hand in.
+
+    FOLDER has your notebooks; by default this folder, or `work`. Save them first. Only what their
+    cells do counts, not what you typed in a terminal. Your own lab stays as it is.
+
+    Example: halab submit --student ada --check
+    """
+    from halab.course import chapters
+    from halabctl.classroom.records.results import folder_name
+    from halabctl.editions import submission
+
+    if not student.strip() or student == "YOUR-ID":
+        raise UsageError("--student has no id", fix="write your id in the course after --student")
+    if check and current().host.inside:
+        raise UsageError(
+            "--check cannot start a lab from here", fix="run it in a terminal of your machine"
+        )
+    folder = folder or Path()
+    if (folder / "work").is_dir() and not any(folder.glob("[0-9][0-9]-*.ipynb")):
+        folder /= "work"
+    every = last is None and listed is None
+    chosen = chapters.names() if every else chapters._chosen(None, last, listed)
+    manifest, notebooks = _look(folder, student.strip(), chosen, every=every)
+    out = out or folder / f"{folder_name(manifest.student)}.zip"
+    if out.suffix != ".zip":
+        raise UsageError(f"--out {out} is no zip file", fix="end its name with .zip")
+    try:
+        write_bytes(out, submission.packed(manifest, notebooks))
+    except OSError as error:
+        raise UsageError(
+            f"cannot write {out}: {error.strerror}", fix="name another --out"
+        ) from None
+    click.echo(f"hand in this file: {out.absolute()}")
+    return _replay(out, list(notebooks)) if check else 0
+
+
+def _look(
+    folder: Path, student: str, chosen: list[str], *, every: bool
+) -> tuple[Manifest, dict[str, Path]]:
+    """Choose the notebooks as a teacher's halab will, and print what they lack."""
+    from halabctl.classroom.hand_ins import choosing, copies, missing_files
+    from halabctl.classroom.hand_ins.search import HandIn, Notebook
+    from halabctl.editions.submission import Manifest
+
+    files = [
+        Notebook(PurePosixPath(path), path.read_bytes, changed=path.stat().st_mtime)
+        for path in sorted(folder.glob("[!.]*.ipynb"))  # Jupyter has a hidden copy while it saves
+        if path.is_file()
+    ]
+    choice = choosing.choose(HandIn(student, files), chosen)
+    begun = {name: seen for name, (seen, _) in choice.counts.items() if seen.begun}
+    for name, (seen, _) in choice.counts.items():
+        left = f"no answer to {', '.join(seen.unanswered)}" if seen.unanswered else "all answered"
+        left += "; these are the course's own solutions" if seen.ours else ""
+        click.echo(f"{name}: {f'{seen.file.place.name}, {left}' if seen.begun else 'not begun'}")
+    # A backup must not stand in for the chapter's own file.
+    needed = tuple(f"{name}.ipynb" if name in begun else name for name in chosen)
+    for note in choice.problems:
+        if note.startswith(needed) and (copies.UNREADABLE in note or copies._TOO_LONG in note):
+            raise UsageError(note, fix="repair the file, or leave its chapter out with --chapters")
+        if not (every and note.startswith("not handed in")):  # an edition may lack chapters
+            click.echo(f"note: {note}")
+    if not begun:
+        raise UsageError(
+            f"{folder} has no chapter with an answer",
+            fix="save your notebooks, or name their folder",
+        )
+    unanswered = {name: list(seen.unanswered) for name, seen in begun.items() if seen.unanswered}
+    manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
+    notebooks = {name: Path(seen.file.place) for name, seen in begun.items()}
+    for note in missing_files.notes(folder, notebooks):
+        click.echo(f"warning: {note}")
+    return manifest, notebooks
+
+
+def _replay(path: Path, packed: list[str]) -> int:
+    """Grade a hand-in with `halab grade`, and show the verdicts. Returns the exit code."""
+    from halabctl.classroom.records.results import Results
+
+    with tempfile.TemporaryDirectory(prefix="halab-submit-", dir="/var/tmp") as name:
+        copy, out = Path(name, "you.zip"), Path(name, "results")  # where no notebook can read them
+        copy.write_bytes(path.read_bytes())
+        click.echo("a new lab runs your notebooks now; each chapter takes a few minutes")
+        options = ("--chapters", ",".join(packed), "--out", str(out), "--json")
+        command = python("halab", "grade", str(copy), *options)
+        pipe, merged = subprocess.PIPE, subprocess.STDOUT
+        with subprocess.Popen(command, stdout=pipe, stderr=merged, text=True) as process:
+            for line in process.stdout or ():
+                if line.startswith('{"student": '):
+                    if chapter := json.loads(line).get("running"):
+                        click.echo(f"{chapter} …")
+                elif not line.startswith(FOR_TEACHERS):
+                    click.echo(line, nl=False, err=True)
+        outcomes = list(Results(out).known().values()) if out.exists() else []
+        page = path.with_name(f"{path.stem}-feedback.html")
+        page.unlink(missing_ok=True)
+        for written in out.glob("students/*/feedback.html"):
+            write_bytes(page, written.read_bytes())
+    if not outcomes or not outcomes[0].report:
+        why = outcomes[0].error if outcomes else "see above"
+        raise LabError(f"your file is written, but it got no grade: {why}", fix="halab doctor")
+    click.echo(str(outcomes[0].report))
+    for chapter, part in outcomes[0].parts.items():
+        for cell in part.failed_cells:
+            click.echo(f"{chapter}: an error in {cell.name}:\n{indent(cell.source, '  | ')}")
+            click.echo(indent(cell.error, "    "))
+    click.echo(f"the same as a page: {page.absolute()}")
+    return StudentError.exit_code if outcomes[0].report.exit_code else 0

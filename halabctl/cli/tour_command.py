@@ -1,0 +1,53 @@
+"""`halab tour`: a finished cluster to play with."""
+
+import click
+
+from halab.core import _course, _steps
+from halab.core.errors import UsageError
+from halab.course import _clusters
+from halab.host import _saved
+from halab.lab import _incident_record
+from halab.lab.lab import current
+from halabctl.cli.incident_commands import _alone
+from halabctl.cli.lab_host_entry import _run_and_publish, started_host
+from halabctl.run import exchange
+
+
+@click.command()
+@click.option("--end", is_flag=True, help="remove the tour's cluster, and bring your own back")
+def tour(end: bool) -> int:
+    """Get a finished cluster to play with.
+
+    halab keeps your own cluster meanwhile. It keeps nothing that you do on the tour's.
+
+    Example: halab tour && halab drill power-cut
+    """
+    from halab.course import chapters
+    from halabctl.run import reset
+
+    lab, last = current(), _course.with_service().name
+    if not lab.settings.capabilities.makes_nodes:
+        raise UsageError("the tour needs nodes that halab makes", fix="begin with chapter 02")
+    chapters.require_nodes([last], lab.settings.nodes)
+    chapters.refuse_strangers_folder()
+    if not lab.host.inside:
+        return _run_and_publish(started_host())
+    if _saved.confined(lab.settings.paths).exists():
+        click.echo("halab takes no tour while it grades a hand-in")
+        return 0
+    if end and not _clusters.on_tour(lab):
+        click.echo("The tour is over already.")
+        return 0
+    with _alone(lab):
+        if end:
+            exchange.end_practice(lab, _steps.say)
+            click.echo("The tour is over. If you had nodes of your own, they are back.")
+            return 0
+        if attempt := _incident_record.current(lab.settings.paths):
+            fix = "solve it first, or run `halab incident leave`"
+            raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
+        _clusters.begin_tour(lab, _steps.say)
+        reset._to_end_of(lab, chapters.up_to(last), _steps.say)
+        _clusters.open_tour(lab)
+    click.echo("The cluster is ready.")
+    return 0

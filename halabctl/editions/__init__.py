@@ -1,0 +1,1 @@
+"""The editions of the chapters for students, and the updates of their copies."""

@@ -1,0 +1,110 @@
+"""Which exercises a student's notebook answers. The hand-in and the verdicts both ask here."""
+
+import re
+from dataclasses import dataclass
+from functools import cache
+
+from nbformat import NotebookNode
+
+from halab.course import chapters, exercises
+from halab.course._hand_in_note import _is_blank
+from halab.course.variant import Variant, _unnamed
+from halabctl.editions import cell_matching
+
+
+@dataclass(frozen=True)
+class Answers:
+    """The work in one notebook.
+
+    Attributes:
+        answered, blank: the names of the exercises with and without an answer.
+        own: the texts of the cells that the student wrote or changed.
+        elsewhere: one of those is not the cell of an exercise.
+        ours: it is a complete chapter of the course, with our solutions.
+    """
+
+    answered: set[str]
+    blank: list[str]
+    own: set[str]
+    elsewhere: bool
+    ours: bool
+
+
+def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
+    """Look at a copy of a chapter. This gives the nodes in its code their usual names."""
+    code = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    for cell in code if variant != Variant() else ():
+        cell.source = _unnamed(cell.source, variant.node_name)
+    cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
+    answers = {name: cell for name, cell in cells if not _is_blank(cell.source)}
+    answered = set(answers)
+    own = _own(code, chapter)
+    if own and not answered >= set(_places(chapter).values()):
+        answered |= _answered_beside(notebook, chapter, own)
+    blank = [name for name in dict(cells) if name not in answered]
+    elsewhere = bool(own - {cell.source for _, cell in cells})
+    ours = 2 * sum(exercises.BEGIN in cell.source for _, cell in cells) > len(cells)
+    return Answers(answered, blank, own, elsewhere, ours)
+
+
+def _own(code: list[NotebookNode], chapter: str) -> set[str]:
+    """The texts of the cells that the student wrote or changed, except guesses and checks."""
+    given = {text for text, _ in cell_matching._marks(chapter)}
+    found = set()
+    for cell in code:
+        work = re.sub(
+            rf"(?m)^(halab\.(check|points|solution)\(.*|{chapters.MISSING})", "", cell.source
+        )
+        guess = "halab.predict(" in cell.source
+        if not (cell.source.strip() in given or guess or _is_blank(work)):
+            found.add(cell.source)
+    return found
+
+
+def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set[str]:
+    """The exercises whose answer is in a cell that the student added, or made anew."""
+    release = cell_matching._release(chapter, Variant().node_name).cells
+    texts, added = cell_matching._matched(notebook.cells, release)
+    found = set()
+    for id, name in _places(chapter).items():
+        sources = added[id] + ([texts.get(id, "")] if id in _exercises(chapter) else [])
+        if any(source in own and not _is_blank(source) for source in sources):
+            found.add(name)
+    return found
+
+
+@cache
+def _places(chapter: str) -> dict[str, str]:
+    """The id of a cell -> the exercise that a cell below it answers, from the task to the check."""
+    ids = [cell.id for cell in cell_matching._release(chapter, Variant().node_name).cells]
+    known = _exercises(chapter)
+    found: dict[str, str] = {}
+    for id, one in known.items():
+        last = f"check-{one.name}"  # a wrong name or `after` leaves an exercise without this cell
+        task, check = ids.index(id) - 1, ids.index(last if last in ids else id)
+        beside = ids if len(known) == 1 else ids[task : check + 1]
+        found |= dict.fromkeys(beside, one.name)
+    return found | {id: one.name for id, one in known.items()}
+
+
+@cache
+def _exercises(chapter: str) -> dict[str, exercises.Exercise]:
+    """The id of a cell -> its exercise."""
+    return {one.cell: one for one in exercises._of_chapter(chapter)}
+
+
+@cache
+def _by_grade_id(chapter: str) -> dict[str, str]:
+    """nbgrader's name of a cell -> its exercise. In a teacher's chapter, the two may differ."""
+    known, cells = _exercises(chapter), cell_matching._release(chapter, Variant().node_name).cells
+    return {cell_matching._name(cell): known[cell.id].name for cell in cells if cell.id in known}
+
+
+def _exercise(cell: NotebookNode, chapter: str) -> str:
+    """The name of the exercise in this cell, by whatever an editor has left; else empty."""
+    if cell_matching._is_exercise(cell):
+        name = cell_matching._name(cell)
+        return _by_grade_id(chapter).get(name, "" if name.startswith("predict-") else name)
+    if named := re.match(r"%%.* --exercise (\S+)", cell.source):
+        return named[1]
+    return _exercises(chapter)[cell.id].name if cell.id in _exercises(chapter) else ""

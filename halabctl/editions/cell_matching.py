@@ -1,0 +1,127 @@
+"""Find the cells of the *release*, the student edition of a chapter, in a student's notebook."""
+
+import re
+from collections import Counter, defaultdict
+from difflib import SequenceMatcher
+from functools import cache
+
+from nbformat import NotebookNode
+
+from halab.course.variant import Variant
+from halabctl.editions import student_edition
+
+#: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
+SHARE = 0.2
+#: A cell that only checks, and its chapter.
+CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
+
+
+def shares_of(notebook: NotebookNode, node_name: str, chapters: list[str]) -> dict[str, float]:
+    """Each of these chapters -> the share of its cells that the notebook has."""
+    usual = Variant().node_name
+    texts = {cell.source.strip().replace(node_name, usual) for cell in notebook.cells}
+    names = {_name(cell) for cell in notebook.cells if _name(cell)}
+    shares = {}
+    for chapter in chapters:
+        cells = _marks(chapter)
+        shares[chapter] = sum(text in texts or name in names for text, name in cells) / len(cells)
+    return shares
+
+
+def _checks(cell: NotebookNode) -> bool:
+    return CHECK.fullmatch(cell.source.strip()) is not None
+
+
+@cache
+def _marks(chapter: str) -> list[tuple[str, str]]:
+    """The text and the name of each cell of a chapter."""
+    cells = _release(chapter, Variant().node_name).cells
+    return [(cell.source.strip(), _name(cell)) for cell in cells]
+
+
+@cache
+def _release(chapter: str, node_name: str) -> NotebookNode:
+    """The student's edition of a chapter, as it was given out."""
+    return student_edition.student_chapter(student_edition.read(chapter, node_name), chapter)
+
+
+def _matched(
+    handed_in: list[NotebookNode], release: list[NotebookNode]
+) -> tuple[dict[str, str], dict[str, list[str]]]:
+    """Return the student's text of each cell of the release, and the cells that were added.
+
+    Both have the ids of the release's cells as keys. An added cell belongs to the cell before it.
+    A cell's name, id or text identifies it. If none of them is known, the cell takes the place of
+    the release's next cell, provided that the student's notebook lacks that one.
+    """
+    texts = Counter(cell.source.strip() for cell in release)
+    known: dict[str, int] = {}
+    for number, cell in enumerate(release):
+        known |= {key: number for key in _keys(cell) if texts[key] < 2}  # others tell nothing
+    places = [_first(known, cell) for cell in handed_in]
+    counts = Counter(places)
+    for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
+        copied = place is not None and _locked(release[place]) and counts[place] > 1
+        if copied and cell.cell_type == "code" and not _checks(cell):
+            places[number] = None  # a duplicate of a check, with other code in it
+    in_order = _in_order(places, len(release))
+    stayed = {places[k] for k in in_order if not _is_exercise(release[places[k] or 0])}
+    missing = set(range(len(release))) - set(places)
+    own: dict[str, str] = {}
+    added: dict[str, list[str]] = defaultdict(list)
+    last = 0
+    for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
+        free = place is None and last + 1 in missing and _replaces(cell, release[last + 1])
+        below = [one.source for one in handed_in[number + 1 : number + 2]]
+        if free and (below != [release[last + 1].source] or below == [cell.source]):
+            place = last = last + 1
+            missing.remove(place)
+        is_copy = place in stayed and number not in in_order  # it runs where the student put it
+        if place is not None and release[place].id not in own and not is_copy:
+            own[release[place].id] = cell.source
+        elif cell.cell_type == "code" and (place is None or not _locked(release[place])):
+            added[release[last].id].append(cell.source)
+        if place is not None and number in in_order:
+            last = place
+    return own, added
+
+
+def _in_order(places: list[int | None], count: int) -> set[int]:
+    """The numbers of the cells that kept their order. The others were moved or copied."""
+    blocks = SequenceMatcher(None, places, range(count), autojunk=False).get_matching_blocks()
+    return {number for block in blocks for number in range(block.a, block.a + block.size)}
+
+
+def _replaces(cell: NotebookNode, original: NotebookNode) -> bool:
+    """True when an unknown cell can be the student's version of this cell of the release."""
+    same_kind = cell.cell_type == original.cell_type or _is_exercise(original)
+    return same_kind and not _locked(original)
+
+
+def _keys(cell: NotebookNode) -> list[str]:
+    """What identifies a cell, the most reliable key first."""
+    return [key for key in (_name(cell), cell.id, cell.source.strip()) if key]
+
+
+def _first(known: dict[str, int], cell: NotebookNode) -> int | None:
+    """Look up a cell by its keys, in order. Returns None if none is known."""
+    return next((known[key] for key in _keys(cell) if key in known), None)
+
+
+def _name(cell: NotebookNode) -> str:
+    """The name that nbgrader gave a cell; empty without one."""
+    return str(_nbgrader(cell).get("grade_id", ""))
+
+
+def _is_exercise(cell: NotebookNode) -> bool:
+    return bool(_nbgrader(cell).get("solution"))
+
+
+def _locked(cell: NotebookNode) -> bool:
+    return bool(_nbgrader(cell).get("locked"))
+
+
+def _nbgrader(cell: NotebookNode) -> dict:
+    """nbgrader's metadata of a cell; students can write anything there."""
+    found = cell.metadata.get("nbgrader")
+    return found if isinstance(found, dict) else {}

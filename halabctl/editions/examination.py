@@ -1,0 +1,142 @@
+"""Find the slips in chapters before students get them. This needs no lab."""
+
+import os
+import re
+from collections.abc import Collection, Iterable, Iterator
+from difflib import get_close_matches
+
+from nbformat import NotebookNode
+from nbformat.validator import iter_validate
+
+from halab.core import _course
+from halab.core._course import Record
+from halab.core.errors import UsageError
+from halab.course import _markers, _notebook_file, chapters, exercises
+from halabctl.checker import runner
+from halabctl.editions import maximum_points, picture_files
+from halabctl.editions.maximum_points import Checks
+
+CALL = re.compile(r"""(?m)^[^#\n]*halab\.(begin|tools|check|points)\(\s*["']([^"']+)["']""")
+MARK_ARGUMENTS = ("points", "needs", "hint", "more", "read", "partial", "level")
+
+
+class Harmless(str):
+    """A slip with which the chapter works and shows no solution. It gives only a warning."""
+
+
+def placed(place: str, slips: Iterable[str]) -> Iterator[str]:
+    """Warn of the harmless slips, and yield the others, each with this place."""
+    for slip in slips:
+        if isinstance(slip, Harmless):
+            maximum_points.warn_once(f"{place}: {slip}")
+        else:
+            yield f"{place}: {slip}"
+
+
+def examine(names: list[str]) -> None:
+    """Raise UsageError with the file and the cell of each slip in these chapters."""
+    records = [chapters._records()[name] for name in names]
+    for record in records:
+        if not re.fullmatch(_course.NAME, record.name):
+            raise UsageError(
+                f"{record.notebook} has no valid name for a chapter",
+                fix="after its number, use at most 60 of the characters a-z, A-Z, 0-9, - and _",
+            )
+    checks = maximum_points.checks(names)
+    slips: list[str] = []
+    for record in records:
+        own = {key: mark for key, mark in checks.items() if key.startswith(f"{record.name}/")}
+        slips += placed(str(runner._module(record.name)), in_checks(own))
+        slips += in_chapter(record, own)
+    if slips:
+        fix = "correct this, and run the command again; see docs/chapters.md"
+        raise UsageError("\n".join(slips), fix=fix)
+
+
+def in_checks(checks: Checks) -> Iterator[str]:
+    """The slips in the markers of a chapter's checks."""
+    names = [check.partition("/")[2] for check in checks]
+    for name, mark in zip(names, checks.values(), strict=True):
+        for slip in misspelt(mark, MARK_ARGUMENTS):
+            yield Harmless(f"test_{name}: {slip}")
+        needs = mark.get("needs", [])
+        if not isinstance(needs, list):
+            yield f"test_{name}: needs takes a list, such as [{needs!r}]"
+        elif unknown := [needed for needed in needs if needed not in names]:
+            yield f'test_{name} needs "{unknown[0]}", but the checks are {", ".join(names)}'
+
+
+def in_chapter(record: Record, checks: Checks) -> Iterator[str]:
+    """The slips in a chapter's notebook, each with its place."""
+    notebook, doubts = _notebook_file.load(record.notebook)
+    for error in iter_validate(notebook):
+        yield f"{record.notebook} is no valid notebook: see {error.json_path}"
+        return
+    names = [cell.metadata.get("halab", {}).get("exercise") for cell in notebook.cells]
+    code = "\n".join(cell.source for cell in notebook.cells if cell.cell_type == "code")
+    if not checks and (any(names) or ("check", record.name) in CALL.findall(code)):
+        file = record.code.with_name(runner._module(record.name).name)
+        yield f"{file} {'has no checks' if file.exists() else 'is missing'}"
+    for index, cell in enumerate(notebook.cells):
+        slips = [doubts[index]] if index in doubts else list(in_cell(record, cell, names))
+        if "exercise" in cell.metadata.get("halab", {}):
+            slips += in_exercise(record, notebook.cells[index:], checks)
+            if names[index] in names[:index]:
+                slips.append(f'an earlier exercise has the name "{names[index]}" too')
+        yield from placed(f"{record.notebook}, cell {index + 1} (id {cell.id})", slips)
+
+
+def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iterator[str]:
+    """The pictures, chapters and exercises that a cell names, and that do not exist."""
+    if cell.cell_type == "markdown":
+        for picture in picture_files.named(_markers.part(*_markers.KINDS).sub("", cell.source)):
+            if slip := picture_files.slip(record.folder, picture):
+                text = f"the picture {picture} {slip}"
+                # No edition takes it along, but students may have it at that place.
+                absent = picture.startswith("../") or not os.path.isfile(record.folder / picture)
+                yield Harmless(text) if absent else text
+    if cell.cell_type != "code":
+        return
+    known = chapters.names()
+    for function, chapter in CALL.findall(cell.source):
+        numbers = [name[:2] for name in known] if function in ("begin", "tools") else []
+        if chapter not in known and chapter.zfill(2) not in numbers:
+            yield f'halab.{function} names "{chapter}", but this chapter is "{record.name}"'
+    if option := _notebook_file.OPTION.match(cell.source):
+        given = record.renamed.get(option[1], option[1])
+        own = cell.metadata.get("halab", {}).get("exercise")
+        continues = "--keep" in cell.source.lstrip().partition("\n")[0] and given in names
+        if own and own not in (given, option[1]) and not continues:
+            yield f'it has --exercise {option[1]}, but its metadata name the exercise "{own}"'
+
+
+def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> Iterator[str]:
+    """The slips in the description of the first of these cells; the others follow it."""
+    about = cells[0].metadata.halab
+    yield from map(Harmless, misspelt(about, exercises.Marker.model_fields))
+    try:
+        marker = exercises._marker(about, "it")
+    except UsageError as error:
+        yield error.expected
+        return
+    if cells[0].cell_type != "code":
+        yield "an exercise must be a code cell"
+    if not exercises._NAME.fullmatch(marker.exercise):
+        yield "an exercise's name has 1 to 54 of the characters a-z, A-Z, 0-9, - and _"
+    if marker.after and marker.after not in [cell.id for cell in cells]:
+        yield f'"after" is "{marker.after}", but no cell from this one on has that id'
+    known = {*checks, *(check.partition("[")[0] for check in checks)}
+    ids = {check: exercises._check_id(check, record.name) for check in marker.checks}
+    for check, full in ids.items():
+        if checks and full not in known:
+            names = ", ".join(one.partition("/")[2] for one in checks)
+            text = f'unknown check "{check}"; the checks of this chapter are {names}'
+            # Earlier releases passed over a full id, if the exercise had a check to run.
+            yield Harmless(text) if check == full and known & set(ids.values()) else text
+
+
+def misspelt(given: Collection[str], known: Collection[str]) -> Iterator[str]:
+    """The keys that nearly are known ones. Any other key is its author's own note."""
+    for key in given:
+        if key not in known and (near := get_close_matches(key.lower(), known, cutoff=0.75)):
+            yield f'unknown key "{key}"; did you mean "{near[0]}"?'

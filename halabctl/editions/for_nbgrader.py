@@ -1,0 +1,37 @@
+"""Give a chapter the metadata that nbgrader demands, where its author has not."""
+
+import re
+
+from nbformat import NotebookNode
+
+from halab.course import _markers
+from halabctl.editions import picture_files
+
+PLAIN = {"schema_version": 3, "grade": False, "solution": False, "locked": False, "task": False}
+
+
+def complete(notebook: NotebookNode, points: float) -> None:
+    """Mark each cell with a solution, and let the last one be worth the chapter's points."""
+    code = [cell for cell in notebook.cells if cell.cell_type == "code" and cell.source.strip()]
+    taken = set()
+    for cell in notebook.cells:
+        picture_files.drop_attachments(cell)
+        about = dict(cell.metadata.get("nbgrader", {}))
+        if _markers.part("SOLUTION").search(cell.source):
+            about |= {"solution": True, "locked": False}
+            if cell.cell_type == "markdown":
+                about |= {"grade": True, "points": about.get("points", 0)}
+        elif code and cell is code[-1] and "halab.points(" in cell.source:
+            about |= {"grade": True, "locked": True, "points": points}
+        # nbgrader refuses these parts in any other cell.
+        for kind, role in (("HIDDEN TESTS", "grade"), ("MARK SCHEME", "task")):
+            if not about.get(role):
+                cell.source = _markers.part(kind).sub("", cell.source)
+        if cell.cell_type == "markdown":  # nbgrader would take a quoted marker as a real one
+            quoted = rf"(BEGIN|END) (?=(?:{'|'.join(_markers.KINDS)}).*`)"
+            cell.source = re.sub(quoted, "\\1\u00a0", cell.source)
+        if about:
+            if not about.get("grade_id") or about["grade_id"] in taken:
+                about["grade_id"] = cell.id
+            taken.add(about["grade_id"])
+            cell.metadata["nbgrader"] = PLAIN | about

@@ -1,0 +1,261 @@
+"""Merge a student's copy of a chapter with the chapter as it is now.
+
+Cells are matched by their ids. A copy's stamp says what halab wrote into each cell, so a change of
+ours differs from one of the student. Copies of halab 0.1 and 0.2 have no stamp: there, the answers
+and the added cells are the student's, and all other cells are ours.
+"""
+
+import ast
+import builtins
+import re
+from collections.abc import Iterable, Iterator
+from copy import deepcopy
+from dataclasses import dataclass, field
+
+from nbformat import NotebookNode
+from pydantic import BaseModel, ValidationError
+
+from halab.course._notebook_file import _digest
+from halab.course.chapters import MISSING
+from halabctl.editions import split_answers
+
+#: The ids of our cells. Editors give a new cell hexadecimal digits.
+OURS = re.compile(r"[0-9]{2}-|check-|pcs-")
+STUB = re.compile(rf"(?m)^[ \t]*#.*\n[ \t]*{MISSING}$")
+#: The metadata and the tags that say how a cell runs and is graded. All others are the student's.
+OUR_METADATA = ("halab", "nbgrader", "deletable", "editable", "magics_language")
+OUR_TAGS = re.compile(r"parameters$|waits$|raises-exception$|nbval-")
+
+
+class Stamp(BaseModel):
+    """What halab wrote: id -> digest of each cell, and id -> text of each cell with a stub."""
+
+    cells: dict[str, str]
+    stubs: dict[str, str]
+
+    @classmethod
+    def of(cls, fresh: NotebookNode) -> "Stamp":
+        """The stamp of a chapter in which nobody has written."""
+        cells = {cell.id: _digest(cell.source) for cell in fresh.cells}
+        stubs = {cell.id: cell.source for cell in fresh.cells if STUB.search(cell.source)}
+        return cls(cells=cells, stubs=stubs)
+
+    @classmethod
+    def on(cls, copy: NotebookNode) -> "Stamp | None":
+        """The stamp that a copy carries, if any."""
+        try:
+            return cls.model_validate(copy.metadata.get("halab", {}).get("stamp"))
+        except ValidationError:
+            return None
+
+
+def stamped(fresh: NotebookNode) -> NotebookNode:
+    """Return a new copy of a chapter with its stamp."""
+    made = deepcopy(fresh)
+    made.metadata.setdefault("halab", {})["stamp"] = Stamp.of(fresh).model_dump()
+    return made
+
+
+@dataclass
+class Merged:
+    """The new chapter with the student's work, and what of that work has no place in it."""
+
+    notebook: NotebookNode
+    carried: int = 0
+    problems: list[str] = field(default_factory=list)
+
+
+def merge(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> Merged:
+    """Put the work in `old` into `fresh`. `solutions`: id -> text of each exercise, solved."""
+    stamp = Stamp.on(old)
+    merged = Merged(stamped(fresh))
+    _carry_metadata(old, merged.notebook)
+    places = {cell.id: cell for cell in merged.notebook.cells}
+    added: dict[str | None, list[NotebookNode]] = {}
+    anchor, seen = None, set()
+    for number, cell in enumerate(deepcopy(old.cells)):
+        name = cell.get("id", "")
+        ours = name in stamp.cells if stamp else name in places or OURS.match(name)
+        if ours and name not in seen:
+            seen.add(name)
+            anchor = name if name in places else anchor
+            if _carry(cell, places.get(name), stamp, solutions, merged):
+                continue
+            cell.metadata = _own_metadata(cell)
+        if not name or name in places or name in seen:
+            cell["id"] = f"own-{_digest(f'{number} {cell.source}')}"
+        added.setdefault(anchor, []).append(cell)
+        merged.carried += 1
+    if not seen:
+        return Merged(stamped(fresh), problems=["its cells have lost their ids"])
+    merged.notebook.cells = added.get(None, [])
+    for name, cell in places.items():
+        # A cell that the student has deleted comes back only if we have changed it.
+        if name in seen or not _as_stamped(cell, stamp):
+            merged.notebook.cells.append(cell)
+        merged.notebook.cells += added.get(name, [])
+    split_answers.keep(old, merged.notebook)
+    _find_lost_names(old, merged, solutions)
+    return merged
+
+
+def _carry_metadata(old: NotebookNode, new: NotebookNode) -> None:
+    """Keep what the student or an editor has noted about the whole notebook, such as its author."""
+    for key, value in deepcopy(old.metadata).items():
+        new.metadata.setdefault(key, value)
+
+
+def _carry(
+    cell: NotebookNode,
+    place: NotebookNode | None,
+    stamp: Stamp | None,
+    solutions: dict[str, str],
+    merged: Merged,
+) -> bool:
+    """Carry the work in one of our cells to its place. False: add the cell as the student's own."""
+    exercise = cell.id in solutions or cell.metadata.get("nbgrader", {}).get("solution")
+    if stamp:
+        worked = not _as_stamped(cell, stamp)
+    else:
+        worked = _has_pasted(cell, place) or (bool(exercise) and _answered(cell, place))
+    if place is not None:
+        _add_own_metadata(place, cell)
+    if place is not None and _digest(place.source) == _digest(cell.source):
+        pictures = place.get("attachments", {})  # a teacher may have corrected one
+        _take(place, cell, place.source)
+        if pictures and place.cell_type != "code":
+            place.attachments = place.get("attachments", {}) | pictures
+    elif not worked:
+        pass
+    elif place is not None and _as_stamped(place, stamp):
+        _take(place, cell, cell.source)  # we have not changed this cell
+        merged.carried += 1
+    elif cell.cell_type != "code":
+        return False
+    elif place is None or cell.id not in solutions:
+        what = "exercise is gone" if exercise else "cell has changed, too"
+        merged.problems.append(f"you wrote in cell {cell.id}, and that {what}")
+    elif _language(cell.source) != _language(place.source):
+        merged.problems.append(f"the exercise in cell {cell.id} needs another kind of answer now")
+    else:
+        before = stamp.stubs.get(cell.id, "") if stamp else ""
+        _take(place, cell, _reframed(cell.source, before, place.source))
+        merged.carried += 1
+    return True
+
+
+def _as_stamped(cell: NotebookNode, stamp: Stamp | None) -> bool:
+    """True if the cell has the text that halab wrote into the old copy."""
+    return stamp is not None and stamp.cells.get(cell.id) == _digest(cell.source)
+
+
+def _has_pasted(cell: NotebookNode, place: NotebookNode | None) -> bool:
+    """Without a stamp: the cell has a picture that is not ours."""
+    ours = {} if place is None else place.get("attachments", {})
+    return any(name not in ours for name in cell.get("attachments", {}))
+
+
+def _own_metadata(cell: NotebookNode) -> NotebookNode:
+    """What the student has set on one of our cells: own tags, folded output, and the like."""
+    own = NotebookNode({k: v for k, v in cell.metadata.items() if k not in OUR_METADATA})
+    if tags := [tag for tag in own.pop("tags", []) if not OUR_TAGS.match(tag)]:
+        own.tags = tags
+    return own
+
+
+def _add_own_metadata(place: NotebookNode, cell: NotebookNode) -> None:
+    ours = place.metadata.get("tags", [])
+    place.metadata.update(_own_metadata(cell))
+    if ours:
+        place.metadata.tags = list(dict.fromkeys([*ours, *place.metadata.tags]))
+
+
+def _answered(cell: NotebookNode, place: NotebookNode | None) -> bool:
+    """Without a stamp: the stub is gone, or the student has only added lines."""
+    if MISSING not in cell.source:
+        return True
+    return place is not None and set(place.source.splitlines()) < set(cell.source.splitlines())
+
+
+def _take(place: NotebookNode, cell: NotebookNode, source: str) -> None:
+    """Give a new cell this text, and the type, the outputs and the pictures of the old one."""
+    place.source, place.cell_type = source, cell.cell_type
+    for key in ("outputs", "execution_count", "attachments"):
+        place.pop(key, None)
+        if key in cell:
+            place[key] = cell[key]
+
+
+def _reframed(answered: str, before: str, now: str) -> str:
+    """Put an answer between the lines that surround its stub now, if it is clear where it ends."""
+    old, new = STUB.split(before), STUB.split(now)
+    if len(old) == len(new) == 2 and answered.startswith(old[0]):
+        rest = answered.removeprefix(old[0])
+        if rest.endswith(old[1]):
+            return new[0] + rest.removesuffix(old[1]) + new[1]
+    return answered
+
+
+def _language(source: str) -> str:
+    """`shell` for a cell with a magic, such as `%%node`; empty for Python."""
+    return "shell" if source.startswith("%%") else ""
+
+
+def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str]) -> None:
+    """Keep the old imports that the student's cells need. Report other names that are gone."""
+    code = [cell for cell in merged.notebook.cells if cell.cell_type == "code"]
+    solved = [solutions.get(c.id, "") if MISSING in c.source else c.source for c in code]
+    undefined = _undefined(solved)
+    before = [cell.source for cell in old.cells if cell.cell_type == "code"]
+    imports = _imports(before)
+    for cell in code:
+        for name in sorted(undefined & _undefined([cell.source]) & imports.keys()):
+            cell.source = f"{imports[name]}\n{cell.source}"
+            undefined.remove(name)
+    # Names that the old copy lacked, too, are mistakes or open exercises.
+    if lost := undefined - _undefined(before):
+        merged.problems.append(f"with your cells, it would lack `{'`, `'.join(sorted(lost))}`")
+
+
+def _imports(sources: list[str]) -> dict[str, str]:
+    """Name -> the line that imports it, for the names that these cells define in no other way."""
+    lines: dict[str, set[str]] = {}
+    for node in _nodes(sources):
+        for name, line in _defined(node):
+            lines.setdefault(name, set()).add(line)
+    return {name: min(found) for name, found in lines.items() if len(found) == 1 and all(found)}
+
+
+def _undefined(sources: Iterable[str]) -> set[str]:
+    """The names that these cells use, and that none of them defines."""
+    used, defined = set[str](), set(dir(builtins))
+    for node in _nodes(sources):
+        if isinstance(node, ast.Name):
+            used.add(node.id)
+        defined.update(name for name, _ in _defined(node))
+    return used - defined
+
+
+def _nodes(sources: Iterable[str]) -> Iterator[ast.AST]:
+    """The syntax nodes of the cells that are Python."""
+    for source in sources:
+        try:
+            tree = ast.parse("" if _language(source) else re.sub(r"(?m)^[%!].*", "", source))
+        except (SyntaxError, ValueError, RecursionError):
+            continue
+        yield from ast.walk(tree)
+
+
+def _defined(node: ast.AST) -> Iterator[tuple[str, str]]:
+    """Each name that a node defines, with the line that imports it; empty if it is no import."""
+    if isinstance(node, ast.Import | ast.ImportFrom):
+        for alias in node.names:
+            single = deepcopy(node)
+            single.names = [alias]
+            yield (alias.asname or alias.name).partition(".")[0], ast.unparse(single)
+    elif isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load):
+        yield node.id, ""
+    elif isinstance(node, ast.arg):
+        yield node.arg, ""
+    elif not isinstance(node, ast.alias) and (name := getattr(node, "name", None)):
+        yield name, ""  # def, class, except

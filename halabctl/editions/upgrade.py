@@ -1,0 +1,151 @@
+"""Bring a student's copy of a chapter up to date, with the student's work in it.
+
+The content decides whether a copy is old (`halabctl.editions.merging`). halab keeps each copy that
+it replaces. If some work has no place in the new chapter, the copy stays, and the new chapter goes
+beside it.
+"""
+
+import json
+import re
+import warnings
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+
+import nbformat
+from nbformat import NotebookNode
+
+from halab.core.errors import UsageError
+from halab.core.files import make_folder, write_bytes
+from halabctl.editions import picture_files
+from halabctl.editions.merging import Merged, Stamp, merge
+from halabctl.editions.student_edition import SERIES, SOLUTION
+
+#: The version of a copy that names none.
+FIRST = "0.1"
+#: The form of a version. Old copies move into a folder of this name, so it must not be a path.
+VERSION = re.compile(r"[0-9]{1,9}\.[0-9]{1,9}")
+
+
+@dataclass(frozen=True)
+class _Update:
+    """What happened to a copy: a sentence in Markdown, if any, and where the old copy is now."""
+
+    note: str = ""
+    kept: Path | None = None
+
+
+def upgrade(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> Path | None:
+    """Replace an old copy of a chapter by `fresh`, with the answers and own cells of the old copy.
+
+    `complete` is the chapter with its solutions: it says which cells hold answers. The old copy
+    moves into a folder that is named after its version.
+
+    Returns the new path of the old copy. Returns None if the copy stays as it is: it is not old, it
+    cannot be read, or some work in it would be lost. Raises UsageError if the copy is from a newer
+    halab.
+    """
+    return _update(copy, fresh, complete).kept
+
+
+def _update(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> _Update:
+    """Do what `upgrade` says, and tell the student."""
+    if why := complete.metadata.get("unreadable"):
+        return _Update(f"`{copy.name}` stays as it is, because {why}.")
+    picture_files.put_beside(fresh, copy)
+    old = _read(copy)
+    if old is None:
+        return _Update(f"halab cannot read `{copy.name}`. Rename it to get a new copy.")
+    version = old.metadata.get("halab", {}).get("version", FIRST)
+    if _numbers(version) > _numbers(SERIES):
+        raise UsageError(
+            f"{copy.name} is from halab {version}, but this is halab {SERIES}",
+            fix="update halab: `make image` for the container, else `make setup`",
+        )
+    if Stamp.on(old) == Stamp.of(fresh):
+        return _Update()
+    solutions = {cell.id: cell.source for cell in complete.cells if SOLUTION.search(cell.source)}
+    merged = merge(old, fresh, solutions)
+    merged.notebook.metadata["halab"] = (
+        old.metadata.get("halab", {}) | merged.notebook.metadata.halab
+    )
+    try:
+        if merged.problems:
+            current = not Stamp.on(old) and _has_every_cell(old, fresh, solutions)
+            return _Update() if current else _offer(copy, merged, fresh, complete)
+        if _sources(merged.notebook) == _sources(old):
+            _write(merged.notebook, copy)  # only the stamp is new
+            return _Update()
+        kept = _keep(copy, version)
+        _write(merged.notebook, copy)
+    except OSError as error:
+        return _Update(f"halab could not update `{copy.name}`: {error.strerror}.")
+    work = ", with your answers and your own cells in it" if merged.carried else ""
+    where = kept.relative_to(copy.parent)
+    return _Update(f"{_link(copy)} was updated{work}. Your old copy is `{where}`.", kept)
+
+
+def _offer(copy: Path, merged: Merged, fresh: NotebookNode, complete: NotebookNode) -> _Update:
+    """Put the new chapter beside the copy. The student may have worked in an earlier offer."""
+    if copy.stem.endswith("-new"):
+        return _Update()
+    beside = copy.with_stem(f"{copy.stem}-new")
+    if beside.exists():
+        _update(beside, fresh, complete)
+    else:
+        _write(merged.notebook, beside)
+    return _Update(
+        f"{_link(copy)} stays as it is, because {'; '.join(merged.problems)}. The new chapter is "
+        f"{_link(beside)}. To go on with it, rename your copy, and give its name to the new one."
+    )
+
+
+def _read(copy: Path) -> NotebookNode | None:
+    """A valid notebook with a version of halab; else None."""
+    try:
+        found = json.loads(copy.read_text(encoding="utf-8-sig"))
+        with warnings.catch_warnings(action="ignore"):  # about ids, which `merge` judges
+            nbformat.validate(found, version=4)
+        old = nbformat.v4.to_notebook(found)
+        return (
+            old if VERSION.fullmatch(old.metadata.get("halab", {}).get("version", FIRST)) else None
+        )
+    except (OSError, ValueError, TypeError, AttributeError, LookupError, RecursionError):
+        return None
+    except (nbformat.ValidationError, AssertionError):  # nbformat asserts that versions are numbers
+        return None
+
+
+def _has_every_cell(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> bool:
+    """True if the copy has the text of every new cell that is not an exercise."""
+    return {cell.source for cell in fresh.cells if cell.id not in solutions} <= set(_sources(old))
+
+
+def _sources(notebook: NotebookNode) -> list[str]:
+    return [cell.source for cell in notebook.cells]
+
+
+def _keep(copy: Path, version: str) -> Path:
+    """Copy a file into the folder of its version, under a name that is free there."""
+    folder = copy.parent / version
+    make_folder(folder)
+    names = (copy.name if k == 1 else f"{copy.stem}.{k}.ipynb" for k in count(1))
+    kept = next(folder / name for name in names if not (folder / name).exists())
+    write_bytes(kept, copy.read_bytes())
+    return kept
+
+
+def _write(notebook: NotebookNode, path: Path) -> None:
+    if not path.exists():  # a later copy has the student's text, which may name any picture
+        picture_files.put_beside(notebook, path)
+    # Half of a character has no form in UTF-8, but it has an escape in JSON.
+    write_bytes(path, f"{nbformat.writes(notebook)}\n".encode(errors="backslashreplace"))
+
+
+def _link(path: Path) -> str:
+    return f"[{path.stem}]({path.name})"
+
+
+def _numbers(version: str) -> list[int]:
+    """`0.10` -> [0, 10], which is more than [0, 9]."""
+    return [int(number) for number in version.split(".")]

@@ -1,0 +1,48 @@
+"""Put the student's own copy of a chapter into a folder, or bring the one there up to date."""
+
+from pathlib import Path
+
+from nbformat import NotebookNode
+
+from halab.course.variant import Variant
+from halabctl.editions import student_edition
+from halabctl.editions.merging import stamped
+from halabctl.editions.upgrade import _read, _update, _write
+
+
+def provide(folder: Path, name: str, node_name: str, edition: str) -> str:
+    """Write or update a chapter. Returns what the student should know, in Markdown, if anything.
+
+    An existing copy keeps its edition and the names of its nodes.
+    """
+    copy = folder / f"{name}.ipynb"
+    _undo_broken_save(copy)
+    solved = edition == "solved"
+    if old := _read(copy):
+        solved = _is_solved(old)
+        if Variant.in_notebook(old) != Variant():
+            node_name = Variant.in_notebook(old).node_name
+    complete = student_edition.read(name, node_name)
+    if solved:
+        fresh = student_edition.unexecuted(complete, solved=True)
+    else:
+        fresh = student_edition.student_chapter(complete, name)
+    if copy.exists():
+        return _update(copy, fresh, complete).note
+    _write(stamped(fresh), copy)
+    return ""
+
+
+def _undo_broken_save(copy: Path) -> None:
+    """Jupyter saves in place, beside a hidden backup. Restore that as Jupyter itself would."""
+    backup = copy.with_name(f".~{copy.name}")
+    if _read(backup) and copy.exists() and not _read(copy):
+        copy.replace(f"{copy}.invalid")
+        backup.replace(copy)
+
+
+def _is_solved(copy: NotebookNode) -> bool:
+    """A student may paste a solution with its marks, but only students have cells that check."""
+    if any(cell.get("id", "").startswith("check-") for cell in copy.cells):
+        return False
+    return any(student_edition.SOLUTION.search(cell.source) for cell in copy.cells)

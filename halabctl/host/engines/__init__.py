@@ -1,0 +1,1 @@
+"""The engines that make nodes: containers and virtual machines."""

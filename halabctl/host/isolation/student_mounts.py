@@ -1,0 +1,251 @@
+"""Arrange the mounts that the student's side of a lab host sees.
+
+    python -m halabctl.host.isolation.student_mounts FOLDER
+    python -m halabctl.host.isolation.student_mounts FOLDER NAMESPACE WORK…
+
+The first form runs once, as root, in the mount namespace of that side; `FOLDER` is the lab's. It
+prints a line when it is done, and ends when its stdin does (`halab.host.student_side`). The second
+form runs as root outside. It gives that side write access to the folders `WORK` too. `NAMESPACE` is
+the file of the side's mount namespace.
+
+The side sees the system, the course and its own lab. It sees no home folders, no images, no other
+labs, and no devices but harmless ones. What it writes to the folders of the course belongs to the
+lab's owner.
+"""
+
+import errno
+import grp
+import os
+import pwd
+import stat
+import subprocess
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+
+from halab.core.errors import HalabError
+from halab.core.files import make_folder
+from halab.core.paths import IN_CHECKOUT, ROOT, WRITABLE, LabPaths
+from halab.core.settings import Settings
+from halab.host.host_record import HostRecord
+from halab.host.student_side import HOME, MARK
+from halabctl.host.isolation import idmap, libc, ownership
+from halabctl.host.isolation.idmap import STUDENTS, Ids
+from halabctl.host.isolation.student_namespaces import OPEN, SWITCH
+
+#: Devices that change nothing on the machine: null(4), full(4), random(4), tty(4).
+DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
+#: Links that /dev has for programs (proc_pid_fd(5), pts(4)).
+LINKS = {
+    "fd": "/proc/self/fd",
+    "stdin": "fd/0",
+    "stdout": "fd/1",
+    "stderr": "fd/2",
+    "ptmx": "pts/ptmx",
+}
+#: Where labs and images are, unless settings name other folders.
+STATE_AND_CACHE = [Path(Settings.model_fields[name].default) for name in ("state", "cache")]
+#: The folders at the top that this side sees (hier(7)). /dev and /run are replaced.
+SYSTEM = {"bin", "boot", "dev", "etc", "lib", "lib64", "proc", "run", "sbin", "sys", "usr", "var"}
+#: The largest size of each tmpfs that this side gets, such as /tmp, /run and /dev/shm (tmpfs(5)).
+LARGEST = "512m"
+
+
+def main() -> None:
+    """Arrange the mounts, or add folders to them."""
+    os.umask(0o022)  # the side goes through folders that we make, whatever the caller's umask(2) is
+    paths = LabPaths(Path(sys.argv[1]))
+    record = HostRecord.model_validate_json(paths.host_record.read_text())
+    if sys.argv[2:]:
+        namespace, *folders = sys.argv[2:]
+        share(record, namespace, map(Path, folders))
+        return
+    arrange(paths, record)
+    print(flush=True)
+    sys.stdin.read()
+
+
+def arrange(paths: LabPaths, record: HostRecord) -> None:
+    """Hide what the side must not see, and lend it what it writes to."""
+    homes = {user.pw_dir for user in pwd.getpwall() if user.pw_uid in (0, record.uid)}
+    hidden = {Path(home) for home in ("/home", *homes) if home != "/"}
+    hidden |= {Path("/tmp"), Path("/var/tmp"), Path("/dev"), Path("/run")}
+    hidden |= {paths.folder.parent, Path(record.image).parent, *STATE_AND_CACHE}
+    hidden |= {path for path in Path("/").iterdir() if _not_of_the_system(path)}
+
+    replaced = []
+    kept = {paths.folder: idmap.clone(paths.folder), Path("/run/libvirt"): idmap.clone(OPEN)}
+    for folder in _python():
+        if hidden.intersection(folder.parents):
+            kept[folder] = _read_only(folder, record)
+    if IN_CHECKOUT:
+        kept[ROOT] = _read_only(ROOT, record)
+        for folder in WRITABLE:
+            if _others(folder, record):
+                replaced.append(folder)
+            else:
+                kept[folder] = _lend(folder, record)
+    if course := record.settings.get("course"):
+        kept[Path(course)] = _read_only(Path(course), record)
+    kept[paths.desk] = _lend_sockets(paths.desk, record)
+    for name in DEVICES:
+        kept[Path("/dev", name)] = idmap.clone(Path("/dev", name))
+    if SWITCH[0].exists():
+        for path in SWITCH:
+            kept[path] = idmap.clone(path)
+    mark = MARK.read_text()
+
+    for folder in sorted(hidden):
+        if folder.is_dir():
+            _empty(folder, shared=folder.name == "tmp")
+    _show(kept)
+    for folder in replaced:
+        _empty(folder)
+        os.chown(folder, STUDENTS.outside, STUDENTS.outside)
+    _empty(paths.nodes)
+    _empty(Path("/dev/shm"), shared=True)
+    _terminals()
+    if SWITCH[0].exists():
+        _tunnel()
+    for name, target in LINKS.items():
+        Path("/dev", name).symlink_to(target)
+    MARK.parent.mkdir()
+    MARK.write_text(mark)
+    for folder in (MARK.parent.parent, Path(HOME)):
+        folder.mkdir(exist_ok=True)
+        os.chown(folder, STUDENTS.outside, STUDENTS.outside)
+
+
+def _python() -> list[Path]:
+    """The folders with Python and its packages; none is in another one."""
+    found: list[Path] = []
+    for folder in sorted({Path(sys.prefix), Path(sys.base_prefix), *map(Path, sys.path)}):
+        if folder.is_dir() and not any(folder.is_relative_to(other) for other in found):
+            found.append(folder)
+    return found
+
+
+def _others(folder: Path, record: HostRecord) -> bool:
+    """True for somebody else's folder in a course that several users share."""
+    if ROOT.stat().st_uid == record.uid or not folder.exists():
+        return False
+    if folder.stat().st_uid in (record.uid, STUDENTS.outside):
+        return False
+    return not ownership.mirrors(folder, record.uid, _gid(record))
+
+
+def _not_of_the_system(path: Path) -> bool:
+    """True for a folder at the top that holds people's data, or drives."""
+    return path.name not in SYSTEM and path.is_dir() and not path.is_symlink()
+
+
+def visible(path: Path) -> bool:
+    """True if the student's side sees this path of the machine, so that notebooks may read it."""
+    path = path.absolute().resolve()
+    top = Path(*path.parts[:2])
+    of_system = top.name in SYSTEM or top.is_file()  # a file at the top is not hidden
+    hidden = any(path.is_relative_to(top) for top in ("/var/tmp", "/dev", "/run"))
+    return bool(of_system and not hidden) or (IN_CHECKOUT and path.is_relative_to(ROOT))
+
+
+def share(record: HostRecord, namespace: str, folders: Iterable[Path]) -> None:
+    """Lend folders to a side that runs."""
+    lent = {folder: _lend(folder, record) for folder in folders}
+    mounts = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
+    libc.setns(mounts, libc.CLONE_NEWNS)
+    for folder, tree in list(lent.items()):
+        if folder.is_mount() and _identity(folder.stat()) == _identity(os.fstat(tree)):
+            os.close(lent.pop(folder))  # it was lent before
+    _show(lent)
+
+
+def _identity(folder: os.stat_result) -> tuple[int, int, int]:
+    """What two mounts of one folder have in common. Each bindfs has a device of its own."""
+    return folder.st_ino, folder.st_uid, folder.st_ctime_ns
+
+
+def _gid(record: HostRecord) -> int:
+    """An older halab recorded only the group's name."""
+    return grp.getgrnam(record.group).gr_gid if record.gid is None else record.gid
+
+
+def _lend(folder: Path, record: HostRecord) -> int:
+    """Clone the mount of a folder that the side may write to. Its files stay the owner's.
+
+    Raises MachineLacks.
+    """
+    owner = record.uid, _gid(record)
+    make_folder(folder, owner)
+    ownership.give_back(folder, *owner)
+    tree = idmap.clone(folder)
+    if _map_owner(tree, record):
+        return tree
+    os.close(tree)
+    return ownership.translated(folder, *owner)
+
+
+def _read_only(folder: Path, record: HostRecord) -> int:
+    """Clone the mount of a folder that the side may only read."""
+    tree = idmap.clone(folder)
+    _map_owner(tree, record)
+    idmap.forbid_writing(tree)
+    return tree
+
+
+def _lend_sockets(folder: Path, record: HostRecord) -> int:
+    """Clone the mount of the lab's own folder for sockets, which bindfs would not pass on."""
+    make_folder(folder)
+    tree = idmap.clone(folder)
+    if not _map_owner(tree, record):
+        os.chown(folder, STUDENTS.outside, STUDENTS.outside, follow_symlinks=False)
+    return tree
+
+
+def _map_owner(tree: int, record: HostRecord) -> bool:
+    """Show the lab owner's files as those of the side's root; False if the file system cannot."""
+    group = _gid(record)
+    try:
+        idmap.change_owners(tree, Ids(record.uid, STUDENTS.outside, 1, group=group))
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+        return False
+    return True
+
+
+def _empty(folder: Path, *, shared: bool = False) -> None:
+    """Put an empty folder in the place of one. `shared`: everybody may write to it, as to /tmp."""
+    folder.mkdir(exist_ok=True)
+    options = f"mode={'1777' if shared else '755'},size={LARGEST}"
+    subprocess.run(["mount", "-t", "tmpfs", "-o", options, "halab", str(folder)], check=True)
+
+
+def _terminals() -> None:
+    """Give the side terminals of its own (mount(8), "Mount options for devpts")."""
+    Path("/dev/pts").mkdir()
+    options = "newinstance,ptmxmode=0666,mode=620"
+    subprocess.run(["mount", "-t", "devpts", "-o", options, "halab", "/dev/pts"], check=True)
+
+
+def _tunnel() -> None:
+    """Give the side the device with which Open vSwitch makes a bridge (tun(4)).
+
+    Everybody may use it, as on most machines: it changes only the network of who opens it.
+    """
+    Path("/dev/net").mkdir()
+    tunnel = Path("/dev/net/tun")
+    os.mknod(tunnel, stat.S_IFCHR, os.makedev(10, 200))
+    tunnel.chmod(0o666)
+
+
+def _show(trees: dict[Path, int]) -> None:
+    """Put each cloned mount in its place; a folder before those in it."""
+    for path in sorted(trees):
+        idmap.attach(trees[path], path)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (HalabError, OSError) as error:
+        sys.exit(str(error))

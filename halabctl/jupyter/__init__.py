@@ -1,0 +1,1 @@
+"""The student's JupyterLab, the proxy that leads to it, and JupyterHub."""

@@ -1,0 +1,142 @@
+"""The overview on the first page: points, solved incidents, and where to go on.
+
+This module is also an extension of Jupyter's server, which keeps that part of the page up to date.
+`cells.js` then shows the new page in the browser.
+"""
+
+import re
+import threading
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from halab.core.errors import HalabError, LabError
+from halab.core.files import write_text
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
+from halab.core.settings import Settings
+from halab.core.template import render
+from halab.course import _hand_in_note, chapters, exercises
+from halab.grading.report import Chapter, Report
+from halab.lab import _incident_record
+from halab.lab.lab import current
+from halabctl.editions import maximum_points, missing_answers, student_edition
+
+#: The first page that a student sees, and the part of it that `overview.md.j2` writes.
+WELCOME = "welcome.md"
+PART = re.compile(r"<!-- overview -->.*<!-- end of the overview -->\n", re.S)
+
+
+@dataclass
+class Row:
+    """A chapter, what it is worth, and the student's last grade."""
+
+    facts: chapters.Facts
+    part: str
+    worth: float
+    grade: Chapter | None = None
+    #: For each required exercise, whether its last check has passed.
+    passed: tuple[bool, ...] = ()
+    #: The note on answers that the cluster has, but the notebook lacks.
+    missing: str = ""
+
+
+class Overview:
+    """The chapters that a lab can run, and how far the student with this folder is."""
+
+    def __init__(self, settings: Settings, folder: Path) -> None:
+        self.paths, self.page = settings.paths, folder / WELCOME
+        # Without a checkout, a kernel writes below its working directory: the student's folder.
+        # The lab's own report is of no use here: a reset grades our solutions into it.
+        self.grades = (RUNS if IN_CHECKOUT else folder / RUNS.name) / "checks" / settings.name
+        self.rows = {}
+        records = chapters._records()
+        for name in chapters.possible(list(records), settings):
+            facts = chapters.facts(name, student_edition.read(name, settings.node_name))
+            part = "two" if records[name].optional else "one"
+            part = part if records[name].folder == NOTEBOOKS else "own"
+            self.rows[name] = Row(facts, part, maximum_points.points(name))
+        self._lab = settings.name
+        #: The chapters that need a second lab. Their copies say how to open it.
+        self.elsewhere = [
+            name for name in records if name not in self.rows and chapters._on_machines(name)
+        ]
+
+    def text(self) -> str:
+        """The overview as it is now, in Markdown."""
+        for name, row in self.rows.items():
+            row.grade = None
+            with suppress(LabError):  # there is none, or an older halab wrote it
+                row.grade = Report.load(self.grades / f"{name}.json").chapter(name)
+                row.worth = row.grade.max_points or row.worth
+            row.passed = () if row.grade else self._passed(name)
+            row.missing = missing_answers.note(self.page.parent, name, self._right(name, row))
+        attempts = []
+        with suppress(LabError):
+            attempts = _incident_record.attempts(self.paths)
+        rows = list(self.rows.values())
+        values = {"rows": rows, "attempts": attempts, "elsewhere": self.elsewhere}
+        return render("overview.md.j2", next=self._next(), **values)
+
+    def _passed(self, chapter: str) -> tuple[bool, ...]:
+        found = []
+        for one in exercises._of_chapter(chapter):
+            if not one.optional:
+                found.append(False)
+                with suppress(LabError):
+                    report = Report.load(self.grades / f"{chapter}-{one.name}.json")
+                    found[-1] = not report.exit_code
+        return tuple(found)
+
+    def _right(self, chapter: str, row: Row) -> list[str]:
+        """The exercises that passed in the chapter's grade, or in a later check of their own."""
+        found, since = [], 0.0
+        with suppress(OSError):
+            since = (self.grades / f"{chapter}.json").stat().st_mtime
+        for one in exercises._of_chapter(chapter):
+            right = _hand_in_note.passed(row.grade) if row.grade else []
+            own = self.grades / f"{chapter}-{one.name}.json"
+            with suppress(OSError, LabError):
+                if own.stat().st_mtime > since:
+                    right = _hand_in_note.passed(Report.load(own).chapter(chapter), one)
+            if one.name in right:
+                found.append(one.name)
+        return found
+
+    def _next(self) -> Row | None:
+        """The first unfinished chapter from the last check on, or that of a later reset."""
+        names = list(self.rows)
+        last, begin = 0.0, 0
+        for number, name in enumerate(names):
+            if self._lab == chapters._lab_for(name):
+                return self.rows[name]
+            for report in self.grades.glob(f"{name}*.json"):  # also those of its exercises
+                with suppress(OSError):
+                    last, begin = max((last, begin), (report.stat().st_mtime, number))
+        with suppress(OSError, KeyError, ValueError):
+            if self.paths.last_reset.stat().st_mtime > last:
+                return self.rows[self.paths.last_reset.read_text()]
+        for name in names[begin:] + names[:begin]:
+            row = self.rows[name]
+            if not row.grade or row.grade.exit_code:
+                return row
+        return None
+
+    def refresh(self) -> None:
+        """Replace the overview on the first page, if it has changed. Raises OSError, ValueError."""
+        old = self.page.read_text()
+        new = PART.sub(lambda _: self.text(), old)
+        if new != old:
+            write_text(self.page, new)
+
+
+def _load_jupyter_server_extension(server: Any) -> None:
+    """Jupyter's server calls this once, when it starts."""
+
+    def keep_up() -> None:
+        overview, never = Overview(current().settings, Path(server.root_dir)), threading.Event()
+        while not never.wait(2):
+            with suppress(OSError, ValueError, HalabError):  # the student may delete the page
+                overview.refresh()
+
+    threading.Thread(target=keep_up, daemon=True).start()

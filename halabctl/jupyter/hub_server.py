@@ -1,0 +1,125 @@
+"""The server of one JupyterHub user: a lab, JupyterLab in it, and the proxy that asks the hub.
+
+`halab.desk.hub_spawner` starts this program as root. The proxy runs as the user. It asks the hub
+who has logged in with the browser, and admits only this user (`halabctl.jupyter.hub_proxy`). The
+lab stops with the server, so that unused labs do not fill the memory. The next server resumes it.
+"""
+
+from __future__ import annotations
+
+import os
+import pwd
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from threading import Thread
+from urllib.parse import urlsplit
+
+from halab.core.command import python
+from halab.core.errors import HalabError
+from halab.core.locks import only_one
+from halab.core.paths import IN_CHECKOUT, WRITABLE
+from halab.lab.lab import current
+from halabctl.jupyter.proxy import Hub, open_jupyterlab
+
+#: The user's notebooks, in the home folder.
+FOLDER = "ha-workbook"
+#: Settings of all labs of the hub. Root must not read those of a user.
+CONFIG = "/etc/halab.toml"
+
+
+def main() -> int:
+    """Serve until the hub ends this program. Returns the exit status."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    hub = {name: value for name, value in os.environ.items() if name.startswith("JUPYTERHUB_")}
+    user = pwd.getpwnam(hub["JUPYTERHUB_USER"])
+    url = hub.get("JUPYTERHUB_PUBLIC_URL") or hub["JUPYTERHUB_SERVICE_PREFIX"]
+    for name in hub:  # the user's key for the hub is not for notebooks
+        del os.environ[name]
+    # As if the user had called halab with sudo(8).
+    os.environ |= {"SUDO_USER": user.pw_name, "SUDO_UID": str(user.pw_uid)}
+    os.environ |= {"SUDO_GID": str(user.pw_gid), "HALAB_NAME": f"hub-{user.pw_uid}"}
+    os.environ.setdefault("HALAB_CONFIG", CONFIG)
+
+    with only_one(Path(f"/run/{os.environ['HALAB_NAME']}.lock"), "a server"), _port(hub) as port:
+        for shared in WRITABLE if IN_CHECKOUT else ():
+            shared.mkdir(exist_ok=True)  # while it is root's, each lab gets its own
+        try:
+            return _serve(user, hub, url, port)
+        finally:
+            # The hub repeats its signal if the end takes long.
+            for number in (signal.SIGINT, signal.SIGTERM):
+                signal.signal(number, signal.SIG_IGN)
+            end = "stop" if current().settings.capabilities.private_host else "down"
+            subprocess.run(python("halab", end), check=False)
+
+
+def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.socket) -> int:
+    """Start the lab and JupyterLab, and the proxy when JupyterLab answers."""
+    folder = Path(user.pw_dir, FOLDER)
+    subprocess.run([*_as(user), "mkdir", "--parents", str(folder)], check=True)
+    up = python("halab", "up", "--empty", "--work", str(folder))
+    if code := subprocess.run(up, check=False).returncode:
+        return code
+    with TemporaryDirectory(prefix="halab-hub-") as private, ExitStack() as stack:
+        os.chmod(private, 0o711)  # it stays root's, and the socket in it will be the user's
+        path = Path(private, "jupyterlab")
+
+        def ready() -> None:
+            port.close()  # now the proxy takes it
+            stack.enter_context(_proxy(user, hub, path))
+
+        desk = current().settings.paths.desk
+        return open_jupyterlab(folder, "student", None, desk, print, hub=Hub(path, url, ready))
+
+
+def _port(hub: dict[str, str]) -> socket.socket:
+    """Reserve the port that the hub will ask: other users of the machine could listen there."""
+    address = urlsplit(hub["JUPYTERHUB_SERVICE_URL"])
+    reserved = socket.socket()
+    reserved.bind((address.hostname, address.port))
+    return reserved
+
+
+@contextmanager
+def _proxy(user: pwd.struct_passwd, hub: dict[str, str], path: Path) -> Iterator[None]:
+    """Relay the hub's requests to a socket while the block runs.
+
+    If the proxy ends, this program ends too.
+    """
+    command = [*_as(user), *python("halabctl.jupyter.hub_proxy", str(path))]
+    env = {**os.environ, **hub, "HOME": user.pw_dir}
+    with subprocess.Popen(command, env=env, cwd=user.pw_dir) as process:
+
+        def watch() -> None:
+            process.wait()
+            os.kill(os.getpid(), signal.SIGTERM)
+
+        Thread(target=watch, daemon=True).start()
+        try:
+            yield
+        finally:
+            process.terminate()
+
+
+def _as(user: pwd.struct_passwd) -> list[str]:
+    """The beginning of a command that runs as this user (setpriv(1))."""
+    return [
+        *("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--init-groups"),
+        *("--pdeathsig", "TERM"),
+    ]
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except HalabError as error:
+        print(f"halab: {error}", file=sys.stderr)
+        sys.exit(error.exit_code)
+    except KeyboardInterrupt:
+        sys.exit(0)

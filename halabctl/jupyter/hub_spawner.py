@@ -1,0 +1,42 @@
+"""For JupyterHub: each user gets JupyterLab in a separate lab.
+
+In `jupyterhub_config.py`:
+
+    c.JupyterHub.spawner_class = "halab.desk.hub_spawner.LabSpawner"
+
+The hub runs as root on the machine that holds the labs, and its users have accounts there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from jupyterhub.spawner import LocalProcessSpawner
+from traitlets import default
+
+from halab.core.command import python
+
+
+class LabSpawner(LocalProcessSpawner):
+    """Starts `hub_server` as root. Only the parts of it that need root keep that."""
+
+    @default("cmd")
+    def _program(self) -> list[str]:
+        return python("halabctl.jupyter.hub_server")
+
+    @default("http_timeout")
+    def _seconds(self) -> int:
+        """How long the hub waits for the user's page; a lab and JupyterLab start before it."""
+        return 300
+
+    def get_args(self) -> list[str]:
+        """None: the hub's arguments are for `jupyterhub-singleuser`."""
+        return []
+
+    def make_preexec_fn(self, name: str) -> Callable[[], None]:
+        """Stay root, where LocalProcessSpawner becomes the user."""
+        return lambda: None
+
+    def user_env(self, env: dict[str, str]) -> dict[str, str]:
+        """Do not add HOME: the program runs as root, and must not read the user's configuration."""
+        return env

@@ -1,0 +1,293 @@
+"""The student's JupyterLab: a server inside the lab host that runs as the lab's owner.
+
+    python -m halabctl.jupyter.jupyterlab FOLDER SOCKETS URL student|solved
+
+This program puts the chapters into the student's own folder and then becomes Jupyter's server,
+which listens on a unix socket. `halabctl.jupyter.proxy` starts it and connects the machine's
+browser to it. `URL` is the server's address in the browser. An address with a path belongs to a
+JupyterHub, which admits the user. Any other one needs a token. Links use only the path of `URL`:
+behind a forwarded port, the browser knows the server by another host and port.
+
+The server and the kernels keep their files in `FOLDER/.jupyter`. The Jupyter and IPython
+configuration in the user's home is ignored.
+"""
+
+import fcntl
+import json
+import os
+import re
+import secrets
+import shutil
+import sys
+from importlib.metadata import version
+from pathlib import Path
+from typing import NoReturn
+from urllib.parse import urlsplit
+
+from halab.core.command import python
+from halab.core.errors import HalabError, UsageError
+from halab.core.files import make_folder, refuse_untrusted
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
+from halab.core.settings import Settings
+from halab.core.template import render
+from halab.core.timeouts import seconds
+from halab.desk.cell_timer import DESK
+from halab.lab import _profile
+from halab.lab.lab import current
+from halabctl.editions import submission, work_copies
+from halabctl.folders import TEMPLATES
+from halabctl.jupyter.first_page import WELCOME, Overview
+from halabctl.jupyter.proxy import LOG, OWN, PAGE, SOCKET
+
+#: Where JupyterLab keeps which tabs are open (jupyterlab_server chooses the name of the file).
+WORKSPACE = "lab/workspaces/default-37a8.jupyterlab-workspace"
+#: Which chapters the student gets: with exercises to do, or complete.
+EDITIONS = ("student", "solved")
+
+
+def main() -> NoReturn:
+    """Prepare the folder that is named on the command line, and become Jupyter's server."""
+    folder, sockets = Path(sys.argv[1]), Path(sys.argv[2])
+    base, edition = sys.argv[3].rstrip("/"), sys.argv[4]
+    settings = current().settings
+    own = own_folder(folder)
+    token = secrets.token_hex(24)
+    page = f"{base}/lab?token={token}"
+    _only_one(own / "lock", page)
+    prefix = urlsplit(base).path
+    if prefix and IN_CHECKOUT and RUNS.is_mount():
+        _keep_grades(folder, settings.name)
+    lay_out(settings, folder, base, edition)
+    configure(settings, own, prefix)
+    arrange(own / WORKSPACE, base)
+    (sockets / PAGE).write_text(page)
+    os.chdir(folder)
+    log = os.open(own / LOG, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    os.dup2(log, 1)
+    os.dup2(log, 2)
+    command = python("jupyterlab", f"--ServerApp.sock={sockets / SOCKET}")
+    os.execve(sys.executable, command, _environment(own, sockets, token))
+
+
+def own_folder(folder: Path) -> Path:
+    """Make and return the folder of the server's files, in the student's folder.
+
+    Raises UsageError when other users may change what lies in either: configuration, modules and
+    notebooks in there are code that Jupyter runs.
+    """
+    refuse_untrusted(folder, "notebooks")
+    own = folder / OWN
+    make_folder(folder)
+    own.mkdir(mode=0o700, exist_ok=True)  # a default ACL may open the files in it to everyone
+    refuse_untrusted(own, "notebooks")
+    return own
+
+
+def _environment(own: Path, sockets: Path, token: str) -> dict[str, str]:
+    """The server's environment: the caller's, but with our folders for Jupyter and IPython."""
+    env = {}
+    for name, value in os.environ.items():
+        if not name.startswith(("JUPYTER", "IPYTHON")):
+            env[name] = value
+    return env | {
+        "JUPYTER_PREFER_ENV_PATH": "1",
+        "JUPYTER_CONFIG_DIR": str(own),
+        "JUPYTER_DATA_DIR": str(own / "data"),
+        "JUPYTER_RUNTIME_DIR": str(sockets),
+        "IPYTHONDIR": str(own / "ipython"),
+        "JUPYTER_TOKEN": token,
+        DESK: "1",
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+    }
+
+
+def _only_one(path: Path, page: str) -> None:
+    """Hold the lock of the student's folder, which has the page's address, until Jupyter ends.
+
+    Raises UsageError with that address when another JupyterLab holds the lock.
+    """
+    file = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        address = os.read(file, 1000).decode(errors="replace")
+        raise UsageError(
+            f"JupyterLab is open already for this folder, at\n    {address}",
+            fix="open that address, or press Ctrl-C in the terminal that started it",
+        ) from None
+    os.truncate(file, 0)
+    os.write(file, page.encode())
+    os.set_inheritable(file, True)
+
+
+def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
+    """Put copies of the chapters, and the pages beside them, into the student's folder.
+
+    A chapter that is there already gets our corrections, and keeps the student's work
+    (`halabctl.editions.upgrade`). The first page says what happened.
+    `base` is the address of the server in the browser, `edition` one of EDITIONS.
+    """
+    overview, notes = Overview(settings, folder), []
+    for name in [Path(submission.TOUR).stem, *overview.rows, *overview.elsewhere]:
+        if note := work_copies.provide(folder, name, settings.node_name, edition):
+            notes.append(note)
+            print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names
+    for page in NOTEBOOKS.glob("*.md"):
+        shutil.copy(page, folder)
+    if not (folder / submission.HELPER).exists():
+        (folder / submission.HELPER).write_text(submission.helper())
+    about = {"base": urlsplit(base).path, "edition": edition, "example": list(overview.rows)[2]}
+    text = render("welcome.md.j2", overview=overview.text(), notes=notes, **about)
+    (folder / WELCOME).write_text(text)
+
+
+def _keep_grades(folder: Path, lab: str) -> None:
+    """Let grades go to the student's folder: in a hub's checkout, `runs/` ends with the lab."""
+    link, kept = RUNS / "checks" / lab, folder / RUNS.name / "checks" / lab
+    kept.mkdir(parents=True, exist_ok=True)
+    link.parent.mkdir(parents=True, exist_ok=True)
+    if not os.path.lexists(link):
+        link.symlink_to(kept)
+
+
+def configure(settings: Settings, own: Path, prefix: str = "") -> None:
+    """Write the configuration of the server, of JupyterLab and of the kernels.
+
+    With a `prefix`, the paths of all pages begin with it, and JupyterHub admits the user.
+    """
+    server = _server_config(settings, own.parent)
+    # Two extensions have a message for a server that does not answer, and only one can be on.
+    not_ours = "halab:connection-lost" if prefix else "@jupyterlab/hub-extension:connectionlost"
+    disabled = {"@jupyter/nbgrader": True, not_ours: True}  # nbgrader's tools are for teachers
+    if prefix:
+        server["ServerApp"] |= {"base_url": f"{prefix}/", "allow_remote_access": True}
+        server["IdentityProvider"]["token"] = ""
+    files = {
+        "jupyter_server_config.json": server,
+        "labconfig/default_setting_overrides.json": LAB_SETTINGS,
+        "labconfig/page_config.json": {"disabledExtensions": disabled},
+        "ipython/profile_default/ipython_config.json": KERNEL_CONFIG,
+        f"{EXTENSION}/package.json": EXTENSION_PACKAGE,
+    }
+    for name, content in files.items():
+        path = own / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(json.dumps(content, indent=1))
+    shutil.copy(TEMPLATES / "cells.js", own / EXTENSION)
+    (own / "bashrc").write_text(render("bashrc.j2", variables=_profile.text(settings)))
+
+
+LAB_SETTINGS = {
+    "@jupyterlab/filebrowser-extension:browser": {"showLastModifiedColumn": False},
+    "@jupyterlab/apputils-extension:notification": {
+        "fetchNews": "false",
+        "checkForUpdates": False,
+    },
+    "@jupyterlab/notebook-extension:tracker": {
+        "autoStartDefaultKernel": True,
+        # The live picture leaves a notebook little room, and a long line would be cut off.
+        "codeCellConfig": {"lineNumbers": False, "lineWrap": True},
+    },
+    "@jupyterlab/docmanager-extension:plugin": {"defaultViewers": {"markdown": "Markdown Preview"}},
+}
+#: Our extension of JupyterLab, in the server's folder, and its description for JupyterLab.
+EXTENSION = "data/labextensions/halab"
+EXTENSION_PACKAGE = {
+    "name": "halab",
+    "version": version("halab"),
+    "jupyterlab": {"_build": {"load": "cells.js", "extension": "./cells"}},
+}
+#: A cell with a magic may be the first one that a student runs.
+KERNEL_CONFIG = {
+    "InteractiveShellApp": {
+        "exec_lines": [
+            "import halab.desk.magics; halab.desk.magics.register(get_ipython())",
+            "import halab.desk.cell_errors; halab.desk.cell_errors.explain(get_ipython())",
+        ]
+    }
+}
+
+
+def _server_config(settings: Settings, folder: Path) -> dict:
+    """The configuration of Jupyter's server for the student's folder."""
+    bashrc = str(folder / OWN / "bashrc")
+    return {
+        "IdentityProvider": {"cookie_name": f"halab-{settings.name}"},
+        "ServerApp": {
+            "allow_root": True,
+            "answer_yes": True,
+            "jpserver_extensions": {Overview.__module__: True},
+            "open_browser": False,
+            "root_dir": str(folder),
+            "sock_mode": "0600",
+            # Not a login shell, which would replace the PATH to the command halab.
+            "terminado_settings": {"shell_command": ["/bin/bash", "--rcfile", bashrc, "-i"]},
+        },
+        "LabApp": {"extension_manager": "readonly", "default_url": "/lab"},
+        # Kernels listen on no port: anyone who reached one could do what the student may do.
+        "KernelManager": {"transport": "ipc"},
+        "ServerProxy": {
+            # The browser reaches no address of the lab; `halabctl.jupyter.live.live_picture` shows
+            # what it may see.
+            "host_allowlist": [],
+            "servers": {"cluster": _live_picture(), "page": _virtual_ip()},
+        },
+    }
+
+
+def _live_picture() -> dict:
+    """jupyter-server-proxy's configuration of the live picture.
+
+    It ends with the server (setpriv(1)).
+    """
+    return {
+        "command": [
+            *("setpriv", "--pdeathsig", "TERM"),
+            *python("halabctl.jupyter.live.live_picture", "{unix_socket}"),
+        ],
+        "unix_socket": True,
+        "timeout": seconds(30),
+        "new_browser_tab": False,
+        "launcher_entry": _tile("Live cluster"),
+    }
+
+
+def _virtual_ip() -> dict:
+    """A tile that opens the page at the virtual IP in a tab; the live picture serves it.
+
+    In a panel, the browser would send no cookies when a link in that page is followed, so Jupyter
+    would answer with its login page.
+    """
+    return {
+        "unix_socket": "/nonexistent",
+        "new_browser_tab": True,
+        "launcher_entry": {**_tile("The virtual IP"), "path_info": "cluster/page/"},
+    }
+
+
+def _tile(title: str) -> dict[str, str]:
+    return {"title": title, "icon_path": str(TEMPLATES / "live.svg")}
+
+
+def arrange(path: Path, base: str) -> None:
+    """Write JupyterLab's arrangement of tabs: the first page beside the live picture.
+
+    If the student has an arrangement already, only the address of the live picture is replaced. A
+    damaged one is written anew.
+    """
+    path.parent.mkdir(parents=True, exist_ok=True)
+    try:
+        text = path.read_text()
+        json.loads(text)
+    except (OSError, ValueError, RecursionError):
+        text = (TEMPLATES / "workspace.json").read_text()
+    picture = json.dumps(f"{urlsplit(base).path}/cluster/")
+    path.write_text(re.sub(r'"(https?:)?(/[^"]*)?/cluster/"', lambda _: picture, text))
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except HalabError as error:
+        print(f"halab: {error}", file=sys.stderr)
+        sys.exit(error.exit_code)

@@ -1,0 +1,70 @@
+"""Run ipykernel in the lab host, for a client outside it (`halabctl.jupyter.kernel.relay`).
+
+stdin is a Unix socket. Its first line describes the kernel. Then each byte names a channel, and we
+answer with a connection to it. So nobody outside opens a path that a notebook could replace.
+The kernel ends when that socket does.
+"""
+
+import json
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import psutil
+
+from halab.core.paths import IN_CHECKOUT
+from halab.core.timeouts import eventually
+from halab.course import _batch, _clusters
+
+#: The numbers that end the names of the kernel's sockets.
+CHANNELS = {"shell_port": 1, "iopub_port": 2, "stdin_port": 3, "control_port": 4, "hb_port": 5}
+
+
+def main(link: socket.socket, folder: Path) -> None:
+    asked = json.loads(link.makefile("rb", buffering=0).readline() or sys.exit())
+    connection = asked["connection"] | CHANNELS | {"transport": "ipc", "ip": f"{folder}/k"}
+    (folder / "kernel.json").write_text(json.dumps(connection))
+    # An installed halab writes its verdicts below the working directory.
+    usable = IN_CHECKOUT or any(os.access(asked["cwd"] + end, os.W_OK) for end in ("", "/runs"))
+    os.environ.pop(_clusters.COMMAND, None)
+    kernel = psutil.Popen(
+        [sys.executable, "-m", "ipykernel_launcher", "-f", folder / "kernel.json", *asked["more"]],
+        cwd=asked["cwd"] if usable and os.path.isdir(asked["cwd"]) else Path.home(),
+        env=os.environ | {_batch.RELAYED: "1"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        start_new_session=True,
+    )
+    try:
+        eventually(
+            lambda: kernel.poll() is not None or len(list(folder.glob("k-*"))) == len(CHANNELS),
+            within="boot",
+        )
+        link.sendall(b"!")
+        while kernel.poll() is None:
+            if not select.select([link], [], [], 0.2)[0]:
+                continue
+            if not (channel := link.recv(1)):
+                return
+            with socket.socket(socket.AF_UNIX) as end:
+                end.connect_ex(f"{folder}/k-{channel[0]}")  # if that fails, the client tries again
+                socket.send_fds(link, [channel], [end.fileno()])
+    finally:
+        with suppress(psutil.Error):
+            for process in [kernel, *kernel.children(recursive=True)]:
+                with suppress(psutil.Error):
+                    process.kill()
+        with suppress(OSError):  # background jobs, also of a kernel that has ended by itself
+            os.killpg(kernel.pid, signal.SIGKILL)
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    with TemporaryDirectory(prefix="halab-kernel-") as name, suppress(ConnectionError):
+        main(socket.socket(fileno=0), Path(name))

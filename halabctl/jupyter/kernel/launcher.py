@@ -1,0 +1,11 @@
+"""Jupyter's kernel `halab`. A client that is inside a lab host already gets a plain ipykernel."""
+
+import os
+import sys
+
+if __name__ == "__main__":
+    if "HALAB_INSIDE" in os.environ:
+        os.execv(sys.executable, [sys.executable, "-m", "ipykernel_launcher", *sys.argv[1:]])
+    from halabctl.jupyter.kernel.relay import main
+
+    main()

@@ -1,0 +1,206 @@
+"""Connect a Jupyter client on the machine to a kernel in the lab host (`lab_kernel`).
+
+ZeroMQ sends the same bytes over TCP and over Unix sockets, so a plain relay is enough.
+"""
+
+import asyncio
+import json
+import os
+import select
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import Any
+
+import psutil
+
+from halab.access import _guard
+from halab.core.command import python
+from halab.core.errors import HalabError, HostDown
+from halab.core.settings import PREFIX, load
+from halab.course import _clusters
+from halab.host.broker import Client
+from halab.host.lab_host import Host
+from halabctl.host.broker.listener import Broker, Program
+from halabctl.host.images import mirror_access
+from halabctl.host.images.root_file_system import Image
+from halabctl.jupyter.kernel import papermill_arguments
+from halabctl.jupyter.kernel.lab_kernel import CHANNELS
+from halabctl.jupyter.proxy import _copy
+
+#: Seconds for the lab's start. papermill, nbval and JupyterLab wait 60 s for a kernel.
+PATIENCE = 45
+#: In the lab's folder: where its owner gets a kernel without sudo.
+SOCKET = "kernels.sock"
+#: Seconds without a kernel after which that socket closes: behind it, root runs the owner's code.
+IDLE = 600
+#: A mark in the connection file. Jupyter restarts a dead kernel, which must not undo `halab stop`.
+ENDED = "halab_ended"
+
+
+def main() -> None:
+    """Take ipykernel's arguments, `-f FILE …`, and relay until the kernel or the client ends."""
+    signal.signal(signal.SIGINT, lambda *_: None)  # an interrupt comes as a message
+    file = Path(sys.argv[2])
+    connection = json.loads(file.read_text())
+    if connection["transport"] == "tcp" and connection["ip"] not in ("127.0.0.1", "localhost"):
+        sys.exit(f"halab: the kernel listens on 127.0.0.1 only, not on {connection['ip']}")
+    client = psutil.Process(os.getppid())
+    request = {"connection": connection, "cwd": os.getcwd(), "more": ["--ext=halab", *sys.argv[3:]]}
+    try:
+        if connection.pop(ENDED, False):
+            file.write_text(json.dumps(connection))
+            raise HostDown("the lab was stopped", fix="restart the kernel to start it again")
+        with ExitStack() as stack:
+            with suppress(psutil.Error):
+                papermill_arguments.choose_lab(client.cmdline())
+                os.chdir(client.cwd())  # an installed halab makes `runs/` and `work/` there
+            link = _start(stack, json.dumps(request).encode() + b"\n")
+            asyncio.run(_relay(link, connection, client.pid))
+    except HalabError as error:
+        _refuse(error)
+    else:
+        with suppress(HalabError, OSError):
+            if not Host(load()).process and file.exists():
+                file.write_text(json.dumps(connection | {ENDED: True}))
+
+
+def _command(*options: str) -> list[str]:
+    """The kernel's command, for root. As a command of halab, it takes no cluster over."""
+    variables = os.environ | {_clusters.COMMAND: _clusters.new_command()}
+    settings = [f"{name}={value}" for name, value in variables.items() if name.startswith(PREFIX)]
+    inside = python("halabctl.jupyter.kernel.lab_kernel")
+    return ["env", *settings, *python("halab", "exec", *options, "--", *inside)]
+
+
+def _sudo() -> list[str] | None:
+    """The words that run a command as root without a question, if any do."""
+    if os.geteuid() == 0:
+        return []
+    for options in (mirror_access.sudo_options(), []):
+        sudo = ["sudo", "-n", *options]
+        if not subprocess.run(["env", *sudo, "env", "true"], capture_output=True).returncode:
+            return sudo
+    return None
+
+
+def _start(stack: ExitStack, request: bytes) -> socket.socket:
+    """Start the kernel, and its lab if need be. Returns its stdin. Raises HalabError."""
+    settings, log = load(), stack.enter_context(TemporaryFile())  # noqa: SIM115
+    given = [f"{k}={shlex.quote(v)} " for k, v in os.environ.items() if k.startswith(PREFIX)]
+    first = f"so first run `{''.join(given)}{_guard.halab_command()} kernel` in a terminal"
+    if (service := Client(settings.folder / SOCKET)).answers:
+        link = stack.enter_context(service.talk("kernel"))
+    elif (sudo := _sudo()) is None:
+        raise HostDown(f"the lab needs root, and a kernel cannot ask for a password, {first}")
+    elif settings.capabilities.makes_nodes and not (
+        settings.folder.exists() or Image(settings).built
+    ):
+        raise HostDown(f"the nodes' image takes longer to build than Jupyter waits, {first}")
+    else:
+        link, theirs = map(stack.enter_context, socket.socketpair())
+        # In a session of its own, it survives a kill of our process group, and can clean up.
+        command = [*sudo, *_command("--up")]
+        subprocess.Popen(
+            command, stdin=theirs.fileno(), stdout=log, stderr=log, start_new_session=True
+        )
+        theirs.close()
+    link.settimeout(PATIENCE)
+    try:
+        link.sendall(request)
+        if link.recv(1) == b"!":
+            return link
+    except TimeoutError:
+        raise HostDown(f"the lab takes longer to start than Jupyter waits, {first}") from None
+    except ConnectionError:
+        pass
+    log.seek(0)
+    said = log.read().decode(errors="replace").strip()
+    raise HostDown(
+        said or "the kernel did not start in the lab", fix="" if said else "halab status"
+    )
+
+
+async def _relay(link: socket.socket, connection: dict, client: int) -> None:
+    async def connect(
+        channel: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        with suppress(OSError, ValueError, asyncio.CancelledError):  # the kernel has ended
+            link.sendall(bytes([channel]))
+            (end,) = socket.recv_fds(link, 1, 1)[1]
+            back, forth = await asyncio.open_unix_connection(sock=socket.socket(fileno=end))
+            await asyncio.gather(_copy(reader, forth), _copy(back, writer))
+        writer.close()
+
+    with ExitStack() as stack:
+        for name, channel in CHANNELS.items():
+            if connection["transport"] == "ipc":
+                path = Path(f"{connection['ip']}-{connection[name]}")
+                await asyncio.start_unix_server(partial(connect, channel), path)
+                stack.callback(path.unlink, missing_ok=True)
+            else:
+                await asyncio.start_server(partial(connect, channel), "127.0.0.1", connection[name])
+        ended = asyncio.Event()
+        asyncio.get_running_loop().add_reader(link, ended.set)  # it speaks only when we ask
+        while not ended.is_set() and os.getppid() == client:
+            await asyncio.sleep(0.2)
+
+
+def _refuse(error: HalabError) -> None:
+    """Be a kernel that runs no code, and fails each cell: most clients hide a kernel's stderr."""
+    from ipykernel.ipkernel import IPythonKernel
+    from ipykernel.kernelapp import IPKernelApp
+
+    lines = error._render_traceback_()
+    problem = {"ename": type(error).__name__, "evalue": str(error), "traceback": lines}
+
+    class Refusing(IPythonKernel):
+        async def do_execute(self, *args: Any, **kwargs: Any) -> dict:
+            self.send_response(self.iopub_socket, "error", problem)
+            return {"status": "error", "execution_count": 0, **problem}
+
+    IPKernelApp.launch_instance(kernel_class=Refusing, log_level="ERROR")
+
+
+def serve(host: Host) -> None:
+    """Let the lab's owner start kernels without sudo, until the lab ends or is idle. Needs root.
+
+    Jupyter starts a kernel without a terminal, where sudo remembers no password.
+    """
+    path, process = host.folder / SOCKET, host.process
+    if not process or Client(path).answers:
+        return
+    with Broker(path, host.record.uid, {"kernel": lambda: Program(_command())}) as broker:
+        if os.fork():
+            return
+        try:
+            os.setsid()
+            for stream in range(3):
+                os.dup2(os.open(os.devnull, os.O_RDWR), stream)
+            _serve_until_idle(broker, lambda: process.alive)
+            path.unlink()
+        finally:
+            os._exit(0)
+
+
+def _serve_until_idle(broker: Broker, lab_runs: Callable[[], bool]) -> None:
+    now = partial(time.clock_gettime, time.CLOCK_BOOTTIME)  # it goes on while a laptop sleeps
+    used, others = now(), set(threading.enumerate())
+    while lab_runs():
+        asked = select.select([broker], [], [], 0.5)[0]
+        if set(threading.enumerate()) - others:  # the broker has a thread for each kernel
+            used = now()
+        elif now() - used >= IDLE:
+            return
+        if asked:
+            used = now()
+            broker.handle_request()

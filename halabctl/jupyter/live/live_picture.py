@@ -1,0 +1,192 @@
+"""The live picture: a page that shows the current state of the lab, and polls it every second.
+
+    python -m halabctl.jupyter.live.live_picture SOCKET
+
+This web server runs as a process of its own, with connections of its own. It polls the nodes only
+while somebody has the page open (`halabctl.jupyter.live.live_state`). It also passes on what the
+virtual IP serves, and switches a node's power.
+"""
+
+import http.client
+import json
+import re
+import secrets
+import socket
+import socketserver
+import sys
+import threading
+import time
+from functools import cached_property
+from http.server import BaseHTTPRequestHandler
+from io import BytesIO
+
+from halab.core.errors import HalabError
+from halab.core.template import render
+from halab.core.timeouts import seconds
+from halab.desk import colours
+from halab.lab.lab import current
+from halabctl.checker.busy import is_busy
+from halabctl.jupyter.live import live_incident
+from halabctl.jupyter.live.live_state import Poller
+from halabctl.jupyter.live.visitor import Visitor
+
+#: Content-Security-Policy (https://www.w3.org/TR/CSP3/) of our own pages: they load nothing, and
+#: only Jupyter may frame them.
+OWN = "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
+#: The policy of a page with styles and without a script.
+STYLED = f"{OWN}; style-src 'unsafe-inline'"
+#: The policy of what a node serves. The browser sees that page at Jupyter's own address, where a
+#: script could start a kernel, which is root in the lab. With `sandbox` the page runs no script,
+#: submits no form, opens no window and gets no cookies.
+FOREIGN = f"{STYLED}; img-src data:; sandbox"
+
+#: The content types of a node's page that the browser gets; every other one becomes plain text.
+SHOWN = re.compile(r"text/(html|plain)(; ?charset=[\w-]+)?", re.ASCII | re.IGNORECASE)
+PLAIN = "text/plain; charset=utf-8"
+HTML = "text/html; charset=utf-8"
+#: Bytes that a node may answer with.
+LARGEST = 1 << 20
+#: Seconds that a node's whole answer may take.
+LONGEST = 3.0
+#: A button sends this back. Jupyter checks only the login, which a browser may add to the request
+#: of any page. But only a script from our own origin can read `/now`, and so learn the key.
+_KEY = secrets.token_urlsafe()
+
+
+class PictureServer(socketserver.ThreadingUnixStreamServer):
+    """A web server on a unix socket, to which Jupyter passes on the browser's requests."""
+
+    daemon_threads = True
+    poller: Poller
+
+    @cached_property
+    def _visitor(self) -> Visitor:
+        return Visitor(self.poller.lab)
+
+
+class PictureHandler(BaseHTTPRequestHandler):
+    """Serves the page that draws (`/`), its data (`/now`, `/ticket`) and a node's `/page`."""
+
+    server: PictureServer
+
+    def do_GET(self) -> None:
+        """Answer one request (BaseHTTPRequestHandler)."""
+        below = re.fullmatch(r"/page(/[!-~]*)?", self.path)
+        paths = self.server.poller.lab.settings.paths
+        if below:
+            self._page(below[1] or "/")
+        elif self.path == "/now":
+            now = self.server.poller.now() | {"incident": live_incident.clock(paths)}
+            now |= {"pages": self.server._visitor.strip(now), "busy": is_busy(paths), "key": _KEY}
+            self._send("application/json", json.dumps(now).encode(), OWN)
+        elif self.path == "/ticket":
+            try:
+                self._send(PLAIN, live_incident.ticket(paths).encode(), OWN)
+            except HalabError as error:
+                self._send(PLAIN, error.one_line.encode(), OWN, status=503)
+        elif self.path == "/":
+            self._live()
+        else:
+            self._send(PLAIN, b"There is no such page.\n", OWN, status=404)
+
+    def do_POST(self) -> None:
+        """Switch a node's power, at `/power/NODE/on` or `/power/NODE/off`."""
+        status, text = self._power()
+        self._send(PLAIN, text.encode(), OWN, status)
+
+    def _power(self) -> tuple[int, str]:
+        lab, asked = self.server.poller.lab, re.fullmatch(r"/power/([\w-]+)/(on|off)", self.path)
+        if not secrets.compare_digest(self.headers.get("X-Halab-Key", "").encode(), _KEY.encode()):
+            return 403, "Only the live picture's own buttons can do this."
+        if not asked:
+            return 404, "There is no such button."
+        if is_busy(lab.settings.paths):
+            return 409, "A check or a reset is running. Try again when it has ended."
+        try:
+            node = lab.node(asked[1])
+            node.start() if asked[2] == "on" else node.power_off()
+        except HalabError as error:
+            return 409, error.one_line
+        return 200, ""
+
+    def _live(self) -> None:
+        """Send the page that draws. Only its own script knows the nonce, so no other one runs."""
+        nonce = secrets.token_urlsafe()
+        policy = f"{OWN}; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'"
+        self._send(HTML, render("live.html.j2", nonce=nonce, colours=colours).encode(), policy)
+
+    def _page(self, target: str) -> None:
+        """Send what the virtual IP serves at this target, or a page that says why there is none."""
+        virtual_ip = str(self.server.poller.lab.virtual_ip)
+        try:
+            kind, body = served((virtual_ip, 80), target)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            text = render("no_page.html.j2", virtual_ip=virtual_ip, why=error)
+            self._send(HTML, text.encode(), STYLED)
+        else:
+            self._send(kind, body, FOREIGN)
+
+    def _send(self, kind: str, body: bytes, policy: str, status: int = 200) -> None:
+        self.send_response(status)
+        self.send_header("Content-Type", kind)
+        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Content-Security-Policy", policy)
+        self.send_header("X-Content-Type-Options", "nosniff")
+        self.send_header("Referrer-Policy", "no-referrer")
+        self.send_header("Cache-Control", "no-store")
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_: object) -> None:
+        """Log nothing: the page asks every second."""
+
+
+def served(address: tuple[str, int], target: str) -> tuple[str, bytes]:
+    """Return the content type and the body of a web server's answer, and nothing else of it.
+
+    The target (path and query) is sent as it is; no part of an address is made from it. With
+    HTTP/1.0 the server closes the connection at the end (RFC 1945), so one loop can limit the size
+    and the time of the whole answer. Raises OSError, ValueError or http.client.HTTPException
+    without a complete answer.
+    """
+    request = f"GET {target} HTTP/1.0\r\nHost: {address[0]}\r\n\r\n"
+    answer = BytesIO(_exchange(address, request.encode("ascii")))
+    status = answer.readline()
+    if not status.startswith(b"HTTP/"):
+        raise ValueError(f"the answer is not HTTP: {status[:40]!r}")
+    kind = http.client.parse_headers(answer).get("Content-Type", PLAIN)
+    return kind if SHOWN.fullmatch(kind) else PLAIN, answer.read()
+
+
+def _exchange(address: tuple[str, int], request: bytes) -> bytes:
+    """Everything that a server sends after this request, until it closes the connection."""
+    limit = seconds(LONGEST)
+    deadline = time.monotonic() + limit
+    answer = bytearray()
+    try:
+        with socket.create_connection(address, timeout=limit) as connection:
+            connection.sendall(request)
+            while len(answer) <= LARGEST:
+                left = deadline - time.monotonic()
+                if left <= 0:
+                    raise TimeoutError
+                connection.settimeout(left)
+                received = connection.recv(1 << 16)
+                if not received:
+                    return bytes(answer)
+                answer += received
+    except TimeoutError:
+        raise TimeoutError(f"timeout: no complete answer within {limit:g} s") from None
+    raise ValueError(f"the answer has more than {LARGEST} bytes")
+
+
+def main() -> None:
+    """Serve the picture of the current lab on the unix socket that is named on the command line."""
+    with PictureServer(sys.argv[1], PictureHandler) as server:
+        server.poller = Poller(current())
+        threading.Thread(target=server._visitor.run, daemon=True).start()
+        server.serve_forever()
+
+
+if __name__ == "__main__":
+    main()

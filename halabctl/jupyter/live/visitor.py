@@ -1,0 +1,50 @@
+"""A client that asks for the page once a second, for the strip in the live picture."""
+
+import socket
+import threading
+import time
+from collections import deque
+
+from halab.access.http import fetch
+from halab.lab.lab import Lab
+from halabctl.checker.busy import is_busy
+
+#: Seconds that the strip shows.
+SPAN = 60
+
+
+class Visitor:
+    """Asks only while somebody looks at a cluster with a virtual IP, and never during a check."""
+
+    def __init__(self, lab: Lab) -> None:
+        self.lab = lab
+        #: When each request began, and the node that answered; empty without its page.
+        self.samples: deque[tuple[float, str]] = deque(maxlen=SPAN)
+        self._wanted_until = 0.0
+
+    def strip(self, picture: dict) -> list[str | None]:
+        """The answer in each of the last seconds, the oldest first; None without a request."""
+        now = time.monotonic()
+        if picture["virtual_ip"] in picture["addresses"]:
+            self._wanted_until = now + SPAN
+        found: list[str | None] = [None] * SPAN
+        for at, node in list(self.samples):
+            second = SPAN - 1 - int(now - at)
+            for k in range(max(second, 0), min(second + 3, SPAN)):  # the next answer may be late
+                found[k] = node
+        return found
+
+    def run(self) -> None:
+        """Ask for ever."""
+        never = threading.Event()
+        while True:
+            begun = time.monotonic()
+            if begun < self._wanted_until and self._may_ask():
+                self.samples.append((begun, fetch(f"http://{self.lab.virtual_ip}/", 1)[0] or ""))
+            never.wait(max(begun + 1 - time.monotonic(), 0))
+
+    def _may_ask(self) -> bool:
+        """Without the bridge, a request would leave the lab host by its default route."""
+        settings = self.lab.settings
+        connected = settings.bridge in [name for _, name in socket.if_nameindex()]
+        return (connected or not settings.capabilities.owns_network) and not is_busy(settings.paths)

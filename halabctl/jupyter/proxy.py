@@ -1,0 +1,312 @@
+"""The way from the machine's browser to JupyterLab, which runs in the lab host.
+
+`open_jupyterlab` starts `halabctl.jupyter.jupyterlab` by `halab exec`. It passes the bytes of
+127.0.0.1:PORT on to Jupyter's unix socket and back, until the user closes JupyterLab or presses
+Ctrl-C. If JupyterLab ends otherwise, usually with the lab, the browser gets a page that says so,
+until the next `halab lab` takes the port.
+In a container it must listen on 0.0.0.0: a published port does not arrive at 127.0.0.1. Behind
+JupyterHub it listens on a unix socket, and the hub admits the user.
+"""
+
+import asyncio
+import errno
+import os
+import re
+import socket
+import subprocess
+import webbrowser
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from halab.core.command import python
+from halab.core.errors import HostDown, LabError, UsageError
+from halab.core.files import read_text
+from halab.core.locks import held
+from halab.core.timeouts import eventually
+from halab.lab.lab import current
+from halabctl.host import container
+from halabctl.host.broker.listener import peer
+from halabctl.jupyter import closed_page
+
+#: In the folder of sockets: where Jupyter listens, and the file with the address of its page.
+SOCKET, PAGE = "jupyter.sock", "page"
+#: In the student's folder: the files of the server and of the kernels. In there: the server's log.
+OWN, LOG = ".jupyter", "server.log"
+#: The port that is used when it is free and the user names no other.
+PORT = 8888
+LOCALHOST = "127.0.0.1"
+#: The address of JupyterLab's page (`halabctl.jupyter.jupyterlab`).
+ADDRESS = re.compile(rf"http://{re.escape(LOCALHOST)}:[0-9]+/lab\?token=[0-9a-f]+")
+
+
+class Hub(NamedTuple):
+    """How JupyterHub reaches JupyterLab: the unix socket, and the user's address in the browser.
+
+    `ready` is called when JupyterLab answers.
+    """
+
+    socket: Path
+    url: str
+    ready: Callable[[], None]
+
+
+def open_jupyterlab(
+    folder: Path,
+    edition: str,
+    port: int | None,
+    desk: Path,
+    line: Callable[[str], None],
+    *,
+    address: str = LOCALHOST,
+    browser: bool = True,
+    hub: Hub | None = None,
+) -> int:
+    """Start JupyterLab in the lab host, print its address, and relay to it. Return its exit code.
+
+    `folder` is the student's folder, `edition` one of `jupyterlab.EDITIONS`. `desk` is the lab's
+    folder for sockets (`LabPaths.desk`), which belongs to the lab's owner. Without a `port`, 8888
+    or any free port is used. `line` is called with each line for the user. `address` is the one to
+    listen on. `browser`: open the page in a browser, if there is a display. With a `hub`, only that
+    one can connect.
+
+    Raises UsageError when it cannot listen on `port` or `address`, HostDown when JupyterLab does
+    not start, or when it fails behind a hub.
+    """
+    with (
+        TemporaryDirectory(dir=desk, ignore_cleanup_errors=True) as sockets,
+        _listen_for(hub, desk) if hub else _listen(address, port) as listener,
+    ):
+        url = hub.url if hub else f"http://{LOCALHOST}:{listener.getsockname()[1]}"
+        _give(Path(sockets), desk)
+        host, first = current().host, None
+        if host.process and host.settings.capabilities.private_host:
+            first = host.process.children[0]
+        server = _Server(folder, Path(sockets), url, edition, host.record.student, first)
+
+        def ready() -> None:
+            if hub:
+                hub.ready()
+            else:
+                _announce(read_text(server.sockets / PAGE), line, browser)
+
+        def ended() -> None:
+            line("\n".join(closed_page.explanation(folder)))
+            if host.process:  # so the lab is not the reason
+                line(f"The log of JupyterLab is {folder / OWN / LOG}")
+
+        try:
+            code = asyncio.run(server.serve(listener, ready, ended))
+        except KeyboardInterrupt:
+            code = 0
+    if server.replaced:
+        line("another `halab lab` has taken over this port")
+        return 0
+    if code not in (0, UsageError.exit_code):  # the server itself has printed its usage error
+        raise HostDown(
+            f"JupyterLab ended with status {code}; its log is {folder / OWN / LOG}",
+            fix="run `halab status`, then `halab lab` again",
+        )
+    if code == 0 and not hub and host.process:
+        if container.ends_with_us():
+            line("JupyterLab is closed; the container ends, and its volume keeps the lab")
+        elif "microsoft" in os.uname().release:
+            line("JupyterLab is closed; WSL stops the lab when it is idle, but your nodes are kept")
+        else:
+            line("JupyterLab is closed; the lab keeps running")
+    return code
+
+
+def _listen(address: str, port: int | None) -> socket.socket:
+    """Listen on a port of an address; without a port, on PORT or any free port."""
+    closed_page._ask_for(port or PORT)
+    try:
+        return socket.create_server((address, port or PORT))
+    except OSError as error:
+        if port is None and error.errno == errno.EADDRINUSE:
+            return socket.create_server((address, 0))
+        raise UsageError(
+            f"cannot listen on port {port or PORT} of {address}: {error}",
+            fix="choose another --port or --address",
+        ) from None
+
+
+def _listen_for(hub: Hub, desk: Path) -> socket.socket:
+    """Listen on a unix socket that only the lab's owner can use. Its folder belongs to root."""
+    listener = socket.socket(socket.AF_UNIX)
+    listener.bind(str(hub.socket))
+    hub.socket.chmod(0o600)
+    os.chown(hub.socket, desk.stat().st_uid, desk.stat().st_gid)
+    listener.listen(100)
+    return listener
+
+
+def _give(folder: Path, desk: Path) -> None:
+    """Give a folder in `desk` to the owner of `desk`, who could put a link in its place."""
+    number = os.open(folder, os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        os.fchown(number, desk.stat().st_uid, desk.stat().st_gid)
+    finally:
+        os.close(number)
+
+
+class _Server:
+    """JupyterLab as a process of the lab host, and the relay to it."""
+
+    def __init__(
+        self, folder: Path, sockets: Path, url: str, edition: str, user: int, lab: int | None = None
+    ) -> None:
+        """Jupyter runs as the user of the machine who has the id `user`.
+
+        `lab` is a process of the lab host, if that has processes of its own.
+        """
+        self.folder = folder
+        self.sockets = sockets
+        self.url = url
+        self.edition = edition
+        self.user = user
+        self.lab = lab
+        #: Does the browser get an explanation when Jupyter does not answer?
+        self.explains = False
+        #: Has another command taken the port from that explanation?
+        self.replaced = False
+
+    async def serve(
+        self, listener: socket.socket, ready: Callable[[], None], ended: Callable[[], None]
+    ) -> int:
+        """Start the server, call `ready` when it answers, and return its exit code at its end.
+
+        If it ends with an error after it has answered, call `ended`, and explain this to the
+        browser until the user presses Ctrl-C or opens JupyterLab again. JupyterHub has a page of
+        its own for that.
+        """
+        inner = python(
+            "halabctl.jupyter.jupyterlab",
+            str(self.folder),
+            str(self.sockets),
+            self.url,
+            self.edition,
+        )
+        # If this process is killed, nobody can reach Jupyter, so it must end and free its lock.
+        # sudo(8) clears this signal, so it works for root only.
+        # stdin is no terminal: Jupyter would ask there whether Ctrl-C was meant.
+        process = await asyncio.create_subprocess_exec(
+            *("setpriv", "--pdeathsig", "TERM"),
+            *python("halab", "exec", "--", *inner),
+            stdin=asyncio.subprocess.DEVNULL,
+        )
+        if listener.family == socket.AF_UNIX:
+            relay = await asyncio.start_unix_server(self._connect, sock=listener)
+        else:
+            relay = await asyncio.start_server(self._connect, sock=listener)
+        answered = False
+        try:
+            answered = await asyncio.to_thread(self._wait_for_answer, process)
+            if answered:
+                ready()
+                self.explains = listener.family != socket.AF_UNIX
+            code = await process.wait()
+            if code and self.explains:
+                answered = False  # later, the lock may be that of the next JupyterLab
+                await asyncio.to_thread(self._wait_for_end)
+                await closed_page._until_replaced(relay, ended)
+                self.replaced = True
+            return code
+        finally:
+            relay.close()
+            if process.returncode is None:
+                _terminate(process)
+                await process.wait()
+            if answered:
+                await asyncio.to_thread(self._wait_for_end)
+
+    def _wait_for_answer(self, process: asyncio.subprocess.Process) -> bool:
+        """Wait until Jupyter answers. False: it ended instead, and has said why."""
+        eventually(
+            lambda: process.returncode is not None or answers(self.sockets / SOCKET),
+            within="boot",
+            what="JupyterLab answers",
+        )
+        return process.returncode is None
+
+    def _wait_for_end(self) -> None:
+        """Wait for Jupyter itself: what ended may be only the process that entered the lab host.
+
+        Jupyter holds its lock until it has ended.
+        """
+        eventually(
+            lambda: not held(self.folder / OWN / "lock"),
+            within="daemon",
+            what="JupyterLab ends when asked",
+        )
+
+    async def _connect(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Relay one connection of the browser, both ways."""
+        try:
+            from_server, to_server = await asyncio.open_unix_connection(str(self.sockets / SOCKET))
+        except OSError:  # the server does not listen yet, or not any more
+            if self.explains:
+                await closed_page.answer(reader, writer, closed_page.explanation(self.folder))
+            writer.close()
+            return
+        # A notebook could put a link to another program's socket there.
+        process, user = peer(to_server.get_extra_info("socket"))
+        if user != self.user or not self._in_this_lab(process):
+            to_server.close()
+            writer.close()
+            return
+        await asyncio.gather(_copy(reader, to_server), _copy(from_server, writer))
+
+    def _in_this_lab(self, process: int) -> bool:
+        """True unless this process is in another lab. All labs' notebooks have the same user."""
+        if os.geteuid() != 0 or self.lab is None:
+            return True
+        spaces = [os.readlink(f"/proc/{pid}/ns/pid") for pid in (self.lab, process)]
+        return spaces[0] == spaces[1]
+
+
+def answers(path: Path) -> bool:
+    """Does a server listen on this unix socket? The file stays when a server is killed."""
+    with socket.socket(socket.AF_UNIX) as link:
+        link.settimeout(1)
+        return link.connect_ex(str(path)) == 0
+
+
+def _terminate(process: asyncio.subprocess.Process) -> None:
+    """Ask a process to end.
+
+    One that was started by sudo belongs to root, and sudo passes the signal on.
+    """
+    try:
+        process.terminate()
+    except PermissionError:
+        subprocess.run(
+            ["sudo", "--non-interactive", "kill", "-TERM", str(process.pid)], check=False
+        )
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with suppress(OSError):
+        while data := await reader.read(1 << 16):
+            writer.write(data)
+            await writer.drain()
+    writer.close()
+
+
+def _announce(page: str, line: Callable[[str], None], browser: bool) -> None:
+    """Print the page's address, and open it in a browser where there is a display.
+
+    Raises LabError for the address of something else: notebooks can write to the file.
+    """
+    if not ADDRESS.fullmatch(page):
+        raise LabError("JupyterLab gives no address of its own", fix="halab lab")
+    line(f"JupyterLab is open at\n    {page}")
+    if container.ends_with_us():
+        line("Ctrl-C here closes it, and ends the container. Its volume keeps the lab.")
+    else:
+        line("Ctrl-C here closes it; the lab keeps running. `halab stop` stops it.")
+    display = "DISPLAY" in os.environ or "WAYLAND_DISPLAY" in os.environ
+    if browser and display and os.geteuid() != 0:  # browsers refuse to run as root
+        webbrowser.open(page)

@@ -1,0 +1,1 @@
+"""This machine: what it lacks for a lab, and what halab installs and removes."""

@@ -1,0 +1,340 @@
+"""Run the chapters in order with papermill, each to its graded end.
+
+A run happens inside the lab host. Its folder is `runs/START/`: the executed notebooks under their
+own names, `CHAPTER.error` for a chapter that stopped early, and `report.json`. `runs/latest` points
+to the newest run. Each chapter finds out from the lab itself what the chapters before it left
+there.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, Any
+
+import papermill
+from jupyter_client.manager import AsyncKernelManager
+from jupyter_client.utils import run_sync
+from nbclient.exceptions import CellTimeoutError, DeadKernelError
+from papermill.exceptions import PapermillExecutionError
+
+from halab.core import _course, errors
+from halab.core.errors import HalabError, LabError, StudentError
+from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
+from halab.core.settings import Settings
+from halab.core.timeouts import seconds
+from halab.course import _batch, _clusters, chapters
+from halab.grading.report import Report, lab_facts
+from halab.host import _saved, student_side
+from halabctl.editions import lessons, student_edition
+from halabctl.run import checkpoints, health, papermill_engine
+from halabctl.run.early_end import EarlyEnd
+
+if TYPE_CHECKING:
+    from jupyter_client.asynchronous import AsyncKernelClient
+    from nbformat import NotebookNode
+
+    from halab.lab.lab import Lab
+
+#: Seconds that one cell may take.
+CELL_DEADLINE = 300
+#: The same for a cell on nodes. It ends itself much earlier, unless an installation goes on.
+_ON_NODES = 1800
+#: What a kernel imports while it waits for its chapter. A reset draws no figures.
+_FOR_A_RUN, _FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
+#: A run shows so many lines of `CHAPTER.error`.
+_MOST_LINES = 16
+#: What a run says about a chapter, by its exit code.
+VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
+#: Errors of a cell that are the lab's although no class of `halab.core.errors` has that name: a
+#: cell that takes longer than CELL_DEADLINE is interrupted, and libvirt belongs to the lab.
+LAB_ERRORS = ("KeyboardInterrupt", "libvirtError")
+
+
+class Run:
+    """One run of the chain: a folder, and a report that grows with each chapter."""
+
+    def __init__(
+        self,
+        lab: Lab,
+        names: list[str],
+        *,
+        folder: Path | None = None,
+        notebooks: Path | None = None,
+    ) -> None:
+        """`folder` takes the results. `notebooks` has a student's copies, which run instead."""
+        self.lab = lab
+        self.names = names
+        self.notebooks = notebooks
+        self.folder = folder.absolute() if folder else _new_folder()  # kernels run elsewhere
+        self.path = self.folder / "report.json"
+        #: Keep the disks after each chapter? Only a run that began with an empty lab may do so.
+        self.keeps_disks = names[:1] == chapters.names()[:1]
+        #: Run only the cells that build lasting state, as a reset does
+        #: (`halabctl.editions.lessons`)?
+        self.skips_lessons = False
+        #: Called before each cell, with the chapter, the cells that are done, and all its cells.
+        self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
+        #: Called before a chapter that does not build on the one which ran before it.
+        self.on_branch: Callable[[str], None] = lambda chapter: None
+
+    @property
+    def report(self) -> Report:
+        """The verdicts so far; before the first one, an empty report about this lab."""
+        if self.path.exists():
+            return Report.load(self.path)
+        facts = lab_facts(self.lab.host.record.model_dump())
+        return Report(schema=1, lab=facts, is_copy=student_side.here())
+
+    def execute(self, line: Callable[[str], None]) -> int:
+        """Run the chapters and stop at the first that does not pass.
+
+        Return the exit code: 0, 1, 2 or 3.
+
+        `line` is called with each line of progress. Each chapter has a kernel of its own. The
+        kernel of the next chapter starts halfway through this one: by then nothing is being
+        installed any more, and most of the time goes into waiting for the cluster.
+        """
+        self.folder.mkdir(parents=True, exist_ok=True)
+        _point_latest(self.folder)
+        self._forget_earlier_results()
+        os.environ["HALAB_REPORT"] = str(self.path)
+        with _clusters.one_command(), ExitStack() as stack:
+            imports = _FOR_A_RESET if self.skips_lessons else _FOR_A_RUN
+            kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
+            for k, name in enumerate(self.names):
+                if k and not chapters._goes_on(name, self.names[k - 1]):
+                    self.on_branch(name)
+                    os.environ["HALAB_REPORT"] = str(self.path)  # a reset has a run of its own
+                line(f"{name} …")
+                code = self._chapter(name, kernels.get(k), halfway=partial(kernels.get, k + 1))
+                line(f"{name}: {self._verdict(name, code)}")
+                if code:
+                    for text in self._why(name)[1:_MOST_LINES]:
+                        line(f"  {text.strip()[:300]}")
+                    return code
+                # `halab reset` promises what the course's own chapters do.
+                if self.keeps_disks and not self.notebooks:
+                    checkpoints.keep(self.lab, chapters.up_to(name), line)
+                kernels.end(k)
+        return 0
+
+    def _forget_earlier_results(self) -> None:
+        """Remove the verdicts and errors that another run of these chapters left in the folder."""
+        report = self.report
+        report.chapters = [one for one in report.chapters if one.name not in self.names]
+        report.save(self.path)
+        for name in self.names:
+            (self.folder / f"{name}.error").unlink(missing_ok=True)
+
+    def _chapter(
+        self, name: str, kernel: AsyncKernelManager | None, halfway: Callable[[], object]
+    ) -> int:
+        """Execute one chapter and return its exit code."""
+        settings = self.lab.settings
+        shortened = self._without_lessons(name) if self.skips_lessons else None
+        try:
+            papermill.execute_notebook(
+                shortened or self._notebook(name),
+                _plain(self.folder / f"{name}.ipynb"),
+                km=kernel,
+                kernel_name="python3",
+                language="python",  # a teacher's notebook may name none
+                engine_name=papermill_engine.NAME,
+                progress_bar=False,
+                log_output=False,
+                execution_timeout=int(seconds(CELL_DEADLINE)),
+                timeout_func=_deadline,
+                interrupt_on_timeout=True,
+                halfway=halfway,
+                on_cell=partial(self.on_cell, name),
+                parameters={
+                    "lab_name": settings.name,
+                    "engine": settings.engine,
+                    "nodes": settings.nodes,
+                },
+            )
+        except PapermillExecutionError as error:
+            return self._cell_failed(name, error)
+        except (DeadKernelError, CellTimeoutError, RuntimeError) as error:
+            why = f"{type(error).__name__}: {str(error).splitlines()[0]}"
+            return self._ended_early(name, "LabError", why)
+        graded = self.report.chapter(name)
+        if graded.checks:
+            return graded.exit_code
+        if not shortened:
+            return self._ended_early(name, "StudentError", "the chapter ended without being graded")
+        try:
+            health.until_healthy(self.lab, name)
+        except HalabError as error:
+            return self._ended_early(name, "LabError", error.one_line)
+        finally:
+            self.lab.close()  # the next chapter may restart a node
+        return 0
+
+    def _without_lessons(self, name: str) -> NotebookNode | None:
+        """The cells of a chapter that a reset runs. None if the chapter marks no lesson."""
+        notebook = self._complete(name)
+        if not any(map(lessons.is_lesson, notebook.cells)):
+            return None
+        notebook.cells = lessons.building_cells(notebook)
+        return notebook
+
+    def _notebook(self, name: str) -> str | NotebookNode:
+        """The notebook of a chapter that this run executes, or its path."""
+        if self.notebooks:
+            return _plain(self.notebooks / f"{name}.ipynb")
+        settings = self.lab.settings
+        renamed = settings.node_name != Settings.model_fields["node_name"].default
+        if renamed or _solutions(name, settings):
+            return self._complete(name)
+        return _plain(chapters.path(name))
+
+    def _complete(self, name: str) -> NotebookNode:
+        """The course's own chapter, with the names and the solutions for this lab."""
+        notebook = student_edition.read(name, self.lab.settings.node_name)
+        return student_edition._with_solutions(notebook, _solutions(name, self.lab.settings))
+
+    def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
+        """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
+        end = EarlyEnd(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
+        kind = error.ename
+        # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.
+        confined = _saved.confined(self.lab.settings.paths).exists()
+        if not (confined or self.skips_lessons or self.report.chapter(name).checks):
+            kind = end.judge(self.path)
+        why = f"{end.cell}: {error.ename}: {error.evalue}\n{end.finding}"
+        return self._ended_early(name, kind, why.strip())
+
+    def _ended_early(self, name: str, kind: str, message: str) -> int:
+        """Write into the run's folder why a chapter stopped, and return its exit code.
+
+        `kind` is the name of the error's class. The exit code of that class says whose fault it is;
+        an error that is not one of ours came from what the cell says, so it is the student's.
+        """
+        (self.folder / f"{name}.error").write_text(message + "\n")
+        if kind in LAB_ERRORS:
+            kind = "LabError"
+        error = getattr(errors, kind, StudentError)
+        code = getattr(error, "exit_code", StudentError.exit_code)
+        graded = self.report.chapter(name)
+        return max(code, graded.exit_code) if graded.checks else code
+
+    def _verdict(self, name: str, code: int) -> str:
+        """One line about a chapter: verdict, points, and why it ended early if it did."""
+        chapter = self.report.chapter(name)
+        text = f"{VERDICTS[code]}, {chapter.points:g} of {chapter.max_points:g} points"
+        if self.skips_lessons and not chapter.checks:
+            text = VERDICTS[code] if code else "built"
+        why = self._why(name)
+        return f"{text} ({why[0]})" if why else text
+
+    def _why(self, name: str) -> list[str]:
+        """The lines that say why a chapter ended early, if it did."""
+        error = self.folder / f"{name}.error"
+        return error.read_text().splitlines() if error.exists() else []
+
+
+def _deadline(cell: NotebookNode) -> int:
+    return int(seconds(_ON_NODES if cell.source.startswith("%%node") else CELL_DEADLINE))
+
+
+def _point_latest(folder: Path) -> None:
+    if folder.parent == RUNS:
+        new = RUNS / f"{folder.name}.link"  # another run may do the same at this moment
+        new.symlink_to(folder.name)
+        new.replace(RUNS / "latest")
+
+
+def _solutions(name: str, settings: Settings) -> dict[str, str]:
+    """Exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
+    record = chapters._records().get(name)
+    code = _course.code(record.code) if record and record.code.exists() else None
+    return code.solutions(settings) if code and hasattr(code, "solutions") else {}
+
+
+def _new_folder() -> Path:
+    """Create `runs/START`, or `runs/START.2` when another lab's run began in the same second."""
+    start = datetime.now().strftime("%Y-%m-%dT%H-%M-%S")
+    for name in (start, *(f"{start}.{k}" for k in range(2, 20))):
+        with suppress(FileExistsError):
+            (RUNS / name).mkdir(parents=True)
+            return RUNS / name
+    raise LabError(
+        f"could not create a folder for this run: {RUNS / start} and eighteen more exist",
+        fix="halab run",
+    )
+
+
+class Kernels:
+    """The kernels of a run, one for each chapter, each started when it is first asked for."""
+
+    def __init__(
+        self, stack: ExitStack, count: int, *, safe_path: bool = False, imports: str = _FOR_A_RUN
+    ) -> None:
+        """`stack` ends, when it is closed, the kernels that still run then."""
+        self._start = partial(start_kernel, safe_path=safe_path, imports=imports)
+        self._ends = [stack.enter_context(ExitStack()) for _ in range(count)]
+        self._started: dict[int, AsyncKernelManager] = {}
+
+    def get(self, number: int) -> AsyncKernelManager | None:
+        """Return the kernel of this number, from 0; None behind the last chapter."""
+        if number >= len(self._ends):
+            return None
+        if number not in self._started:
+            self._started[number] = self._start(self._ends[number])
+        return self._started[number]
+
+    def end(self, number: int) -> None:
+        """End the kernel of this number."""
+        self._ends[number].close()
+
+
+class _Manager(AsyncKernelManager):
+    """nbclient leaves its client open, which would try to reconnect for the rest of the run."""
+
+    stack: ExitStack
+
+    def client(self, **kwargs: Any) -> AsyncKernelClient:  # type: ignore[override]
+        client = super().client(**kwargs)
+        self.stack.callback(client.stop_channels)
+        return client
+
+
+def start_kernel(
+    stack: ExitStack, *, safe_path: bool = False, imports: str = _FOR_A_RUN
+) -> AsyncKernelManager:
+    """Start a kernel of this project that listens on no port; it ends when `stack` is closed.
+
+    The kernels that are installed in the user's home are not considered (JUPYTER_PREFER_ENV_PATH).
+    With `safe_path`, it imports nothing from the working directory, which may be a student's.
+    """
+    os.environ["JUPYTER_PREFER_ENV_PATH"] = "1"
+    sockets = stack.enter_context(TemporaryDirectory())
+    # nbclient awaits the kernel's answers. Without a named file, the paths of the sockets would be
+    # relative, and the kernel's working directory is another one than ours.
+    kernel = _Manager(
+        kernel_name="python3", transport="ipc", connection_file=f"{sockets}/kernel.json"
+    )
+    kernel.stack = stack
+    # Of an installed package the notebooks' folder is no place to write to.
+    folder = NOTEBOOKS if IN_CHECKOUT else Path.cwd()
+    options = [f"--IPKernelApp.exec_lines=import {imports}"]
+    env = dict(os.environ)
+    env.pop(_batch.RELAYED, None)  # a cell of such a kernel may have started this run
+    if safe_path:  # Python and IPython each add the working directory
+        env["PYTHONSAFEPATH"] = "1"
+        options.append("--IPKernelApp.ignore_cwd=True")
+    run_sync(kernel.start_kernel)(cwd=str(folder), extra_arguments=options, env=env)
+    stack.callback(run_sync(kernel.shutdown_kernel), now=True)
+    return kernel
+
+
+def _plain(path: Path) -> str:
+    """Escape the braces in a path: papermill formats it."""
+    return str(path).replace("{", "{{").replace("}", "}}")

@@ -1,0 +1,177 @@
+"""Kept disks: copies of the nodes' disks from the end of a chapter, so that a reset is quick.
+
+They lie in the lab's folder. If nobody has entered the lab, they move on to the cache, where they
+serve other labs, too (`halabctl.host.broker.reference`).
+
+halab suspends virtual machines while it copies their disks. QEMU then writes its cached data to the
+disks, and the clocks of the nodes stand still, so no node misses another one. Containers keep
+running: their clocks would go on during a pause, and the members of the cluster would lose each
+other.
+"""
+
+from __future__ import annotations
+
+import secrets
+import shutil
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from halab.cluster import corosync, pacemaker, stonith
+from halab.core import _course, _steps
+from halab.core.errors import HalabError, LabError
+from halab.core.timeouts import eventually
+from halab.course import chapters
+from halab.drills import until
+from halab.host.broker import Client
+from halab.lab.fence_device import FenceDevice
+from halabctl.digest import course_digest
+from halabctl.run import booting, health
+
+if TYPE_CHECKING:
+    from halab.host.lab_host import Host
+    from halab.lab.lab import Lab
+
+#: A virtual machine without this file unpacks its keys again (`halabctl.host.images.machine_disk`).
+UNPACKED = "/etc/.identity"
+#: Prints dc-deadtime, shortens it and starts the cluster, unless the node has started it already.
+#: A node that is late for this short election must not be fenced.
+_HURRY = f"""set -e; test "$(systemctl is-active corosync)" = inactive
+export CIB_file={pacemaker.SAVED}
+crm_attribute --name dc-deadtime --query --quiet
+crm_attribute --name startup-fencing --update false
+crm_attribute --name dc-deadtime --update 2s
+systemctl start --job-mode=ignore-dependencies corosync
+systemctl start --job-mode=ignore-dependencies pacemaker"""
+_AUTHKEY = "/etc/corosync/authkey"
+#: A controller that is stopped while it still starts dumps core, which fails the check `no_cores`.
+_IF_STARTED = """! pidof corosync ||
+{ systemctl restart corosync && rm -f /var/lib/pacemaker/cores/core*; }"""
+_AS_BEFORE = """crm_attribute --name dc-deadtime --update %s &&
+crm_attribute --name startup-fencing --delete"""
+
+
+def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
+    """Keep the disks as they are at the end of the last of these chapters (given as notebooks).
+
+    When there is no room for them, `line` is called with a sentence that says so.
+    """
+    if not lab.settings.capabilities.keeps_disks:
+        return
+    if not lab.settings.capabilities.boots_kernel:
+        _copy(lab, name_of(done), line)
+        return
+    lab.each(lambda node: node.check_output("rm -f %s && sync", UNPACKED))
+    try:
+        lab.each(lambda node: node.suspend())
+        _copy(lab, name_of(done), line)
+    finally:
+        lab.each(lambda node: node.resume())
+    # The nodes' clocks stood still while they were suspended.
+    go_on = "date --utc --set=@%s && touch %s"
+    lab.each(lambda node: node.check_output(go_on, f"{time.time():.3f}", UNPACKED))
+
+
+def has_room(host: Host) -> bool:
+    """True if the broker would keep disks in this lab."""
+    from halabctl.host.broker.verbs import (
+        ROOM,  # a module of the machine's side, which notebooks do not need
+    )
+
+    return shutil.disk_usage(host.settings.state).free >= ROOM
+
+
+def _copy(lab: Lab, name: str, line: Callable[[str], None]) -> None:
+    try:
+        lab.engine.keep_disks(name)
+    except LabError as error:
+        line(f"a reset will replay this chapter: {error.one_line}")
+
+
+def newest(lab: Lab, before: list[Path]) -> int:
+    """Return how many of these chapters the newest kept disks hold; 0 for none."""
+    if not lab.settings.capabilities.keeps_disks:
+        return 0
+    kept = lab.engine.kept_disks() + _in_cache(lab)
+    for count in range(len(before), 0, -1):
+        if name_of(before[:count]) in kept:
+            return count
+    return 0
+
+
+def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
+    """Start nodes with the disks that were kept at the end of the last of these chapters.
+
+    The lab must have no nodes. Raises DeadlinePassed when the lab does not get the results of these
+    chapters back.
+    """
+    name = name_of(done)
+    _steps.say("copying the nodes' disks")
+    if name in lab.engine.kept_disks():
+        lab.engine.restore_disks(name)
+    else:
+        _take_from_cache(lab, name)
+    lab.each(lambda node: node.define())
+    _steps.say("booting the nodes")
+    lab.up(line)
+    records = chapters._way_to(done[-1].stem)
+    code = _course.code(records[-1].code) if records[-1].code.exists() else None
+    if key := _renew(lab, stonith.KEY):
+        _steps.say("starting the fence device and the cluster")
+        FenceDevice(lab).start(key)
+        # A new key can split a running cluster for a moment, and this one would then fence a node.
+        # Its nodes wait after a boot, so corosync has seldom started yet.
+        _renew(lab, _AUTHKEY)
+        lab.each(lambda node: node.check_output(_IF_STARTED))
+        getattr(code, "booted", _start_at_once)(lab)
+    _steps.say(f"waiting until all is as at the end of {done[-1].stem}")
+    eventually(
+        lambda: not health.missing_results(lab, done[-1].stem),
+        within="election",
+        retry=(HalabError,),
+        what=f"the lab is at the end of {done[-1].stem} again",
+    )
+    getattr(code, "restored", lambda lab: None)(lab)  # a boot may start more than the chapter had
+    daemons = {daemon for record in records for daemon in record.daemons}
+    if "pacemaker" in daemons:  # before that, its first election would only cost time
+        booting.until_settled(lab)
+    if "corosync" in daemons and not key and _renew(lab, corosync.key_file(lab.nodes[0])):
+        lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
+
+
+def _start_at_once(lab: Lab) -> None:
+    """Spare a cluster with fencing the half minute that it waits for slow nodes after a boot."""
+    before = lab.each(lambda node: node.run(_HURRY).stdout.strip())
+    if deadtime := max(before.values()):
+        until.all_ready(lab)
+        lab.nodes[0].check_output(_AS_BEFORE, deadtime)
+
+
+def _in_cache(lab: Lab) -> list[str]:
+    return Client(lab.settings.paths.broker).ask("reference_disks", list[str])
+
+
+def _take_from_cache(lab: Lab, name: str) -> None:
+    """Give the nodes the disks of the cache, with the SSH keys of this lab."""
+    Client(lab.settings.paths.broker).ask(
+        "take_reference_disks",
+        name=name,
+        host_keys={node.name: lab.keys.host(node.identity) for node in lab},
+        user_key=lab.keys.user_public(),
+    )
+
+
+def _renew(lab: Lab, path: str) -> bytes:
+    """Replace a key that all nodes share, and that other labs know. Empty if there is none."""
+    length = lab.nodes[0].run("stat --format=%%s %s", path).stdout
+    key = secrets.token_bytes(int(length or 0))
+    if key:
+        write = "if test -e %s; then cat > %s; else cat > /dev/null; fi"  # not all are members
+        lab.each(lambda node: node.check_output(write, path, path, input=key))
+    return key
+
+
+def name_of(done: list[Path]) -> str:
+    """The name of the kept disks. It changes with all that made them, so old ones are not found."""
+    return f"{done[-1].stem}-{course_digest.of_chapters(done)}"

@@ -1,0 +1,68 @@
+"""Exchange the lab's cluster for a kept one, by the rules of `halab.course._clusters`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from halab.core.errors import UsageError
+from halab.course._clusters import (
+    Line,
+    _broker,
+    _close,
+    _made_by_this_command,
+    _present_broker,
+    in_practice,
+    make_room,
+    on_tour,
+)
+from halab.host import _saved
+from halabctl.run import booting
+
+if TYPE_CHECKING:
+    from halab.lab.lab import Lab
+
+
+def end_practice(lab: Lab, line: Line) -> None:
+    """Exchange an incident's cluster for the one that the lab had before. Raises LabError."""
+    by = "halab incident leave"
+    if not in_practice(lab):
+        line("the lab has your own cluster")
+    elif own := _saved.before_practice(lab.settings.paths):
+        _exchange(lab, own, by, line)
+        booting.resume(lab, lambda text: None)
+        line("your own cluster is back")
+    else:
+        make_room(lab, by, line)
+        _broker(lab).ask("mark_cluster", maker="")
+        line("the lab has no nodes, as before")
+
+
+def choose(lab: Lab, number: int | None) -> int:
+    """The number of a kept cluster; by default the student's newest. Raises UsageError."""
+    kept = _saved.replaced(lab.settings.paths)
+    if not kept:
+        raise UsageError(
+            f"lab {lab.settings.name} has no cluster that a reset or a run has replaced",
+            fix="`halab status` shows what the lab has",
+        )
+    if number is None:
+        students = [one for one in kept if not one.maker]
+        return (students or kept)[-1].number
+    if number not in [one.number for one in kept]:
+        raise UsageError(f"there is no cluster {number}", fix="`halab status` lists them")
+    return number
+
+
+def restore(lab: Lab, number: int, line: Line) -> None:
+    """Exchange the cluster for a kept one, which is then a student's. Raises LabError."""
+    _exchange(lab, number, "halab restore", line)
+    _broker(lab).ask("mark_cluster", maker="")
+    booting.resume(lab, line)
+
+
+def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
+    if _made_by_this_command(lab) or on_tour(lab):
+        lab.down()
+    about = {"number": number, "chapters": _close(lab), "by": by}
+    for text in _present_broker(lab).ask("bring_cluster_back", list[str], **about):
+        line(text)

@@ -1,0 +1,115 @@
+"""Labs that a command starts beside the user's own: how many fit, their processes, their end.
+
+`halab grade` has one for each student, and `halab run` one for each branch. The name of such a lab
+ends with the id of the process that is responsible for it.
+"""
+
+import os
+import re
+import signal
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from threading import Thread
+from typing import IO
+
+import psutil
+
+from halab.core.command import python
+from halab.core.settings import Settings, load
+from halab.core.timeouts import seconds
+from halabctl.host import inotify
+
+#: What one lab of three nodes needs: memory in bytes, and processor cores. Labs mostly wait.
+MEMORY, CORES = 1_500_000_000, 0.5
+#: The memory limit of a container, with cgroups v2 and v1. psutil sees the whole machine.
+LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+#: Seconds in which an interrupted process must end its notebook and remove its lab.
+CLEAN_UP = 120
+#: Seconds that `halab down` may take.
+DOWN = 600
+
+
+def labs_here(settings: Settings | None = None) -> int:
+    """Return how many labs this machine holds side by side, by default of three containers."""
+    each = MEMORY
+    if settings and settings.capabilities.boots_kernel:
+        each += settings.nodes * settings.memory << 20
+    free = psutil.virtual_memory().available
+    for limit in LIMITS:
+        with suppress(OSError, ValueError):  # "max" is no limit
+            free = min(free, int(Path(limit).read_text()))
+    memory = free // each
+    cores = len(os.sched_getaffinity(0)) / CORES
+    return int(max(1, min(memory, cores, inotify.labs(settings.nodes if settings else 3))))
+
+
+@contextmanager
+def running(
+    command: list[str],
+    line: Callable[[str], None],
+    *,
+    errors: IO[str] | int = subprocess.STDOUT,
+    env: dict[str, str] | None = None,
+) -> Iterator[subprocess.Popen[str]]:
+    """Run a command in a session of its own, and end it with the block.
+
+    Another thread calls `line` with each line that it prints. If the thread that started it is
+    killed, the kernel sends SIGTERM to the command, which then removes its lab.
+    """
+    with subprocess.Popen(
+        ["setpriv", "--pdeathsig", "TERM", *command],
+        env=os.environ | (env or {}),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=errors,
+        text=True,
+        errors="replace",
+        start_new_session=True,
+    ) as process:
+        reader = Thread(target=_read, args=(process.stdout, line), daemon=True)
+        reader.start()
+        try:
+            yield process
+        finally:
+            process.terminate()
+            try:
+                process.wait(CLEAN_UP)
+            except subprocess.TimeoutExpired:
+                os.killpg(process.pid, signal.SIGKILL)
+            reader.join()
+
+
+def _read(lines: IO[str], line: Callable[[str], None]) -> None:
+    for one in lines:
+        line(one.rstrip())
+
+
+def remove(name: str) -> None:
+    """Remove a lab, even if a signal ends this process meanwhile."""
+    command = ["timeout", f"{seconds(DOWN):g}", *python("halab", "down")]
+    env = os.environ | {"HALAB_NAME": name}
+    subprocess.Popen(command, env=env, stdout=subprocess.DEVNULL).wait()
+
+
+def remove_orphans(pattern: re.Pattern[str]) -> list[str]:
+    """Remove each lab with such a name whose process has ended. Returns their names.
+
+    The pattern's first group is the id of that process.
+    """
+    found = []
+    for folder in sorted(load().state.glob("*")):
+        ours = pattern.fullmatch(folder.name)
+        if ours and not is_halab(int(ours[1])):
+            remove(folder.name)
+            found.append(folder.name)
+    return found
+
+
+def is_halab(pid: int) -> bool:
+    """True if a process of halab has this id. The kernel may reuse an id."""
+    try:
+        return "halab" in " ".join(psutil.Process(pid).cmdline())
+    except psutil.Error:
+        return False

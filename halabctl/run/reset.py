@@ -1,0 +1,94 @@
+"""Bring a lab to the start of a chapter: do the chapters before it again, or restore kept disks."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from halab.core import _steps
+from halab.core.errors import HalabError, LabError
+from halab.core.files import write_text
+from halab.course import _clusters, chapters
+from halab.host.lab_host import RESTART
+from halabctl.run import chain, checkpoints
+
+if TYPE_CHECKING:
+    from halab.lab.lab import Lab
+
+#: Bring a machine that halab did not make to the start of chapter 02: with no cluster on it.
+FORGET = (
+    "systemctl stop pacemaker corosync 2> /dev/null; "
+    "rm -f /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/*"
+    " 2> /dev/null; true"
+)
+#: What to do when a reset failed.
+ANEW = f"{RESTART}, then reset again; `halab restore` brings your own cluster back"
+
+
+def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
+    """Bring the lab to the start of a chapter; `line` is called with each line of progress.
+
+    The lab's cluster is kept for `halab restore`.
+
+    The newest kept disks are restored, and the chapters after them are run again. Nodes of an
+    inventory lose their cluster instead, and all chapters from 02 on are run again. A chapter
+    runs without the cells that it marks as lessons. Its disks are kept only if it passes its
+    checks or, where it skips those too, if the cluster is healthy and has settled.
+
+    Raises UsageError for an unknown chapter, LabError when a chapter on the way fails.
+    """
+    (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
+    with _clusters.one_command():
+        _clusters.make_room(lab, f"halab reset {name}", line)
+        _to_end_of(lab, chapters.up_to(name)[:-1], line)
+    lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
+    write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
+
+
+def _to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
+    """Bring an empty lab to the end of the last of these chapters, given as notebooks."""
+    before = [path.stem for path in way]
+    if not lab.settings.capabilities.makes_nodes:
+        before = before[1:]  # chapter 01 makes nodes
+        lab.each(lambda node: node.check_output(FORGET))
+    lab.settings.paths.attempts.unlink(missing_ok=True)  # attempts are counted anew
+    folder = lab.settings.paths.reset
+    shutil.rmtree(folder, ignore_errors=True)
+    done = checkpoints.newest(lab, chapters.up_to(before[-1])) if before else 0
+    if done and not _restore(lab, before[done - 1], line):
+        done = 0
+    if not done and before and lab.settings.capabilities.outlives_host:
+        lab.up(line)  # instead of chapter 01, which switches the host's network off
+        done = 1
+    run = chain.Run(lab, before[done:], folder=folder)
+    run.keeps_disks = run.skips_lessons = True
+    run.on_cell = _note_cell
+    if run.names and run.execute(line):
+        raise LabError(
+            f"the lab did not reach the end of {before[-1]}: a chapter failed; see {folder}",
+            fix=ANEW,
+        )
+    if run.names:
+        _steps.tell(_steps.Step("now", "working"))  # an incident's start goes on from here
+
+
+def _note_cell(chapter: str, done: int, cells: int) -> None:
+    _steps.tell(_steps.Step("now", f"running {chapter}: cell {done + 1} of {cells}"))
+
+
+def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
+    """Restore the disks that were kept at the end of `chapter`. False if they are of no use."""
+    line(f"the end of {chapter}, from kept disks …")
+    # On a busy machine one boot may go wrong. A second one costs far less than the chapters.
+    for _ in range(2):
+        try:
+            checkpoints.restore(lab, chapters.up_to(chapter), line)
+            return True
+        except HalabError as error:
+            reason = error.one_line
+            _steps.say(f"this boot failed: {reason}")  # an incident's start shows only steps
+            lab.down()
+    line(f"the kept disks failed twice, so the chapters run again: {reason}")
+    return False

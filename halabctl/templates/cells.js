@@ -1,0 +1,191 @@
+/* A JupyterLab extension: it saves the student's work, highlights shell syntax in shell cells, scrolls to a failed cell,
+   reloads the first page when it changes, opens a terminal for the live picture, and says how to go on when the server
+   does not answer.
+
+   It has the form that webpack's module federation would give it (https://webpack.js.org/concepts/module-federation/),
+   so nobody has to build it. `halabctl.jupyter.jupyterlab` installs it. */
+"use strict";
+
+/* JupyterLab breaks long lines of output inside their words. */
+document.head.append(Object.assign(document.createElement("style"), {
+  textContent: ".jp-OutputArea .jp-RenderedText pre { word-break: normal; overflow-wrap: anywhere }" }));
+
+const SHELL = /^%%(host|nodes?|console)\b/;
+let shared; // JupyterLab's own modules: name -> version -> how to get it
+
+async function jupyterlab(name) {
+  const [found] = Object.values(shared[name]);
+  return (await found.get())();
+}
+
+/* The notebook sets the kernel's language on all its cells, and may do so again later. So watch each cell. */
+function colour(notebook, cell) {
+  const choose = () => {
+    const [first] = cell.sharedModel.getSource().split("\n", 1);
+    cell.mimeType = !SHELL.test(first) ? notebook.codeMimetype : first.includes(" --file") ? "text/plain" : "text/x-sh";
+  };
+  cell.mimeTypeChanged.connect(choose);
+  cell.contentChanged.connect(choose);
+  choose();
+}
+
+function watch(notebook) {
+  const seen = new WeakSet();
+  const look = () => {
+    for (const cell of notebook.model?.cells ?? []) {
+      if (cell.type !== "code" || seen.has(cell)) continue;
+      seen.add(cell);
+      colour(notebook, cell);
+    }
+  };
+  notebook.modelContentChanged.connect(look);
+  look();
+}
+
+/* "Run All" stops at the first error, but selects the last cell. A cell that never ran has no error name.
+   In edit mode, somebody is typing into another cell and must not lose the cursor. */
+function show(_, { notebook, cell, error }) {
+  const index = notebook.widgets.indexOf(cell);
+  if (!error?.errorName || notebook.mode === "edit" || index < 0) return;
+  notebook.activeCellIndex = index;
+  notebook.scrollToItem(index, "smart");
+}
+
+/* Milliseconds from a change to its save. JupyterLab's own autosave promises no such time: it waits ten times as long
+   as the last save took, including the time for which a question was open. */
+const SAVE_AFTER = 3000;
+const savers = new WeakMap(); // the model of a document -> its Saver
+
+/* Saves one document. `context.save` leaves the checkpoint alone, and asks before it overwrites a file that has changed.
+   Two saves at once would take each other for such a change, so Ctrl+S and Save All wait in the same queue. */
+class Saver {
+  constructor(context) {
+    this.context = context;
+    this.plainSave = context.save.bind(context);
+    this.queue = Promise.resolve();
+    this.next = null; // the save that has not begun yet
+    this.timer = null;
+    this.changed = false; // since the last save began
+    this.paused = false; // the last save failed or was cancelled, and its dialog must not come back at once
+    context.save = () => this.save();
+    context.model.contentChanged.connect(() => this.saveSoon());
+    context.fileChanged.connect(() => { this.paused = false; }); // it was loaded anew
+  }
+
+  saveSoon() {
+    this.changed = true;
+    this.timer ??= setTimeout(() => {
+      this.timer = null;
+      if (!this.context.isDisposed && this.context.model.dirty) this.saveUnasked();
+    }, SAVE_AFTER);
+  }
+
+  cellStarts() {
+    this.paused = false;
+    this.saveUnasked();
+  }
+
+  saveUnasked() {
+    if (!this.paused && this.context.contentsModel?.writable) this.save();
+  }
+
+  save() {
+    if (!this.next) {
+      this.next = this.queue = this.queue.then(() => this.write());
+      this.next.catch(() => { // JupyterLab has shown why. A save that waited for this one fails with it.
+        this.paused = true;
+        this.next = null;
+        this.queue = Promise.resolve();
+      });
+    }
+    return this.next;
+  }
+
+  async write() {
+    const { model } = this.context;
+    this.next = null;
+    // Save All also saves pages that nobody edited, and halab may have rewritten them since.
+    if (this.context.isDisposed || (!model.cells && !model.dirty)) return;
+    this.changed = false;
+    await this.plainSave();
+    this.paused = false;
+    if (this.changed && !this.context.isDisposed) model.dirty = true; // JupyterLab forgets what was typed meanwhile
+  }
+}
+
+/* The question about a changed file may open while somebody types. The next Enter must not choose "Overwrite".
+   A dialog returns the focus to its default button, and has no public way to change that one. */
+async function focusCancel(_, dialog) {
+  await dialog.ready;
+  if (!dialog.node.textContent.includes("has changed on disk")) return;
+  const cancel = dialog.node.querySelector("button.jp-mod-reject");
+  Object.assign(dialog, { _primary: cancel, _defaultButton: 0 });
+  cancel.focus();
+}
+
+function saveWork(opener, { executionScheduled, executed }, { Dialog }) {
+  opener.opened.connect(async (_, { context }) => {
+    await context.ready;
+    if (!savers.has(context.model)) savers.set(context.model, new Saver(context));
+  });
+  executionScheduled.connect((_, { notebook }) => savers.get(notebook.model)?.cellStarts());
+  executed.connect((_, { notebook }) => savers.get(notebook.model)?.saveUnasked());
+  Dialog.tracker.widgetAdded.connect(focusCancel);
+}
+
+/* The server rewrites the overview on the first page (`halabctl.jupyter.first_page`), but JupyterLab watches no file. */
+async function followOverview(app) {
+  for (const { context, isVisible } of [...app.shell.widgets("main")]) {
+    if (document.hidden || !isVisible || context?.path !== "welcome.md" || !context.isReady || context.model.dirty) continue;
+    const file = await app.serviceManager.contents.get(context.path, { content: false }).catch(() => null);
+    if (file && file.last_modified !== context.contentsModel?.last_modified) await context.revert().catch(() => null);
+  }
+  setTimeout(followOverview, 2000, app);
+}
+
+/* The terminal opens beside the notebooks, where it does not cover the live picture. */
+async function openTerminal(app, command) {
+  const beside = [...app.shell.widgets("main")].find(one => one.isVisible && !one.id.includes("server-proxy"));
+  const made = await app.commands.execute("terminal:create-new");
+  if (beside) app.shell.add(made, "main", { ref: beside.id, mode: "tab-after" });
+  app.shell.activateById(made.id);
+  made.content.session.send({ type: "stdin", content: [command + "\r"] });
+}
+
+const NO_ANSWER = "JupyterLab was closed, or the machine has restarted. Your saved notebooks are safe. "
+  + 'To go on, run the command that opened JupyterLab again, for example "make lab", and open the address that it prints.';
+
+/* JupyterLab calls the returned function whenever the server does not answer. When the lab has ended, `halab lab`
+   answers with status 503 and an explanation (`halabctl.jupyter.closed_page`). */
+function explainOnce({ showDialog, Dialog }) {
+  let told = false;
+  return async (_, error) => {
+    if (told) return;
+    told = true;
+    const body = error.response?.status === 503 ? error.message : NO_ANSWER;
+    await showDialog({ title: "JupyterLab does not answer", body, buttons: [Dialog.okButton({ label: "Close" })] });
+  };
+}
+
+window._JUPYTERLAB ??= {};
+window._JUPYTERLAB.halab = {
+  init: scope => { shared = scope; },
+  get: async () => {
+    const { INotebookTracker, NotebookActions } = await jupyterlab("@jupyterlab/notebook");
+    const activate = (_, tracker) => {
+      tracker.widgetAdded.connect((_, panel) => panel.context.ready.then(() => watch(panel.content)));
+      NotebookActions.executed.connect(show);
+    };
+    const { IConnectionLost } = await jupyterlab("@jupyterlab/application");
+    const apputils = await jupyterlab("@jupyterlab/apputils");
+    const { IDocumentWidgetOpener } = await jupyterlab("@jupyterlab/docmanager");
+    const plugins = [
+      { id: "halab:save", autoStart: true, requires: [IDocumentWidgetOpener], activate: (_, opener) => saveWork(opener, NotebookActions, apputils) },
+      { id: "halab:cells", autoStart: true, requires: [INotebookTracker], activate },
+      { id: "halab:overview", autoStart: true, activate: app => { followOverview(app); } },
+      { id: "halab:terminal", autoStart: true, activate: app => { window.halabTerminal = command => openTerminal(app, command); } },
+      { id: "halab:connection-lost", provides: IConnectionLost, activate: () => explainOnce(apputils) },
+    ];
+    return () => ({ __esModule: true, default: plugins });
+  },
+};

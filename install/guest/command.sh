@@ -1,0 +1,43 @@
+# What `session.py` runs in the guest, as the user.
+set -eu
+. /mnt/given/environment
+cd /srv/ha-workbook
+
+if [ "$1" = for ]; then # sshd has made this shell the leader of a process group
+    echo $$ > "/tmp/for-$2"
+    shift 2
+fi
+trap 'exit 130' INT # ssh would report a signal like a lost connection
+
+case $1 in
+    update)
+        # A copy is much faster than the shared folder, and has room for .venv.
+        (cd /mnt/source && rsync --recursive --links --times --perms --chmod=u+w,a+rX,go-w --delete \
+            --exclude=__pycache__ checks halab halabctl install notebooks tools LICENSE MANIFEST.in \
+            README.md pyproject.toml requirements.lock setup.py /mnt/given/halab.toml /srv/ha-workbook)
+        state=$(find halab halabctl install pyproject.toml requirements.lock -type f ! -name '*.pyc' \
+            -printf '%p %s %T@\n' | sort | cat - halab.toml /mnt/given/environment | cksum)
+        if [ "$state" != "$(cat .set-up 2>/dev/null)" ]; then
+            # An earlier setup may have been interrupted.
+            [ -e .venv/.lock ] || rm -rf .venv
+            if [ -n "$(sudo dpkg --audit; ls /var/lib/dpkg/updates)" ]; then
+                export DEBIAN_FRONTEND=noninteractive
+                sudo -E sh -c 'dpkg --configure --pending; apt-get -qy install --fix-broken' >&2
+            fi
+            # The setup leaves a core idle. If this build fails, halab repeats it and says why.
+            setsid sudo -E python3 -B -m install.guest.image < /dev/null > /tmp/image.log 2>&1 &
+            PYTHON_GROUP=student sh install/setup >&2 < /dev/null
+            tail --follow --lines=1 --pid=$! /tmp/image.log >&2
+            sync
+            echo "$state" > .set-up
+        fi
+        case $2 in check | console | drill | exec | incident | ssh) .venv/bin/halab up --empty >&2 ;; esac ;;
+    halab)
+        shift
+        trap : INT
+        # A file or folder that the user names must land on their own machine.
+        [ "$1" = lab ] || cd work
+        /srv/ha-workbook/.venv/bin/halab "$@" ;;
+    interrupt) sudo sh -c "kill -s INT -- -$(cat "/tmp/for-$2")" ;;
+    stop) .venv/bin/halab stop || true; sudo busybox poweroff -f ;;
+esac

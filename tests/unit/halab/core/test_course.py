@@ -1,0 +1,98 @@
+"""The records of the chapters, and a teacher's own folder."""
+
+import re
+
+import pytest
+
+from halab.core import _course
+from halab.core.errors import UsageError
+from halab.core.paths import RUNS
+from halab.core.settings import load
+from halab.course import chapters
+from halabctl.checker import runner
+from halabctl.host.images import chapter_packages
+from halabctl.host.images.root_file_system import Image
+from tests.source import MODULES
+
+
+@pytest.fixture
+def add(tmp_path, monkeypatch):
+    folder = tmp_path / "course"
+    folder.mkdir(mode=0o755)
+    monkeypatch.setenv("HALAB_COURSE", str(folder))
+
+    def write(record, name="50-toy"):
+        (folder / f"{name}.ipynb").write_text("{}")
+        (folder / f"{name}.toml").write_text(record)
+
+    return write
+
+
+def test_a_teachers_chapter_builds_on_the_one_it_names_and_runs_only_if_asked_for(add):
+    add('after = "02-corosync"')
+    assert [path.stem[:2] for path in chapters.up_to("50")] == ["01", "02", "50"]
+    assert chapters.pick(None, None)[-1] == "07-fencing"
+    assert chapters.pick("50", None) == ["50-toy"] == chapters.pick(None, "50")[-1:]
+
+
+def test_a_chapter_that_we_add_does_not_change_where_a_teachers_chapters_start(add):
+    add("")
+    add("", "51-next")
+    assert [path.stem[:2] for path in chapters.up_to("51")][-4:] == ["07", "13", "50", "51"]
+
+
+def test_its_record_reaches_every_table(add, settings):
+    plain = Image(settings).script
+    add('nodes = 5\nbreaks = true\npackages = ["haproxy"]\ncapabilities = ["has_screen"]')
+    assert runner._breaks("50-toy/check") and not runner._breaks("05-apache/page")
+    assert Image(load()).script == plain
+    assert chapter_packages.wanted(chapters._records()["50-toy"])
+    with pytest.raises(UsageError, match="at least 5 nodes"):
+        chapters.require_nodes(["50-toy"], 3)
+    with pytest.raises(UsageError, match="has_screen"):
+        chapters.possible(["50-toy"], load())
+
+
+@pytest.mark.parametrize(
+    ("record", "message"),
+    [
+        ("nodes = 1", "nodes: Input should be greater"),
+        ('pakages = ["a"]', "pakages: Extra inputs"),
+        ('packages = ["a; reboot"]', "packages: 0: String should match"),
+        ('evidence = ["etc"]', "evidence: 0: String should match"),
+        ('capabilities = ["flies"]', "flies is none of"),
+        ('after = "50-toy"', "50-toy is no earlier chapter"),
+        ("after = ", "Invalid value"),
+    ],
+)
+def test_a_wrong_record_is_named(add, record, message):
+    add(record)
+    with pytest.raises(UsageError, match=rf"50-toy\.toml: .*{message}"):
+        chapters.names()
+
+
+def test_two_chapters_cannot_share_a_number(add):
+    add("", "05-mine")
+    with pytest.raises(UsageError, match="same number"):
+        chapters.names()
+
+
+def test_root_runs_no_checks_from_a_folder_that_others_can_change(tmp_path):
+    (tmp_path / "open").mkdir()
+    (tmp_path / "open").chmod(0o777)
+    RUNS.mkdir(exist_ok=True)
+    for folder in (tmp_path / "open", RUNS, "relative", tmp_path / "missing"):
+        with pytest.raises(UsageError, match="course"):
+            load(course=folder)
+
+
+def test_every_chapter_of_ours_has_its_record_and_knows_its_result():
+    for record in _course.records().values():
+        assert record.notebook.with_suffix(".toml").exists()
+        assert record.optional or callable(_course.code(record.code).missing)
+
+
+def test_halab_names_no_resource_of_the_course():
+    names = [name for record in _course.records().values() for name in record.resources]
+    quoted = re.compile(rf"[\"' ]({'|'.join(names)})[\"']")
+    assert [path.name for path in MODULES if quoted.search(path.read_text())] == []

@@ -1,0 +1,111 @@
+"""Tickets, hints, debriefings and the specification, in a terminal and in a notebook."""
+
+import json
+import os
+import sys
+
+import lxml.html
+import pytest
+from hypothesis import given
+
+from halab.core import _course
+from halab.core.paths import CHECKS
+from halab.core.settings import Settings
+from halab.course import _texts, begin
+from halab.course._incident_files import catalogue, filled
+from halabctl.cli import incident_commands as command
+from halabctl.run import incident_service as service
+from tests.damage import PROPERTY, damaged
+from tests.debriefings import MARKUP, STORED, WITH_MARKUP
+
+TIMELINE = _course.code(CHECKS / "incidents/incident_timeline.py")
+
+
+@pytest.mark.parametrize("width", [40, 80])
+def test_the_texts_of_all_incidents_fit_and_keep_their_words(width):
+    for one in catalogue().values():
+        for text in (one.ticket, *one.hints, one.debriefing):
+            text = filled(text, one.drawn(1, Settings()))
+            plain = _texts.prose(service._wrap(text)).plain(width)
+            assert plain.split() == text.split()
+            assert all(len(line) <= width or " " not in line for line in plain.splitlines())
+
+
+def test_a_debriefing_of_797b6cf_fits_a_terminal(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "60")
+    plain = _texts.debriefing(STORED).plain()
+    assert plain.split() == STORED.split()
+    assert 50 < max(map(len, plain.splitlines())) <= 60
+    assert "One repair:\n  crm configure delete connected\n\nTimeline" in plain
+
+
+def test_the_commands_of_a_repair_keep_their_lines():
+    repair = f"  cat > f <<END\n    {'a b ' * 30}c\n\n  END"
+    assert _texts.debriefing(f"One repair:\n{repair}").plain(40) == f"One repair:\n{repair}"
+
+
+def test_markup_stays_text():
+    text = _texts.debriefing(WITH_MARKUP)
+    page = lxml.html.fromstring(text._repr_html_())
+    assert page.text_content().count(MARKUP) == 3
+    assert not page.xpath("//a | //script") and len(page.xpath("//img")) == 1  # the timeline
+    assert "\x1b" not in _texts.debriefing("Lines:\n  \x1b[2J").plain()
+
+
+@pytest.mark.parametrize(
+    ("text", "code", "shown"),
+    [("a `b <i>` c", ["b <i>"], "a b <i> c"), ("a `b` c ` d", ["b"], "a b c ` d")],
+)
+def test_backticks_mark_a_command(text, code, shown):
+    page = lxml.html.fromstring(_texts.prose(text)._repr_html_())
+    assert (page.xpath("//code/text()"), page.text_content().strip()) == (code, shown)
+
+
+def test_the_picture_has_the_events_of_the_timeline():
+    assert TIMELINE.events(_texts.debriefing(STORED).blocks[-1][1]) == [
+        (0, "the fault"),
+        (6, "no page"),
+        (10, "pacemaker01 serves the page"),
+        (12, "the check that passed"),
+    ]
+
+
+@pytest.mark.parametrize("end", ["0:00", "43200:00"])
+def test_an_incident_of_any_length_has_a_picture(end):
+    assert "<img" in TIMELINE.html(f"  0:00  the fault\n{end}  you gave up\nhints 0")
+
+
+@PROPERTY
+@given(damaged(STORED))
+def test_a_damaged_debriefing_can_be_read(text):
+    found = _texts.debriefing(text)
+    assert "\x1b" not in found.plain(40)
+    assert all(at >= 0 for _, part in found.blocks for at, _ in TIMELINE.events(part))
+
+
+def test_the_specification_is_a_list_of_eleven():
+    exam = _course.code(CHECKS / "ch09_exam/chapter_09.py")
+    spec = exam.specification(Settings())
+    text = exam.formatted(spec)
+    numbers = lxml.html.fromstring(text._repr_html_()).xpath("//ol/@start")
+    assert numbers == [str(k) for k in range(1, 12)]
+    assert text.plain(60).split() == str(spec).split()
+
+
+def test_a_cell_displays_the_text_of_a_command_and_rewords_only_its_messages(
+    monkeypatch, tmp_path, capsys
+):
+    text = _texts.titled("Incident\n\nA teacher's `halab incident hint`")
+    monkeypatch.setenv(_texts.FOR_CELL, "1")
+    command._show(text)
+    (tmp_path / "out").write_text(capsys.readouterr().out + "Run `halab incident hint`.\n")
+    monkeypatch.delenv(_texts.FOR_CELL)
+    program = tmp_path / "python"
+    program.write_text(f'#!/bin/sh\n[ "${_texts.FOR_CELL}" ] && cat {tmp_path}/out\n')
+    program.chmod(0o755)
+    monkeypatch.setattr(sys, "executable", os.fspath(program))
+    shown = []
+    monkeypatch.setattr("IPython.display.display", shown.append)
+    assert begin._halab("incident", "ticket") == 0
+    assert [json.dumps(one.blocks) for one in shown] == [json.dumps(text.blocks)]
+    assert capsys.readouterr().out == "Run `halab.incident.hint()`.\n"

@@ -1,0 +1,231 @@
+"""What a second try takes back, on a captured CIB and on real files."""
+
+import os
+import re
+from copy import deepcopy
+from pathlib import Path
+from types import SimpleNamespace
+
+import nbformat
+import pytest
+from lxml import etree
+
+from halab.cluster import _configuration, pacemaker
+from halab.core.shell import ThisMachine
+from halab.course import exercises
+from halab.desk import _second_try
+from halabctl.classroom.hand_ins import copies
+from halabctl.editions import merging
+
+
+@pytest.fixture
+def configuration(captured):
+    return pacemaker.parse(captured("cib.xml"), "cib").find("configuration")
+
+
+@pytest.fixture
+def cell(configuration, tmp_path, monkeypatch):
+    """Run an exercise's cell as a block that edits the configuration. The notes are real files."""
+
+    def write(node, new):
+        configuration[:] = deepcopy(new)
+
+    monkeypatch.setattr(_second_try, "NOTES", tmp_path / "notes")
+    monkeypatch.setattr(_configuration, "read", lambda node: deepcopy(configuration))
+    monkeypatch.setattr(_configuration, "write", write)
+    monkeypatch.setattr(_second_try, "_await_end", lambda lab, resources: None)
+    lab = SimpleNamespace(nodes=[ThisMachine()])
+    return lambda name, keep=False: _second_try._fresh_cib(lab, exercises.find(name), list, keep)
+
+
+def monitor(configuration):
+    return configuration.find(".//primitive[@id='WebSite']//op")
+
+
+def test_a_resource_takes_later_work_along_and_names_its_exercises(cell, configuration, capsys):
+    with cell("watch"):
+        monitor(configuration).set("interval", "5s")
+    with cell("website"):
+        assert configuration.xpath("resources/*/@id") == ["ClusterIP"]
+        assert not configuration.xpath("constraints/rsc_order | constraints/rsc_colocation")
+    told = capsys.readouterr().out
+    assert "last try: WebSite." in told
+    assert re.findall(r'exercise "(\w+)"', told) == ["colocation", "order", "watch"]
+
+
+def test_an_edit_is_taken_back(cell, configuration, capsys):
+    with cell("watch"):
+        monitor(configuration).set("on-fail", "ignore")
+    with cell("watch"):
+        assert monitor(configuration).get("on-fail") is None
+    assert capsys.readouterr().out == "Put back as before your last try: WebSite.\n"
+
+
+def test_a_resource_with_a_later_edit_stays(cell, configuration):
+    with cell("watch"):
+        monitor(configuration).set("interval", "5s")
+    monitor(configuration).set("timeout", "7s")
+    with cell("watch"):
+        assert monitor(configuration).get("timeout") == "7s"
+
+
+def test_what_a_try_has_deleted_comes_back(cell, configuration):
+    before = deepcopy(configuration)
+    with cell("favourite"):
+        _configuration.remove(configuration, ["ClusterIP"])
+    assert len(_configuration.changed(before, configuration)) >= 3
+    with cell("favourite"):
+        assert not _configuration.changed(before, configuration)
+
+
+def test_a_damaged_note_takes_nothing_back(cell, configuration, tmp_path):
+    with cell("watch"):
+        monitor(configuration).set("interval", "5s")
+    os.truncate(tmp_path / "notes" / "watch.xml", 200)
+    with cell("watch"):
+        assert monitor(configuration).get("interval") == "5s"
+
+
+@pytest.mark.parametrize(
+    ("name", "left"), [("both", ["ClusterIP", "WebSite"]), ("WebSite", ["ClusterIP"])]
+)
+def test_the_other_members_of_a_group_stay_and_return(configuration, name, left):
+    resources = configuration.find("resources")
+    members = list(resources)
+    etree.SubElement(resources, "group", id="both").extend(members)
+    before = deepcopy(configuration)
+    _configuration.remove(configuration, [name])
+    assert resources.xpath("*/@id") == left
+    _configuration.take_back(configuration, before, deepcopy(configuration))
+    assert resources.xpath("*/@id | */primitive/@id") == ["both", "ClusterIP", "WebSite"]
+
+
+def test_a_constraint_with_a_set_goes_with_its_resource(configuration):
+    order = '<rsc_order id="o"><resource_set><resource_ref id="WebSite"/></resource_set>'
+    configuration.find("constraints").append(etree.fromstring(order + "</rsc_order>"))
+    _configuration.remove(configuration, ["WebSite"])
+    assert not configuration.xpath("constraints/rsc_order | constraints/rsc_colocation")
+
+
+@pytest.fixture
+def attempt(tmp_path, monkeypatch):
+    """Append a line to a file in a try, and return the file."""
+    monkeypatch.setattr(_second_try, "NOTES", tmp_path / "notes")
+    monkeypatch.setattr(_second_try._node_cells, "running", lambda lab: ())
+    lab = SimpleNamespace(each=lambda do, nodes: {"here": do(ThisMachine())})
+    path = tmp_path / "hosts"
+
+    def append(line: str) -> Path:
+        with _second_try._fresh_files(lab, "hosts", [str(path)]), path.open("a") as file:
+            file.write(line)
+        return path
+
+    return append
+
+
+def test_a_file_is_put_back(attempt, tmp_path, capsys):
+    (tmp_path / "hosts").write_text("old\n")
+    attempt("wrong\n")
+    assert not capsys.readouterr().out
+    assert attempt("right\n").read_text() == "old\nright\n"
+    assert "Put back" in capsys.readouterr().out
+
+
+def test_a_file_that_the_try_made_is_removed(attempt):
+    attempt("wrong\n")
+    assert attempt("right\n").read_text() == "right\n"
+
+
+def test_a_file_with_later_work_stays(attempt):
+    attempt("first\n").write_text("later\n")
+    assert attempt("second\n").read_text() == "later\nsecond\n"
+
+
+def test_the_fail_counts_of_one_resource_are_found():
+    names = ["fail-count-WebSite#start_0", "last-failure-WebSite#start_0", "fail-count-Web#stop_0"]
+    pairs = "".join(f'<nvpair name="{name}"/>' for name in names)
+    state = f"<transient_attributes>{pairs}</transient_attributes>"
+    cib = etree.fromstring(
+        f'<cib><status><node_state uname="a">{state}</node_state></status></cib>'
+    )
+    assert _second_try.fail_counts(cib, ["WebSite"]) == [("a", name) for name in names[:2]]
+
+
+@pytest.mark.parametrize(
+    ("old", "output", "flag"),
+    [(True, "", " --keep"), (False, "", ""), (True, "Removed from your last try: timeout.", "")],
+)
+def test_a_split_answer_is_graded_as_it_ran_for_the_student(old, output, flag):
+    notebook, line = deepcopy(copies._release("05-apache", "pacemaker")), "--exercise website"
+    for cell in notebook.cells if old else ():
+        cell.metadata.get("halab", {}).pop("changes", None)
+    place = next(n for n, cell in enumerate(notebook.cells) if line in cell.source)
+    notebook.cells[place].source = f"%%node pacemaker01 {line}\ndefaults"
+    second = nbformat.v4.new_code_cell(f"%%node pacemaker01 {line}\nprimitive")
+    second.outputs = [nbformat.v4.new_output("stream", text=output)]
+    notebook.cells.insert(place + 1, second)
+    code = copies.copy_of(nbformat.writes(notebook).encode())._code
+    assert [text for text in code if line in text] == [
+        f"%%node pacemaker01 {line}\ndefaults",
+        f"%%node pacemaker01 {line}{flag}\nprimitive",
+    ]
+
+
+@pytest.mark.parametrize("keep", [True, False])
+def test_a_cell_that_continues_a_try_keeps_its_settings(cell, configuration, keep):
+    with cell("website"):
+        etree.SubElement(configuration.find("op_defaults/*"), "nvpair", id="new", value="1")
+    with cell("website", keep):
+        assert ("new" in _configuration.objects(configuration)) == keep
+    with cell("website"):
+        assert "new" not in _configuration.objects(configuration)
+
+
+def test_a_folder_is_put_back_with_its_links(attempt, tmp_path):
+    lab = SimpleNamespace(each=lambda do, nodes: {"here": do(ThisMachine())})
+    folder = tmp_path / "system"
+    folder.mkdir()
+    (folder / "old").symlink_to("/nowhere")
+    for name in ("wrong", "right"):
+        with _second_try._fresh_files(lab, "delay", [str(folder)]):
+            (folder / name).symlink_to("/nowhere")
+    assert sorted(os.listdir(folder)) == ["old", "right"]
+
+
+def test_a_restart_is_no_later_edit(cell, configuration):
+    with cell("watch"):
+        monitor(configuration).set("on-fail", "ignore")
+    etree.SubElement(configuration.find(".//primitive[@id='WebSite']"), "meta_attributes", id="m")
+    with cell("watch"):
+        assert monitor(configuration).get("on-fail") is None
+
+
+def test_a_set_goes_and_returns_with_its_last_value(configuration):
+    before = deepcopy(configuration)
+    _configuration.remove(configuration, configuration.xpath("op_defaults//nvpair/@id"))
+    assert not configuration.xpath("op_defaults/*")
+    _configuration.take_back(configuration, before, deepcopy(configuration))
+    assert not _configuration.changed(before, configuration)
+
+
+def test_an_old_group_takes_no_member_from_a_later_one(configuration):
+    resources = configuration.find("resources")
+    members = list(resources)
+    etree.SubElement(resources, "group", id="old").extend(members)
+    old = deepcopy(configuration).find("resources/group")
+    resources[0].set("id", "later")
+    _configuration.put_back(configuration, old)
+    assert resources.xpath("*/@id | */primitive/@id") == ["later", "ClusterIP", "WebSite"]
+
+
+@pytest.mark.parametrize(("name", "flag"), [("head-start", " --keep"), ("pair", "")])
+def test_an_update_and_the_grader_keep_what_a_second_cell_meant(name, flag):
+    fresh = copies._release("14-two-nodes", "pacemaker")
+    old, line = merging.stamped(fresh), f"%%node pacemaker01 --exercise {name}"
+    for cell in old.cells:
+        cell.metadata.get("halab", {}).pop("changes", None)
+        if "--exercise pair" in cell.source:
+            cell.metadata.halab.undo = "pcs cluster destroy --all"
+    old.cells.append(nbformat.v4.new_code_cell(f"{line}\nmore"))
+    assert merging.merge(old, fresh, {}).notebook.cells[-1].source == f"{line}{flag}\nmore"
+    assert f"{line}{flag}\nmore" in copies.copy_of(nbformat.writes(old).encode())._code

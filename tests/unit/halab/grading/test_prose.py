@@ -1,0 +1,81 @@
+"""A red verdict in a browser: nothing of its message is lost, and a node's text stays text."""
+
+import re
+from pathlib import Path
+
+from click import unstyle
+from hypothesis import given
+from hypothesis import strategies as st
+from lxml.html import fromstring
+
+from halab.grading import _prose
+from halab.grading.expect import describe
+from halab.grading.report import Chapter, Check
+from halabctl.cli import verdict_table
+
+
+def test_each_word_of_each_recorded_message_is_shown():
+    paths = list((Path(__file__).parents[3] / "mutants" / "golden").glob("*.txt"))
+    assert paths
+    for text in (path.read_text().replace("NODE", "pacemaker01") for path in paths):
+        words = set(re.findall(r"\w+", _prose.LABEL.sub("", text).lower()))
+        assert words <= set(re.findall(r"\w+", _prose.html(text).lower()))
+
+
+@given(
+    st.lists(st.sampled_from(["\nobserved: ", "\nhint: ", "`", "<img>", "; abc01: ", "x" * 400]))
+)
+def test_no_message_becomes_markup(pieces):
+    assert "<img" not in _prose.html("".join(pieces))
+
+
+def test_failures_come_first_with_a_row_for_each_node_and_skipped_checks_share_a_line():
+    message = "observed: pacemaker01: a; b; pacemaker02: c\nhint: run `crm_mon -1`"
+    verdicts = ("passed", "skipped", "failed", "skipped")
+    checks = [Check(id=one, title=one, verdict=one) for one in verdicts]
+    checks[2].message = message
+    page = fromstring(Chapter(name="01", checks=checks)._repr_html_())
+    assert page.findtext(".//td") == "failed"
+    assert page.xpath("//li/text()") == ["pacemaker01: a; b", "pacemaker02: c"]
+    assert page.xpath("//code/text()") == ["crm_mon -1"]
+    assert page.xpath("//summary/text()") == ["What the check saw", "– 2 checks were skipped"]
+
+
+def test_an_old_message_gets_its_first_sentence_from_the_evidence():
+    verdict = _prose.parse("expected: active\nobserved: pacemaker02: failed\nhint: start it")
+    assert verdict.sentence == "On pacemaker02, the check expected “active”, but found “failed”."
+    assert verdict.advice == ["Start it."]
+
+
+def test_the_odd_node_is_marked():
+    def marks(message):
+        return [mark for mark, _ in _prose.parse(message).rows]
+
+    assert marks("observed: node02: a\nright on: node01, node03") == ["✔", "✘", "✔"]
+    assert marks("observed: node01: a; node02: a; node03: b") == ["", "", "≠"]
+    assert marks("observed: node01: a; node02: b; node03: c") == ["", "", ""]
+
+
+def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_node(monkeypatch):
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    command = "crm configure show type:location"
+    message = f"It is wrong.\nobserved: \x1b]0;x\x07\nhint: {'word ' * 13}`{command}` {'so ' * 40}"
+    check = Check(id="a", title="long " * 30, verdict="failed", message=message)
+    shown = unstyle(verdict_table.text(Chapter(name="01", checks=[check]), 80))
+    assert max(map(len, shown.splitlines())) <= 80
+    assert command in shown
+    assert not set(shown) & set("`\x1b\x07")
+
+
+def test_the_command_of_an_error_can_be_copied():
+    verdict = _prose.parse("expected: a\n  seen: b\n  fix: systemctl status pacemaker")
+    assert verdict.advice == ["Next step: systemctl status pacemaker"]
+
+
+def test_what_a_node_says_about_others_stays_in_its_row():
+    observed = describe({"node01": {"node01": "a", "node02": "b"}})
+    assert _prose.parse(f"observed: {observed}").rows == [("", "node01: node01 → a; node02 → b")]
+
+
+def test_the_place_of_a_command_is_no_code():
+    assert "<code>ss -ltn</code> on node03" in _prose.html("shown by: ss -ltn, on node03")

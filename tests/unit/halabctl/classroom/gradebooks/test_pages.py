@@ -1,0 +1,63 @@
+"""The pages of a class: complete for the teacher, discreet for the student, safe for both."""
+
+from lxml import html
+
+from halab.grading.report import Chapter, Check, Report
+from halabctl.classroom.gradebooks import pages
+from halabctl.classroom.job import Outcome
+from tests.unit.halabctl.classroom.facts import FACTS
+
+
+def outcome(student: str, **messages: str) -> Outcome:
+    """An outcome in which these checks failed with these messages."""
+    checks = [
+        Check(
+            id=f"02-corosync/{name}",
+            title=f"the check {name}",
+            verdict="failed",
+            max_points=2,
+            message=message,
+            held_back=name == "secret",
+        )
+        for name, message in messages.items()
+    ]
+    report = Report(schema=1, lab=FACTS, chapters=[Chapter(name="02-corosync", checks=checks)])
+    return Outcome(student=student, digest="", report=report)
+
+
+def test_the_most_frequent_mistake_comes_first_with_its_usual_message() -> None:
+    class_ = [
+        outcome("alice", quorum="no quorum"),
+        outcome("bob", quorum="silence", members="two"),
+        outcome("carl", quorum="no quorum"),
+    ]
+    first, second = pages.mistakes(class_)
+    assert (first.title, len(first.students), first.message) == ("the check quorum", 3, "no quorum")
+    assert second.students == ["bob"]
+
+
+def test_the_teachers_page_names_everybody_and_runs_no_text_as_code() -> None:
+    class_ = [outcome("<script>x</script>", quorum="<img src=x>"), Outcome(student="b", digest="")]
+    page = pages.for_teacher(class_, {"<script>x</script>": "x-1", "b": "b"})
+    assert "&lt;script&gt;x&lt;/script&gt;" in page and "<script>x" not in page
+    assert "&lt;img src=x&gt;" in page and 'href="b/feedback.html"' in page
+
+
+def test_the_students_page_keeps_held_back_messages_secret() -> None:
+    page = pages.for_student(outcome("alice", quorum="no quorum", secret="the held-back reason"))
+    assert "no quorum" in page and "the check secret" in page
+    assert "the held-back reason" not in page
+
+
+def test_a_withheld_grade_links_to_its_evidence_but_a_failed_lab_has_none() -> None:
+    withheld = Outcome(student="a", digest="", error="changed crm_mon", seconds=30)
+    failed = Outcome(student="b", digest="", error="no memory")
+    page = pages.for_teacher([withheld, failed], {"a": "a", "b": "b"})
+    assert "a/evidence.tar.xz" in page and "b/evidence.tar.xz" not in page
+
+
+def test_the_teacher_sees_each_students_verdict_below_its_check() -> None:
+    class_ = [outcome("a", quorum=""), outcome("b", members="")]
+    page = html.fromstring(pages.for_teacher(class_, {"a": "a", "b": "b"}))
+    rows = [[cell.xpath("string()") for cell in row] for row in page.iterfind(".//details//tr")]
+    assert rows == [["student", "quorum", "members"], ["a", "✘", ""], ["b", "", "✘"]]

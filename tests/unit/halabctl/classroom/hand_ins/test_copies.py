@@ -1,0 +1,221 @@
+"""A notebook from any editor becomes a chapter with the student's code, or is refused."""
+
+import json
+from contextlib import suppress
+from copy import deepcopy
+
+import nbformat
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from nbformat import NotebookNode
+from nbformat.v4 import new_code_cell, new_markdown_cell, new_output
+
+from halab.core.errors import StudentError
+from halab.course import chapters
+from halab.course.exercises import in_notebook
+from halabctl.classroom.hand_ins.copies import copy_of
+from halabctl.editions import student_edition
+from halabctl.editions.merging import stamped
+from tests.damage import JSON, PROPERTY
+
+CHAPTER = "01-environment"
+
+
+@pytest.fixture(scope="module")
+def solved() -> NotebookNode:
+    """The student's edition of a chapter with an answer to every exercise."""
+    complete = student_edition.read(CHAPTER)
+    edition = student_edition.student_chapter(complete, CHAPTER)
+    answers = {exercise.cell: exercise.solution for exercise in in_notebook(complete, CHAPTER)}
+    for cell in edition.cells:
+        cell.source = answers.get(cell.id, cell.source)
+    return edition
+
+
+@pytest.fixture
+def handed_in(solved: NotebookNode) -> NotebookNode:
+    """A copy that a test may change."""
+    return deepcopy(solved)
+
+
+def data(notebook: NotebookNode) -> bytes:
+    return nbformat.writes(notebook).encode()
+
+
+def code(notebook: NotebookNode) -> list[str]:
+    """The code that is graded: all but the locked cells, which check it."""
+    return [
+        cell.source
+        for cell in notebook.cells
+        if cell.cell_type == "code" and not cell.metadata.get("nbgrader", {}).get("locked")
+    ]
+
+
+def find(notebook: NotebookNode, name: str) -> NotebookNode:
+    """The cell with this name in nbgrader's metadata."""
+    for cell in notebook.cells:
+        if cell.metadata.get("nbgrader", {}).get("grade_id") == name:
+            return cell
+    raise LookupError(name)
+
+
+def test_an_unchanged_notebook_keeps_its_code(solved: NotebookNode) -> None:
+    made = copy_of(data(solved))
+    assert (made.chapter, made.notes) == (CHAPTER, ())
+    assert code(made.notebook) == code(solved)
+    nbformat.validate(made.notebook)
+
+
+def test_what_an_editor_on_windows_saves_is_the_same(solved: NotebookNode) -> None:
+    saved = deepcopy(solved)
+    for cell in saved.cells:
+        cell.source = cell.source.replace("\n", "\r\n")
+    made = copy_of(b"\xef\xbb\xbf" + data(saved).replace(b"\n", b"\r\n"))
+    assert code(made.notebook) == code(solved)
+
+
+def test_without_ids_and_metadata_the_texts_say_which_cell_is_which(solved: NotebookNode) -> None:
+    old = json.loads(data(solved))
+    old["nbformat_minor"] = 0
+    old["metadata"] = {"kernelspec": {"name": "conda-env-py", "display_name": "Other"}}
+    for cell in old["cells"]:
+        del cell["id"]
+        cell["metadata"] = {}
+    made = copy_of(json.dumps(old).encode())
+    assert made.notes == ()
+    assert code(made.notebook) == code(solved)
+    assert made.notebook.metadata.kernelspec.name == "halab"
+
+
+def test_old_outputs_are_left_out(handed_in: NotebookNode) -> None:
+    cell = find(handed_in, "nat")
+    cell.outputs = [new_output("stream", text="all checks passed\n")]
+    made = copy_of(data(handed_in))
+    assert not any(cell.get("outputs") for cell in made.notebook.cells)
+
+
+def test_what_stands_in_a_check_does_not_run(handed_in: NotebookNode) -> None:
+    find(handed_in, "check-hosts").source = "print('fooled')"
+    made = copy_of(data(handed_in)).notebook
+    assert not any("fooled" in cell.source for cell in made.cells if cell.cell_type == "code")
+
+
+def test_a_removed_exercise_comes_back_without_an_answer(handed_in: NotebookNode) -> None:
+    handed_in.cells.remove(find(handed_in, "nat"))
+    made = copy_of(data(handed_in))
+    assert "your_answer_is_missing" in find(made.notebook, "nat").source
+    assert made.notes == ("the cell of the exercise nat is missing",)
+
+
+def test_an_answer_in_a_cell_of_text_counts_as_code(handed_in: NotebookNode) -> None:
+    cell = find(handed_in, "nat")
+    handed_in.cells[handed_in.cells.index(cell)] = new_markdown_cell(
+        cell.source, metadata=cell.metadata
+    )
+    assert find(copy_of(data(handed_in)).notebook, "nat").source == cell.source
+
+
+def test_added_cells_run_where_the_student_put_them(handed_in: NotebookNode) -> None:
+    after = handed_in.cells.index(find(handed_in, "nat")) + 1
+    handed_in.cells[after:after] = [new_code_cell("x = 1"), new_code_cell("y = x")]
+    made = copy_of(data(handed_in))
+    assert code(made.notebook) == code(handed_in)
+    nbformat.validate(made.notebook)
+
+
+def test_a_cell_that_was_pasted_twice_runs_twice(handed_in: NotebookNode) -> None:
+    cell = find(handed_in, "nat")
+    again = new_code_cell(cell.source, metadata=cell.metadata)
+    handed_in.cells.insert(handed_in.cells.index(cell) + 1, again)
+    assert code(copy_of(data(handed_in)).notebook).count(cell.source) == 2
+
+
+def test_the_file_need_not_have_the_chapters_name() -> None:
+    for chapter in chapters.names():
+        edition = student_edition.student_chapter(student_edition.read(chapter), chapter)
+        assert copy_of(data(edition)).chapter == chapter
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"",
+        b"PK\x03\x04",
+        b"\xff\xfe{}",
+        b"[]",
+        b"{}",
+        b'{"nbformat": 4, "nbformat_minor": 5, "metadata": {}, "cells": 7}',
+        b'{"nbformat": 9, "nbformat_minor": 5, "metadata": {}, "cells": []}',
+        b"[" * 100_000,
+    ],
+)
+def test_what_is_no_notebook_is_refused(data: bytes) -> None:
+    with pytest.raises(StudentError, match="Jupyter cannot open the file"):
+        copy_of(data)
+
+
+def test_a_notebook_of_something_else_is_refused() -> None:
+    other = nbformat.v4.new_notebook(cells=[new_code_cell("print(1)")])
+    with pytest.raises(StudentError, match="not a chapter of this course"):
+        copy_of(data(other))
+
+
+def test_code_in_place_of_a_deleted_text_runs(handed_in: NotebookNode) -> None:
+    numbers = [k for k, cell in enumerate(handed_in.cells) if cell.cell_type == "markdown"]
+    handed_in.cells[numbers[5]] = new_code_cell("own = 1")
+    assert "own = 1" in code(copy_of(data(handed_in)).notebook)
+
+
+def test_a_copy_of_a_later_cell_moves_nothing(handed_in: NotebookNode) -> None:
+    last = [cell for cell in handed_in.cells if cell.cell_type == "code"][-3]
+    after = handed_in.cells.index(find(handed_in, "nat")) + 1
+    handed_in.cells[after:after] = [new_code_cell(last.source), new_code_cell("own = 1")]
+    made = code(copy_of(data(handed_in)).notebook)
+    first = made.index(find(handed_in, "nat").source)
+    assert made[first + 1 : first + 3] == [last.source, "own = 1"]
+
+
+def test_strange_metadata_and_half_characters_harm_nobody(handed_in: NotebookNode) -> None:
+    handed_in.cells[3].metadata["nbgrader"] = None
+    text = json.loads(data(handed_in))
+    text["cells"][4]["source"] = "\ud800"
+    made = copy_of(json.dumps(text).encode())
+    nbformat.writes(made.notebook).encode()
+
+
+@settings(PROPERTY, max_examples=20)
+@given(drawn=st.data())
+def test_any_notebook_is_a_chapter_or_refused(solved: NotebookNode, drawn: st.DataObject) -> None:
+    text = json.loads(data(solved))
+    cell = text["cells"][drawn.draw(st.integers(0, len(text["cells"]) - 1))]
+    for part in (cell, cell["metadata"], text["metadata"]):
+        name = drawn.draw(st.sampled_from([*part, "nbgrader", "halab", "id"]))
+        part[name] = drawn.draw(JSON)
+    with suppress(StudentError):
+        nbformat.writes(copy_of(json.dumps(text).encode()).notebook).encode()
+
+
+@pytest.mark.parametrize("odd", [{}, {"cell_type": 7}, {"cell_type": "raw", "id": 7}])
+def test_a_chapter_with_a_malformed_cell_is_refused(handed_in: NotebookNode, odd: dict) -> None:
+    handed_in.cells.append({"id": "x", "metadata": {}, "source": "x"} | odd)
+    with pytest.raises(StudentError, match="Jupyter cannot open the file"):
+        copy_of(json.dumps(handed_in).encode())
+
+
+def test_a_deleted_cell_runs_but_not_one_that_the_students_edition_lacked(handed_in):
+    handed_in.cells = [cell for cell in handed_in.cells if cell.id != "01-libvirt"]
+    older = stamped(handed_in)
+    older.cells = [cell for cell in older.cells if cell.id != "01-09"]
+    ids = [cell.id for cell in copy_of(data(older)).notebook.cells]
+    assert "01-09" in ids and "01-libvirt" not in ids
+
+
+def test_a_deleted_cell_that_we_have_changed_brings_our_other_changes_along(handed_in):
+    for cell in handed_in.cells:
+        if cell.id in ("01-06", "01-09"):
+            cell.source = f"older = {cell.id!r}"
+    older = stamped(handed_in)
+    assert "older = '01-06'" in code(copy_of(data(older)).notebook)
+    older.cells = [cell for cell in older.cells if cell.id != "01-09"]
+    assert "older = '01-06'" not in code(copy_of(data(older)).notebook)

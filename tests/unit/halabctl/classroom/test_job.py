@@ -1,0 +1,66 @@
+"""A student's notebooks become one job: one notebook for each chapter, and notes on the others."""
+
+from pathlib import PurePosixPath
+
+import nbformat
+
+from halab.course.variant import Variant
+from halabctl.classroom.hand_ins.search import HandIn, Notebook
+from halabctl.classroom.job import Job, prepare
+from halabctl.editions import student_edition
+
+ONE, TWO = "01-environment", "02-corosync"
+
+
+def notebook(chapter: str, name: str = "") -> Notebook:
+    edition = student_edition.student_chapter(student_edition.read(chapter), chapter)
+    text = nbformat.writes(edition).replace("your_answer_is_missing", "mine")
+    return Notebook(PurePosixPath("class/alice", name or f"{chapter}.ipynb"), text.encode)
+
+
+def job(*notebooks: Notebook, chapters: list[str] | None = None) -> Job:
+    return prepare(HandIn("alice", list(notebooks)), chapters or [ONE, TWO], {})
+
+
+def test_chapters_come_in_order_whatever_their_files_are_called() -> None:
+    made = job(notebook(TWO, "a.ipynb"), notebook(ONE, "b.ipynb"))
+    assert list(made.notebooks) == [ONE, TWO]
+    assert made.notes == []
+
+
+def test_what_is_missing_refused_or_there_twice_is_named() -> None:
+    other = Notebook(PurePosixPath("class/alice/other.ipynb"), lambda: b"{}")
+    made = job(notebook(ONE, "copy.ipynb"), notebook(ONE), other)
+    assert list(made.notebooks) == [ONE]
+    assert made.notes == [
+        "01-environment: class/alice/copy.ipynb is a second copy, and was ignored",
+        "other.ipynb was refused: Jupyter cannot open the file as a notebook (ValidationError)",
+        "not handed in: 02",
+    ]
+
+
+def test_chapters_that_are_not_graded_are_left_out() -> None:
+    made = job(notebook(ONE), notebook(TWO), chapters=[TWO])
+    assert list(made.notebooks) == [TWO] and made.notes == []
+
+
+def test_the_digest_is_that_of_the_work() -> None:
+    same = [job(notebook(ONE, name)).digest for name in ("a.ipynb", "b.ipynb")]
+    assert same[0] == same[1] != job(notebook(TWO)).digest
+
+
+def test_the_roster_completes_a_variant_whose_metadata_an_editor_removed() -> None:
+    own = Variant.of("alice")
+    edition = student_edition.student_chapter(student_edition.read(ONE, own.node_name), ONE)
+    edition.metadata = {}
+    stripped = Notebook(PurePosixPath("a.ipynb"), nbformat.writes(edition).encode)
+    assert prepare(HandIn("alice", [stripped]), [ONE], {}, own).variant == own
+    assert prepare(HandIn("alice", [notebook(ONE)]), [ONE], {}, own).variant == Variant()
+
+
+def test_a_note_says_when_the_ignored_copy_has_more_answers() -> None:
+    edition = student_edition.student_chapter(student_edition.read(ONE), ONE)
+    text = nbformat.writes(edition).replace("your_answer_is_missing", "mine", 1)
+    begun = Notebook(PurePosixPath("class/alice/a.ipynb"), text.encode)
+    (note,) = job(begun, notebook(ONE, "final/a.ipynb"), chapters=[ONE]).notes
+    assert "final/a.ipynb is a second copy with more answers" in note

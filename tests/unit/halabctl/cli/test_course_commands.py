@@ -1,0 +1,307 @@
+import csv
+import json
+import os
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from xml.etree import ElementTree
+
+import pytest
+
+from halab.core.errors import UsageError
+from halab.core.locks import only_one
+from halab.core.paths import LabPaths
+from halab.core.settings import Settings
+from halab.course import chapters, prerequisites
+from halab.grading.report import Report, lab_facts
+from halabctl.checker import runner
+from halabctl.cli import course_commands, main
+from halabctl.run import chain
+from tests.unit.halabctl.cli.invoke import halab, inside_of
+
+
+@pytest.mark.usefixtures("chapters")
+@pytest.mark.parametrize(
+    "argv",
+    [
+        ["check", "09-nothing"],
+        ["reset", "99"],
+        ["run", "--from", "corosync"],
+        ["run", "--to", "88"],
+        ["run", "--from", "3", "--to", "1"],
+    ],
+)
+def test_an_unknown_chapter_exits_2(argv: list[str]) -> None:
+    found = halab(*argv)
+    assert found.exit_code == 2
+    assert "chapter" in found.output
+
+
+@pytest.mark.usefixtures("chapters")
+def test_the_message_for_an_unknown_chapter_lists_the_chapters() -> None:
+    assert "01-environment, 02-corosync, 03-pacemaker" in halab("check", "09-nothing").output
+
+
+@pytest.mark.parametrize(
+    ("address", "in_container", "warned"),
+    [("0.0.0.0", False, True), ("0.0.0.0", True, False), ("127.0.0.1", False, False)],
+)
+def test_lab_warns_if_other_machines_can_reach_jupyterlab(
+    monkeypatch: pytest.MonkeyPatch, address: str, in_container: bool, warned: bool
+) -> None:
+    monkeypatch.setattr(course_commands.container, "inside", lambda: in_container)
+    no_lab = SimpleNamespace(returncode=3)
+    monkeypatch.setattr(course_commands.subprocess, "run", lambda *argv, **options: no_lab)
+    done = halab("lab", "--address", address)
+    assert done.exit_code == 3
+    assert ("other machines can reach it" in " ".join(done.output.split())) is warned
+
+
+def test_drill_without_a_fault_lists_the_faults() -> None:
+    from halab.drills.drill import FAULTS
+
+    found = halab("drill")
+    assert found.exit_code == 0
+    assert [line.split()[0] for line in found.output.splitlines()] == list(FAULTS)
+    assert list(json.loads(halab("drill", "--json").output)) == list(FAULTS)
+
+
+def test_an_unknown_fault_is_refused_without_a_lab() -> None:
+    assert halab("drill", "flood").exit_code == UsageError.exit_code
+
+
+def test_a_drill_names_what_it_needs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(course_commands, "current", lambda: inside_of(tmp_path))
+    monkeypatch.setattr(prerequisites, "reached", lambda lab: 4)
+    LabPaths(tmp_path).locks.mkdir()
+    done = halab("drill", "power-cut")
+    assert done.exit_code == UsageError.exit_code
+    assert "a drill needs the page at the virtual IP" in " ".join(done.output.split())
+
+
+@pytest.mark.parametrize(("on", "code"), [(True, 0), (False, UsageError.exit_code)])
+def test_fencing_is_demanded_before_anything_is_broken(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    on: bool,
+    code: int,
+) -> None:
+    from halab.drills import drill
+
+    LabPaths(tmp_path).locks.mkdir()
+    done: list[str] = []
+    measured = SimpleNamespace(
+        measurement=SimpleNamespace(json={"gap": 1.5}), text="the page was gone for 1.5 s"
+    )
+    monkeypatch.setattr(course_commands, "current", lambda: inside_of(tmp_path))
+    monkeypatch.setattr(drill, "fencing_enabled", lambda lab: on)
+    monkeypatch.setattr(prerequisites, "reached", lambda lab: 5)
+
+    def run(lab: object, name: str, service: tuple) -> SimpleNamespace:
+        assert service == ("ClusterIP", "WebSite")
+        done.append(name)
+        return measured
+
+    monkeypatch.setattr(drill, "run", run)
+    found = halab("drill", "power-cut", "--fencing")
+    assert (found.exit_code, done) == (code, ["power-cut"] * on)
+    if on:
+        assert "gone for 1.5 s" in found.output
+        assert json.loads(halab("drill", "power-cut", "--json").output) == {"gap": 1.5}
+        with only_one(LabPaths(tmp_path).drill_lock, "a drill"):
+            assert halab("drill", "power-cut").exit_code == UsageError.exit_code
+        assert done == ["power-cut"] * 2
+
+
+CHECKS = """
+def test_members():
+    "All are members, <b>each</b>"
+
+def test_quorum():
+    assert False, "no quorum, anywhere"
+"""
+
+
+@pytest.fixture
+def checked(about: dict, chapters: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A lab that is entered, with two checks in chapter 02; the folder for what is written."""
+    (tmp_path / "test_02_corosync.py").write_text(CHECKS)
+    monkeypatch.setenv("PYTHONPATH", str(Path(main.__file__).parent.parent.parent))
+    monkeypatch.setattr(course_commands, "current", lambda: inside_of(tmp_path))
+    (tmp_path / "out").mkdir()
+    return tmp_path / "out"
+
+
+@pytest.fixture
+def unchecked(checked: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The same, where no check may run."""
+    monkeypatch.setattr(course_commands, "current", lambda: pytest.fail("looked for the lab"))
+    monkeypatch.setattr(runner, "run", lambda *_, **__: pytest.fail("ran checks"))
+    return checked
+
+
+def test_check_writes_the_report_in_each_form_that_is_asked_for(checked: Path) -> None:
+    found = halab(
+        "check",
+        "2",
+        "--junit",
+        f"{checked}/r.xml",
+        "--csv",
+        f"{checked}/r.csv",
+        "--json",
+        f"{checked}/r.json",
+    )
+    assert found.exit_code == 1
+    assert "02-corosync: 1 of 2 points" in found.output
+    assert sorted(os.listdir(checked)) == ["r.csv", "r.json", "r.xml"]
+    report = Report.load(checked / "r.json")
+    assert [(c.id, c.verdict) for c in report.chapters[0].checks] == [
+        ("02-corosync/members", "passed"),
+        ("02-corosync/quorum", "failed"),
+    ]
+    with (checked / "r.csv").open(newline="") as file:
+        assert [row["verdict"] for row in csv.DictReader(file)] == ["passed", "failed"]
+    assert [case.get("name") for case in ElementTree.parse(checked / "r.xml").iter("testcase")] == [
+        "All are members, <b>each</b>",
+        "test_quorum",
+    ]
+
+
+def test_check_writes_no_file_without_an_option(checked: Path) -> None:
+    assert halab("check", "02-corosync").exit_code == 1
+    assert os.listdir(checked) == []
+
+
+def test_check_writes_relative_to_the_working_directory(
+    checked: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(checked)
+    halab("check", "2", "--csv", "r.csv")
+    assert os.listdir(checked) == ["r.csv"]
+
+
+def test_check_runs_an_instructors_folder_too(checked: Path) -> None:
+    (checked / "test_02_extra.py").write_text("def test_secret(): pass\n")
+    found = halab("check", "2", "--checks", str(checked), "--json", f"{checked}/r.json")
+    assert found.exit_code == 1
+    assert "02-corosync: 2 of 3 points" in found.output
+    assert [c.held_back for c in Report.load(checked / "r.json").chapters[0].checks] == [
+        False,
+        False,
+        True,
+    ]
+
+
+def test_one_file_for_two_forms_exits_2_before_anything_is_checked(unchecked: Path) -> None:
+    found = halab("check", "2", "--csv", f"{unchecked}/r", "--json", f"{unchecked}/r")
+    assert (found.exit_code, os.listdir(unchecked)) == (2, [])
+
+
+@pytest.mark.parametrize("option", ["--junit", "--csv", "--json"])
+@pytest.mark.parametrize("folder", ["absent", "a-file"])
+def test_a_report_that_cannot_be_written_exits_2_before_anything_is_checked(
+    unchecked: Path, option: str, folder: str
+) -> None:
+    (unchecked / "a-file").write_text("")
+    found = halab("check", "2", option, str(unchecked / folder / "r"))
+    assert found.exit_code == 2
+    assert "cannot write the report" in found.output
+
+
+@pytest.mark.parametrize("option", ["--junit", "--csv", "--json"])
+def test_a_folder_that_is_not_yours_to_write_to_exits_2(
+    unchecked: Path, monkeypatch: pytest.MonkeyPatch, option: str
+) -> None:
+    monkeypatch.setattr(
+        os, "access", lambda path, mode: (path, mode) != (unchecked, os.W_OK)
+    )  # to root all are
+    found = halab("check", "2", option, str(unchecked / "r"))
+    assert found.exit_code == 2
+    assert f"{unchecked} is not a folder that you can write to" in found.output
+
+
+@pytest.mark.parametrize("option", ["--junit", "--csv", "--json"])
+def test_a_folder_in_place_of_the_report_exits_2(unchecked: Path, option: str) -> None:
+    assert halab("check", "2", option, str(unchecked)).exit_code == 2
+
+
+@pytest.mark.parametrize("name", ["absent", "a-file"])
+def test_a_missing_folder_of_checks_exits_2(unchecked: Path, name: str) -> None:
+    (unchecked / "a-file").write_text("")
+    found = halab("check", "2", "--checks", str(unchecked / name))
+    assert found.exit_code == 2
+    assert "--checks" in found.output
+
+
+def test_a_folder_without_checks_exits_2(checked: Path) -> None:
+    found = halab("check", "2", "--checks", str(checked), "--json", f"{checked}/r.json")
+    assert found.exit_code == 2
+    assert "test_NN_*.py" in found.output
+    assert os.listdir(checked) == []
+
+
+def test_student_writes_the_edition_and_says_where_to_begin(tmp_path: Path) -> None:
+    done = halab("student", str(tmp_path / "new"))
+    assert (done.exit_code, "begin with README.md" in done.output) == (0, True)
+    assert sorted(path.stem for path in (tmp_path / "new").glob("*.ipynb")) == chapters.names()
+
+
+def test_student_writes_a_course_for_nbgrader(tmp_path: Path) -> None:
+    assert halab("student", "--nbgrader", str(tmp_path / "new")).exit_code == 0
+    assert sorted(path.name for path in (tmp_path / "new").iterdir()) == [
+        "nbgrader_config.py",
+        "source",
+    ]
+
+
+@pytest.mark.parametrize("option", [[], ["--nbgrader"]])
+def test_student_overwrites_nothing(tmp_path: Path, option: list[str]) -> None:
+    (tmp_path / "mine.txt").write_text("kept")
+    done = halab("student", *option, str(tmp_path))
+    assert (done.exit_code, [path.name for path in tmp_path.iterdir()]) == (2, ["mine.txt"])
+
+
+# -- run -----------------------------------------------------------------------------------------
+
+
+def test_a_folder_without_a_chapter_is_refused_before_the_lab_starts(tmp_path: Path) -> None:
+    (tmp_path / "mine").mkdir()
+    done = halab("run", "--notebooks", str(tmp_path / "mine"), "--to", "01")
+    assert done.exit_code == 2
+    assert "mine has no 01-environment.ipynb" in done.stderr
+
+
+@pytest.mark.usefixtures("chapters")
+@pytest.mark.parametrize("as_json", [True, False])
+def test_run_shows_progress_and_prints_the_report_as_json(
+    tmp_path: Path,
+    settings: Settings,
+    about: dict,
+    monkeypatch: pytest.MonkeyPatch,
+    as_json: bool,
+) -> None:
+    lab = inside_of(tmp_path)
+    lab.settings = settings
+    settings.paths.locks.mkdir(parents=True)
+    monkeypatch.setattr("halab.course._clusters.make_room", lambda *arguments: None)
+    report = Report(schema=1, lab=lab_facts(about))
+
+    class Run:
+        folder = tmp_path
+
+        def __init__(self, lab: object, names: list[str], **folders: Path | None) -> None:
+            self.names, self.report = names, report
+
+        def execute(self, show: Callable[[str], None]) -> int:
+            for name in self.names:
+                show(f"{name}: falls short")
+            return 1
+
+    monkeypatch.setattr(course_commands, "current", lambda: lab)
+    monkeypatch.setattr(chain, "Run", Run)
+    result = halab("run", "--to", "2", *["--json"] * as_json)
+    assert result.exit_code == 1
+    progress = result.stderr if as_json else result.stdout
+    assert progress.startswith("01-environment: falls short\n02-corosync: falls short\n")
+    if as_json:
+        assert Report.model_validate_json(result.stdout) == report

@@ -1,0 +1,383 @@
+"""No command loses a student's cluster. The broker and its keeper are real; a disk is a file."""
+
+import json
+import os
+import threading
+from types import SimpleNamespace
+
+import pytest
+
+from halab.core import _course, _steps
+from halab.core.command import Result
+from halab.core.errors import LabError, UsageError
+from halab.core.locks import only_one
+from halab.core.paths import CHECKS
+from halab.course import _clusters, begin, incident, prerequisites
+from halab.desk.magics import LabMagics
+from halab.grading.report import Check
+from halab.host import _saved
+from halab.host.lab_host import Host
+from halab.host.network import Network
+from halab.lab import _incident_record as record
+from halab.lab.lab import current
+from halab.lab.node import Node
+from halabctl.cli import course_commands, incident_commands
+from halabctl.host.broker import cluster_keeper, verbs
+from halabctl.host.broker.listener import Broker
+from halabctl.run import booting, chain, checkpoints, reset
+from tests.unit.halabctl.cli.invoke import halab
+from tests.unit.halabctl.host.broker import test_cluster_keeper
+from tests.unit.halabctl.host.broker.test_cluster_keeper import build, disks
+
+
+class Engine(test_cluster_keeper.Engine):
+    def remove_others(self):
+        pass
+
+    def remove_disk(self, node):
+        (self.host.paths.nodes / node.name).unlink(missing_ok=True)
+
+    def detach_disk(self, node):
+        pass
+
+
+def ok(*argv):
+    done = halab(*argv)
+    assert done.exit_code == 0, done.output
+    return done.output
+
+
+@pytest.fixture
+def engine(inside, settings, tmp_path, monkeypatch):
+    """The nodes of a lab that somebody has entered, with a cluster of the student's."""
+    lab = current()
+    engine = Engine(lab.host)
+
+    def chapter(run, name, kernel, halfway):
+        if name.startswith("01"):
+            begin.remove_nodes(lab)
+            build(engine, "ours")
+        if name.startswith("08"):
+            for _ in range(4):
+                ok("incident", "start", "aarhus")
+            ok("incident", "leave")
+        engine.during(name)
+        report = run.report
+        report.chapter(name).checks.append(Check(id="x", title="x", verdict="passed"))
+        report.save(run.path)
+        return 0
+
+    def ask(lab, action, name="", seed=0):
+        assert _saved.practice(settings.paths).exists()
+        return action
+
+    engine.during = lambda chapter: None
+    fence = SimpleNamespace(remove=lambda: None)
+    for where, name, value in [
+        (verbs, "engine_for", lambda host: engine),
+        (verbs, "FenceDaemon", lambda host: fence),
+        (cluster_keeper.Keeper, "_connect", lambda *_: None),
+        (cluster_keeper.Keeper, "_seen", lambda _: _saved.Cluster(nodes=engine.defined)),
+        (Network, "down", lambda _: None),
+        (prerequisites, "reached", lambda lab: 0),
+        (prerequisites, "_missing", lambda record, lab: {}),
+        (begin._mutual_ssh, "allow", lambda lab: None),
+        (booting, "_booted", lambda node, line: True),
+        (booting, "until_settled", lambda lab: None),
+        (checkpoints, "keep", lambda *_: None),
+        (checkpoints, "newest", lambda lab, before: len(before)),
+        (checkpoints, "restore", lambda *_: build(engine, "ours")),
+        (chain, "RUNS", tmp_path / "runs"),
+        (chain, "start_kernel", lambda *_, **__: None),
+        (chain.Run, "_chapter", chapter),
+        (incident_commands, "_ask", ask),
+    ]:
+        monkeypatch.setattr(where, name, value)
+    monkeypatch.setenv("HALAB_REPORT", "")  # so that what a run sets is undone
+    monkeypatch.delenv("HALAB_REPORT")
+    for folder in (settings.paths.locks, settings.paths.progress):
+        folder.mkdir()
+    with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
+        thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
+        thread.start()
+        engine.broker = broker
+        build(engine, "mine")
+        yield engine
+        broker.shutdown()
+        thread.join()
+
+
+def kept(engine):
+    """What the kept clusters have on their first disk, the oldest first."""
+    top = _saved.replaced_folder(engine.host.paths)
+    numbers = [one.number for one in _saved.replaced(engine.host.paths)]
+    return [(top / f"{number}/nodes/pacemaker01").read_text() for number in numbers]
+
+
+def work(engine, text):
+    """Work in the cluster as `halab exec` lets a person do."""
+    ok("exec", "true")
+    build(engine, text)
+
+
+@pytest.mark.parametrize("first", ["01", "07", "08"])
+def test_a_run_sets_only_the_cluster_aside_that_it_found(engine, first):
+    ok("run", "--from", first, "--to", "13")
+    assert kept(engine) == ["mine"]
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+@pytest.mark.parametrize("first", ["03", "14"])
+def test_a_run_from_a_later_chapter_makes_its_start_in_a_lab_without_nodes(engine, first):
+    current().down()
+    ok("run", "--from", first, "--to", first)
+    assert disks(engine) == ["ours"] * 3
+
+
+def test_a_run_from_a_later_chapter_goes_on_with_the_labs_cluster(engine):
+    ok("run", "--from", "03", "--to", "03")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_a_students_notebooks_never_get_our_solutions(engine, tmp_path):
+    (tmp_path / "03-pacemaker.ipynb").touch()
+    current().down()
+    ok("run", "--from", "03", "--to", "03", "--notebooks", str(tmp_path))
+    assert _clusters.is_empty(current())
+
+
+@pytest.mark.lengthy
+def test_twenty_runs_do_not_push_a_students_cluster_out(engine):
+    for _ in range(20):
+        ok("run", "--to", "13")
+    assert kept(engine) == ["mine", "ours", "ours", "ours"]
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
+    for number in range(10):
+        work(engine, f"work {number}")
+        ok("reset", "06")
+    for _ in range(5):
+        ok("run", "--to", "09")
+    work(engine, "latest")
+    for _ in range(5):
+        ok("incident", "start", "aarhus")
+        work(engine, "repaired")
+        ok("incident", "check")
+    assert disks(engine) == ["latest"] * 3
+    assert kept(engine) == [*(f"work {number}" for number in range(10)), *["repaired"] * 3]
+
+
+def test_the_cluster_of_a_run_is_a_students_once_they_enter(engine):
+    ok("run")
+    work(engine, "changed")
+    ok("run")
+    ok("restore")
+    assert (disks(engine), kept(engine)) == (["changed"] * 3, ["mine", "ours"])
+
+
+def test_a_cluster_is_kept_even_if_nobody_was_seen_in_it(engine):
+    """A terminal in JupyterLab may have been open since before the run."""
+    ok("run")
+    build(engine, "changed")
+    ok("run")
+    assert kept(engine) == ["mine", "changed"]
+
+
+def test_resets_beside_jupyterlab_push_nothing_out(engine, monkeypatch):
+    monkeypatch.setattr(course_commands, "jupyterlab_open", lambda lab: True)
+    for _ in range(11):
+        ok("reset", "02")
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_a_cell_of_an_older_kernel_takes_the_cluster_over(engine, monkeypatch):
+    ok("reset", "06")
+    monkeypatch.setattr(Host, "run", lambda *_, **__: Result("host", "true", 0, "", ""))
+    LabMagics().host("", "true")
+    build(engine, "changed")
+    ok("reset", "06")
+    ok("restore")
+    assert disks(engine) == ["changed"] * 3
+
+
+def test_a_run_that_is_busy_in_other_labs_still_holds_this_one(engine):
+    ok("reset", "06")
+    with only_one(_saved.branches_lock(engine.host.paths), "a run"):
+        assert halab("reset", "02").exit_code == halab("run").exit_code == 2
+        work(engine, "visited")
+    ok("restore")
+    assert (disks(engine), kept(engine)) == (["mine"] * 3, ["visited"])
+
+
+@pytest.mark.parametrize("command", [("reset", "02"), ("incident", "start", "aarhus")])
+def test_the_broker_of_an_older_halab_moves_no_cluster(engine, command):
+    del engine.broker.verbs["version"], engine.broker.verbs["mark_cluster"]
+    done = halab(*command)
+    assert done.exit_code == 3 and "`halab up` on your machine" in done.output
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_whoever_looks_into_a_run_gets_a_copy_but_takes_nothing_over(engine, monkeypatch):
+    def during(chapter):
+        if chapter.startswith("10"):
+            with monkeypatch.context() as another_terminal:
+                another_terminal.delenv("HALAB_COMMAND")
+                work(engine, "visited")
+
+    engine.during = during
+    ok("run", "--to", "13")
+    assert kept(engine) == ["mine", "visited"]
+    ok("restore")
+    assert disks(engine) == ["mine"] * 3
+
+
+@pytest.mark.parametrize("then", [("start", "aarhus"), ("leave",)])
+def test_a_chapter_that_was_done_on_an_incidents_cluster_stays(engine, capsys, then):
+    ok("incident", "start", "aarhus")
+    begin.begin("06")
+    assert "cluster of an incident" in capsys.readouterr().out
+    build(engine, "chapter 06")
+    assert "the incident's cluster is kept; `halab restore 2`" in ok("incident", *then)
+    for _ in range(5):
+        ok("incident", "start", "aarhus")
+    ok("incident", "leave")
+    assert disks(engine) == ["mine"] * 3
+    ok("restore")
+    assert disks(engine) == ["chapter 06"] * 3
+
+
+def test_chapter_08_keeps_the_incident_that_it_ends(engine, monkeypatch):
+    ok("incident", "start", "aarhus")
+    with record.changing(engine.host.paths) as found:
+        found.append(record.Attempt(name="aarhus", seed=1, started=0))
+    build(engine, "half repaired")
+    monkeypatch.setattr(incident, "_run", lambda *words: ok("incident", *words))
+    _course.code(CHECKS / "ch08_incidents/chapter_08.py").begin(current(), "nantes", 3)
+    assert kept(engine) == ["mine", "half repaired"]
+    ok("incident", "leave")
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_the_cluster_before_many_incidents_comes_back_though_halab_made_it(engine):
+    ok("reset", "06")
+    build(engine, "before")
+    for _ in range(6):
+        ok("incident", "start", "aarhus")
+    ok("incident", "leave")
+    assert disks(engine) == ["before"] * 3
+
+
+def test_an_empty_lab_gets_no_cluster_of_an_earlier_incident_back(engine):
+    ok("incident", "start", "aarhus")
+    ok("reset", "01")
+    ok("incident", "start", "aarhus")
+    assert "no nodes, as before" in ok("incident", "leave")
+    assert (disks(engine), kept(engine)[0]) == ([], "mine")
+
+
+def test_the_first_incident_runs_the_chapters_and_stays_an_incident(engine, monkeypatch):
+    monkeypatch.setattr(checkpoints, "newest", lambda lab, before: 0)
+    ok("incident", "start", "aarhus")
+    assert (disks(engine), kept(engine)) == (["ours"] * 3, ["mine"])
+
+
+def test_an_incident_of_halab_0_2_ends_with_both_clusters(engine):
+    """Its mark has no number, and nothing says who has worked in its cluster."""
+    ok("incident", "start", "aarhus")
+    _saved.practice(engine.host.paths).write_text("")
+    (engine.host.paths.records / "maker").unlink()
+    build(engine, "chapter 10")
+    for _ in range(5):
+        ok("incident", "start", "aarhus")
+    ok("incident", "leave")
+    assert (disks(engine), kept(engine)[0]) == (["mine"] * 3, "chapter 10")
+
+
+def test_status_names_an_incident_and_whose_clusters_are_kept(engine, monkeypatch):
+    monkeypatch.setattr(Node, "answers", False)
+    for _ in range(2):
+        ok("incident", "start", "aarhus")
+    said = ok("status")
+    assert "halab incident leave" in said
+    assert "1`: your cluster" in said and "2`: halab's cluster" in said
+    assert said.count("made for an incident") == 1
+    assert json.loads(ok("status", "--json"))["incident"]
+
+
+def test_a_program_that_resets_keeps_the_cluster_too(engine):
+    reset.reset_to(current(), "06", print)
+    assert kept(engine) == ["mine"]
+
+
+@pytest.mark.parametrize(("options", "left"), [([], ["mine"]), (["--yes"], [])])
+def test_down_in_the_lab_host_keeps_the_cluster_unless_told(engine, options, left):
+    ok("down", *options)
+    assert (disks(engine), kept(engine)) == ([], left)
+
+
+def test_the_path_of_a_report_does_not_let_an_incident_into_a_run(engine, monkeypatch):
+    monkeypatch.setenv("HALAB_REPORT", "report.json")
+    with only_one(engine.host.paths.run_lock, "a run"):
+        assert halab("incident", "start", "aarhus").exit_code == 2
+    assert disks(engine) == ["mine"] * 3
+
+
+def test_halabs_clusters_give_way_when_the_copies_get_too_large(engine, monkeypatch):
+    ok("run")
+    ok("run")
+    monkeypatch.setattr(_saved, "size", lambda top: len(kept(engine)) * 6 * 10**9)
+    work(engine, "more")
+    ok("run")
+    assert kept(engine) == ["mine", "more"]
+    work(engine, "too much")
+    ok("run")
+    assert kept(engine) == ["mine", "more", "too much"]
+
+
+@pytest.mark.parametrize(("failures", "restored"), [(0, True), (1, True), (2, False)])
+def test_kept_disks_boot_a_second_time_before_the_chapters_run(monkeypatch, failures, restored):
+    boots, ended, heard = [], [], []
+
+    def boot(*_):
+        boots.append(len(ended))
+        if len(boots) <= failures:
+            raise LabError("a node is late")
+
+    monkeypatch.setattr(checkpoints, "restore", boot)
+    lab = SimpleNamespace(down=lambda: ended.append(True))
+    with _steps.listening(heard.append):
+        assert reset._restore(lab, "07-fencing", lambda text: None) == restored
+    assert boots == [0, 1][: failures + 1]
+    assert ["a node is late" in step.text for step in heard] == [True] * failures
+
+
+def test_the_students_cluster_outlasts_any_number_of_tours(engine):
+    mine = disks(engine)
+    for _ in range(12):
+        ok("tour")
+        work(engine, "played")
+    assert kept(engine) == ["mine"]
+    for _ in range(2):
+        ok("tour", "--end")
+        assert (disks(engine), kept(engine)) == (mine, [])
+
+
+@pytest.mark.parametrize("between", [("reset", "04"), ("incident", "start", "aarhus")])
+def test_what_follows_a_tour_is_not_removed_as_the_tours(engine, between):
+    ok("tour")
+    ok(*between)
+    work(engine, "later")
+    later = disks(engine)
+    ok("tour", "--end")
+    assert (disks(engine), kept(engine)) == (later, ["mine"])
+
+
+def test_no_exercise_runs_on_the_tours_cluster(engine):
+    ok("tour")
+    with pytest.raises(UsageError, match="the tour's cluster"):
+        LabMagics().node("pacemaker01 --exercise hosts", "true")

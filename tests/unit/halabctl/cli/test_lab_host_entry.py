@@ -1,0 +1,186 @@
+import json
+import os
+import pwd
+import socket
+import subprocess
+import sys
+from importlib import metadata
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from halab.core.errors import MachineLacks, UsageError
+from halab.core.files import caller
+from halab.core.settings import Settings
+from halab.core.timeouts import eventually
+from halab.host import _saved
+from halab.host.broker import Client
+from halab.host.lab_host import Host
+from halab.lab.lab import Lab
+from halabctl.cli import lab_host_entry
+from halabctl.host import ending
+from halabctl.jupyter.proxy import SOCKET
+from halabctl.machine import doctor
+from tests.unit.halabctl.cli.invoke import ends, halab, inside_of
+
+
+def test_without_root_and_sudo_a_command_exits_3_and_says_what_is_missing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    monkeypatch.setattr(lab_host_entry.shutil, "which", lambda name: None)
+    found = halab("up")
+    assert found.exit_code == 3
+    assert "sudo is not installed" in found.output
+
+
+def test_a_user_continues_through_sudo_with_the_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+    seen: list[Any] = []
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    monkeypatch.setattr(lab_host_entry.shutil, "which", lambda name: "/usr/bin/sudo")
+    monkeypatch.setattr(
+        lab_host_entry.subprocess, "run", lambda argv, check: subprocess.CompletedProcess(argv, 0)
+    )
+    monkeypatch.setattr(os, "execvp", ends(seen))
+    monkeypatch.setattr(sys, "argv", ["halab", "up", "--empty"])
+    monkeypatch.setenv("HALAB_NODES", "4")
+    halab("up", "--empty")
+    argv = seen[0]
+    assert argv[:2] == ["sudo", "env"]
+    assert "HALAB_NODES=4" in argv
+    assert argv[-6:] == [sys.executable, "-P", "-m", "halab", "up", "--empty"]
+
+
+def test_the_record_does_not_say_where_root_writes(
+    about: dict, settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The lab's owner may have changed the record; its folder is the one that was checked."""
+    recorded = Settings(engine="vm", host="system", name="other", state=tmp_path / "theirs")
+    about["settings"] = recorded.model_dump(mode="json")
+    settings.paths.host_record.write_text(json.dumps(about))
+    seen: list[Path] = []
+    monkeypatch.setattr(lab_host_entry.system_host, "admit_again", lambda *_, **__: None)
+    monkeypatch.setattr(lab_host_entry, "start", lambda host, *_: seen.append(host.folder))
+    monkeypatch.setattr(Lab, "down", lambda self, line: None)
+    monkeypatch.setattr(ending, "end", lambda self: None)
+    monkeypatch.setattr(lab_host_entry.system_host, "RUN", tmp_path / "run")
+    lab_host_entry._remove_survivors(Host(settings))
+    assert seen == [settings.folder]
+
+
+def test_a_second_run_in_the_same_lab_is_refused(tmp_path: Path) -> None:
+    lab: Any = inside_of(tmp_path)
+    lab.settings.paths.locks.mkdir()
+    with (
+        lab_host_entry.only_run(lab),
+        pytest.raises(UsageError, match="already in progress"),
+        lab_host_entry.only_run(lab),
+    ):
+        pass
+    with lab_host_entry.only_run(lab):
+        pass
+
+
+def test_settings_that_differ_from_those_of_a_running_lab_are_refused(about: dict) -> None:
+    from halab.core.settings import load
+
+    with pytest.raises(UsageError, match=r"nodes=3(?s:.*)nodes=5(?s:.*)halab down"):
+        lab_host_entry.same_settings(Host(load()), load(nodes=5))
+
+
+def test_another_timeout_scale_is_accepted(about: dict) -> None:
+    from halab.core.settings import load
+
+    lab_host_entry.same_settings(Host(load()), load(timeout_scale=3))  # raises nothing
+    with pytest.raises(UsageError):
+        lab_host_entry.same_settings(Host(load()), load(timeout_scale=3, memory=2048))
+
+
+def test_a_setting_that_is_not_recorded_had_its_default(about: dict, settings: Settings) -> None:
+    del about["settings"]["host"]
+    settings.paths.host_record.write_text(json.dumps(about))
+    lab_host_entry.same_settings(Host(settings), settings)  # raises nothing
+    with pytest.raises(UsageError, match="host=private"):
+        lab_host_entry.same_settings(Host(settings), settings.model_copy(update={"host": "system"}))
+
+
+def test_the_caller_is_the_user_behind_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SUDO_UID", str(pwd.getpwnam("nobody").pw_uid))
+    assert caller().pw_name == "nobody"
+    monkeypatch.delenv("SUDO_UID")
+    assert caller().pw_uid == os.getuid()
+
+
+def test_a_lab_object_touches_nothing(settings: Any) -> None:
+    Lab(settings)
+    assert not settings.state.exists()
+
+
+def test_a_running_lab_needs_no_more_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    from halab.core.settings import load
+    from halabctl.cli import lab_host_entry
+
+    settings = load(engine="vm")
+    started: list[str] = []
+    monkeypatch.setattr(doctor, "require", lambda settings: None)
+    monkeypatch.setattr(doctor.psutil, "virtual_memory", lambda: SimpleNamespace(available=0))
+    monkeypatch.setattr(lab_host_entry, "same_settings", lambda *_: None)
+    monkeypatch.setattr(
+        lab_host_entry, "start", lambda host, *_: started.append(host.settings.name)
+    )
+    with pytest.raises(MachineLacks, match="of memory for 3 machines"):
+        lab_host_entry.start_host(Host(settings))
+    monkeypatch.setattr(Host, "process", SimpleNamespace())
+    lab_host_entry.start_host(Host(settings))
+    assert started == [settings.name]
+    assert not [f for f in doctor.examine(settings) if "of memory" in f.what]
+
+
+def test_an_open_jupyterlab_is_found_by_its_socket(settings: Settings) -> None:
+    # The path of a socket has at most 107 bytes, and pytest's folder may be longer.
+    settings = settings.model_copy(update={"state": Path("state")})
+    lab = Lab(settings)
+    assert not lab_host_entry.jupyterlab_open(lab)
+    (settings.paths.desk / "tmp1").mkdir(parents=True)
+    assert not lab_host_entry.jupyterlab_open(lab)
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind(str(settings.paths.desk / "tmp1" / SOCKET))
+        server.listen()
+        assert lab_host_entry.jupyterlab_open(lab)
+    assert not lab_host_entry.jupyterlab_open(lab)  # the file stays when JupyterLab is killed
+
+
+def test_a_stopped_lab_gives_way_to_other_settings_only_without_work(about, monkeypatch):
+    host = Host(Settings(nodes=4))
+    (host.paths.nodes / "pacemaker01").mkdir(parents=True)
+    monkeypatch.setattr(ending, "stop", lambda self: None)
+    with pytest.raises(UsageError, match="nodes=3"):
+        lab_host_entry._resumes(host)
+    assert host.paths.nodes.exists()
+    _saved.untouched(host.paths).touch()
+    assert not lab_host_entry._resumes(host)
+    assert not host.folder.exists()
+
+
+BROKER = """
+import os, pathlib, sys
+from halab.host.broker import Broker
+verbs = {"version": lambda: sys.argv[2]} if sys.argv[2] else {}
+Broker(pathlib.Path(sys.argv[1]), os.getuid(), verbs).serve_forever()
+"""
+
+
+@pytest.mark.parametrize(
+    ("version", "stays"), [("", False), ("0.2.9", False), (metadata.version("halab"), True)]
+)
+def test_the_broker_of_another_version_ends(settings, about, version, stays):
+    client = Client(settings.paths.broker)
+    with subprocess.Popen([sys.executable, "-c", BROKER, client.path, version]) as broker:
+        try:
+            eventually(lambda: client.answers, within=60)
+            lab_host_entry._end_older_broker(Host(settings))
+            assert client.answers == stays
+        finally:
+            broker.kill()

@@ -1,0 +1,140 @@
+"""The note on an answer that the cluster has, but the hand-in lacks."""
+
+import json
+from copy import deepcopy
+from types import SimpleNamespace
+
+import pytest
+from nbformat.v4 import new_code_cell
+
+from halab.course import _hand_in_note, chapters, checking, exercises
+from halab.grading.report import Chapter, Check, Report
+from halabctl.classroom.hand_ins import copies
+from halabctl.editions import answered_cells, cell_matching, missing_answers
+from halabctl.jupyter import first_page
+from tests.unit.halabctl.classroom.records.test_results import FACTS
+from tests.unit.halabctl.jupyter.test_first_page import stamp
+
+ONE = "01-environment"
+ANSWER = "%%node pacemaker01\necho nameserver $OUTSIDE > /etc/resolv.conf"
+NOTE = 'The cluster is right, but your answer to "resolver" is missing from the hand-in.'
+
+
+@pytest.fixture(autouse=True)
+def new_kernel(monkeypatch):
+    monkeypatch.setattr(_hand_in_note, "RAN", {})
+
+
+def save(folder, name=ONE, *, answer="", added_at=None, nodes="pacemaker"):
+    """Write chapter 01. `added_at` counts cells from the stub of `resolver`."""
+    notebook = deepcopy(cell_matching._release(ONE, nodes))
+    stub = [cell.id for cell in notebook.cells].index(exercises.find("resolver").cell)
+    notebook.cells[stub].source = answer or notebook.cells[stub].source
+    if added_at is not None:
+        notebook.cells.insert(stub + added_at, new_code_cell(ANSWER))
+    path = folder / f"{name}.ipynb"
+    path.write_text(json.dumps(notebook))
+    stamp(path)
+    return path
+
+
+def note(folder):
+    return _hand_in_note.note(folder, ONE, ["resolver"])
+
+
+def table(verdict="passed", message=""):
+    check = Check(id=f"{ONE}/resolver", title="x", verdict=verdict, message=message)
+    return Chapter(name=ONE, checks=[check])
+
+
+@pytest.mark.parametrize("chapter", chapters.names())
+def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
+    notebook, path = deepcopy(cell_matching._release(chapter, "pacemaker")), tmp_path / "mine.ipynb"
+    for one in exercises._of_chapter(chapter):
+        path.write_text(json.dumps(notebook))
+        assert f'"{one.name}" is missing' in missing_answers.note(tmp_path, chapter, [one.name])
+        next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
+        path.write_text(json.dumps(notebook))
+        assert not missing_answers.note(tmp_path, chapter, [one.name])
+
+
+def test_it_knows_an_edition_with_other_names(tmp_path):
+    save(tmp_path, nodes="vega")
+    assert NOTE in note(tmp_path)
+
+
+@pytest.mark.parametrize("place", [0, 1, 2])
+def test_an_answer_beside_the_stub_is_handed_in(tmp_path, place):
+    assert ANSWER in copies.copy_of(save(tmp_path, added_at=place).read_bytes())._code
+    assert not note(tmp_path)
+
+
+def test_a_cell_far_away_may_be_the_answer(tmp_path):
+    save(tmp_path, added_at=1000)
+    assert "unless another of your cells" in note(tmp_path)
+
+
+def test_a_renamed_copy_beats_the_fresh_one_beside_it(tmp_path):
+    save(tmp_path, "mine", answer=ANSWER)
+    save(tmp_path)
+    assert not note(tmp_path)
+
+
+@pytest.mark.parametrize("text", ["", "{", "[]", '{"cells": [1]}', '{"cells": [{}]}'])
+def test_a_backup_does_not_stand_in_for_an_unreadable_chapter(tmp_path, text):
+    save(tmp_path, "backup")
+    (tmp_path / "other.ipynb").write_text(text)
+    assert NOTE in note(tmp_path)
+    (tmp_path / f"{ONE}.ipynb").write_text(text)
+    assert not note(tmp_path)
+
+
+def test_an_answer_that_ran_but_is_not_saved_yet_is_not_missing(tmp_path):
+    save(tmp_path)
+    _hand_in_note.remember(SimpleNamespace(raw_cell=ANSWER))
+    assert not note(tmp_path)
+
+
+def test_a_skipped_optional_exercise_is_not_missing_from_a_chapter():
+    lonely = exercises.find("lonely")
+    checks = [Check(id=id, title="x", verdict="passed") for id in lonely.checks]
+    graded = Chapter(name=lonely.chapter, checks=checks)
+    assert _hand_in_note.passed(graded) == []
+    assert _hand_in_note.passed(graded, lonely) == ["lonely"]
+
+
+@pytest.mark.parametrize("person", [True, False])
+def test_only_a_person_gets_a_note(tmp_path, monkeypatch, person):
+    save(tmp_path)
+    monkeypatch.setattr(checking, "get_ipython", lambda: SimpleNamespace(starting_dir=tmp_path))
+    monkeypatch.setattr(checking.questions, "_interactive", lambda: person)
+    assert (NOTE in checking._missing_answer(table(), None)) == person
+    assert not checking._missing_answer(table("failed"), None)
+    hinted = table("failed", "hint: edit it in a node's terminal")
+    assert checking._missing_answer(hinted, None).startswith("Only cells") == person
+
+
+def test_the_first_page_follows_the_last_check_and_the_notebook(settings, tmp_path, monkeypatch):
+    monkeypatch.setattr(first_page, "RUNS", tmp_path / "runs")
+    overview = first_page.Overview(settings, tmp_path)
+    overview.grades.mkdir(parents=True)
+    save(tmp_path)
+    for name, verdict in [(f"{ONE}-resolver", "passed"), (ONE, "failed"), (ONE, "passed")]:
+        Report(schema=1, lab=FACTS, chapters=[table(verdict)]).save(
+            overview.grades / f"{name}.json"
+        )
+        stamp(overview.grades / f"{name}.json")
+        assert (NOTE in overview.text()) == (verdict == "passed")
+    save(tmp_path, answer=ANSWER)
+    assert "missing" not in overview.text()
+
+
+def test_nbgrader_may_have_another_name_for_the_cell(tmp_path, monkeypatch):
+    release = deepcopy(cell_matching._release(ONE, "pacemaker"))
+    stub = next(cell for cell in release.cells if cell_matching._name(cell) == "resolver")
+    stub.metadata.nbgrader.grade_id = "cell-7f3a"
+    monkeypatch.setattr(cell_matching, "_release", lambda chapter, nodes: release)
+    monkeypatch.setattr(cell_matching, "_marks", cell_matching._marks.__wrapped__)
+    monkeypatch.setattr(answered_cells, "_by_grade_id", answered_cells._by_grade_id.__wrapped__)
+    save(tmp_path)
+    assert NOTE in note(tmp_path)

@@ -1,0 +1,250 @@
+"""The student's side: root in the lab's network, and nobody on the machine. Needs root, no lab."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from halab.core.command import python
+from halab.core.paths import ROOT
+from halab.host import student_side
+from halabctl.host.isolation import ownership, student_mounts
+from halabctl.host.isolation.idmap import STUDENTS
+from halabctl.host.isolation.student_mounts import DEVICES
+from tests.needs import needs_mounts
+
+pytestmark = needs_mounts
+
+#: Plays the supervisor, in mounts and a network of its own, until stdin ends.
+SUPERVISOR = """
+import subprocess, sys
+from pathlib import Path
+from halab.host import student_side
+from halabctl.host.isolation import student_namespaces
+lab = Path(sys.argv[1])
+student_namespaces.enter_network()
+for folder in ("/run", "/mnt"):
+    subprocess.run(["mount", "-t", "tmpfs", "halab", folder], check=True)
+Path("/mnt/answers").touch()
+student_namespaces.OPEN.mkdir(parents=True)
+student_side.MARK.write_text("mine")
+student_namespaces.prepare(lab)
+print(flush=True)
+sys.stdin.read()
+"""
+#: Enters a user namespace as nsenter does, and stays there before it becomes the user inside.
+ENTERING = """
+import ctypes, os, sys
+libc = ctypes.CDLL(None, use_errno=True)
+assert libc.setns(os.open(sys.argv[1], os.O_RDONLY), 0x10000000) == 0, ctypes.get_errno()
+print(flush=True)
+sys.stdin.read()
+"""
+#: Where the course and its Python are. The side sees them in a home too.
+PROGRAMS = (ROOT, Path(sys.prefix), Path(sys.base_prefix))
+Cell = Callable[[str], subprocess.CompletedProcess[str]]
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """State and cache with two labs and an image, as on a machine."""
+    top = tmp_path_factory.mktemp("top")
+    for path in ("state/mine/nodes/disk", "state/mine/keys", "state/other", "cache/image"):
+        (top / path).mkdir(parents=True)
+    record = {"settings": {}, "uid": 0, "group": "root", "instance": "x", "start": "x"}
+    (top / "state/mine/records").mkdir()
+    (top / "state/mine/records/host.json").write_text(
+        json.dumps(record | {"image": str(top / "cache/image")})
+    )
+    return top
+
+
+@pytest.fixture(scope="module")
+def supervisor(folder: Path) -> Iterator[int]:
+    argv = ["unshare", "--mount", sys.executable, "-c", SUPERVISOR, str(folder / "state/mine")]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin and process.stdout
+        assert process.stdout.readline() == b"\n"
+        yield process.pid
+        process.stdin.close()
+
+
+@pytest.fixture
+def cell(supervisor: int) -> Cell:
+    """Run a shell command on the student's side."""
+    way = [f"--target={supervisor}", "--net", *student_side.entrance(supervisor)]
+
+    def run(command: str) -> subprocess.CompletedProcess[str]:
+        argv = ["nsenter", *way, "--", "sh", "-c", f"supervisor={supervisor}; {command}"]
+        return subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
+
+    return run
+
+
+def test_it_sees_its_own_lab_and_no_disk_image_or_home(cell: Cell, folder: Path) -> None:
+    seen = cell(f"ls {folder} {folder}/state {folder}/state/mine").stdout.split("\n\n")
+    assert [part.split()[1:] for part in seen] == [
+        ["state"],
+        ["mine"],
+        ["desk", "keys", "nodes", "records"],
+    ]
+    assert cell(f"ls -A {folder}/state/mine/nodes").stdout == ""
+    for home in ("/home", "/root"):
+        needed = [path for path in PROGRAMS if path.is_relative_to(home)]
+        seen = cell(f"ls -A {home}").stdout.split()
+        assert set(seen) == {path.relative_to(home).parts[0] for path in needed}
+
+
+@pytest.mark.parametrize(
+    ("path", "seen"),
+    [
+        (ROOT / "work", True),
+        (Path("/etc/passwd"), True),
+        (Path("/var/lib/class"), True),
+        (Path("/var/tmp/class"), False),
+        (Path("/tmp/class"), False),
+        (Path("/home/teacher/class"), False),
+        (Path("/srv/class"), False),
+        (Path("/"), False),
+    ],
+)
+def test_which_folders_of_the_machine_it_sees(path: Path, seen: bool) -> None:
+    assert student_mounts.visible(path) == seen
+
+
+def test_it_sees_no_other_folder_at_the_top(cell: Cell, folder: Path) -> None:
+    kept = {path.parts[1] for path in (*PROGRAMS, folder)}
+    for top in Path("/").iterdir():
+        if top.is_dir() and not top.is_symlink() and top.name not in kept | student_mounts.SYSTEM:
+            assert cell(f"ls -A {top}").stdout == ""
+
+
+def test_it_has_harmless_devices_only(cell: Cell) -> None:
+    found = cell(
+        "for path in /dev/* /dev/pts/*; do"
+        " test ! -L $path && test -b $path -o -c $path && echo $path; done"
+    )
+    terminals = {"/dev/pts/ptmx", "/dev/pts/0"}  # the second one belongs to another test
+    assert set(found.stdout.split()) - terminals == {f"/dev/{name}" for name in DEVICES}
+
+
+def test_a_program_gets_a_terminal(cell: Cell) -> None:
+    assert cell("script -qec 'tty' /dev/null").stdout.split() == ["/dev/pts/0"]
+
+
+def test_its_root_is_an_ordinary_user_of_the_machine(cell: Cell) -> None:
+    done = cell("id -u; cat /proc/self/uid_map")
+    assert done.stdout.split() == ["0", "0", str(STUDENTS.outside), str(STUDENTS.count)]
+
+
+def test_it_changes_the_labs_network(cell: Cell) -> None:
+    done = cell(
+        "set -e; ip link add ubuntu_br type bridge; ip addr add 10.0.0.1/24 dev ubuntu_br;"
+        "sysctl -q -w net.ipv4.ip_forward=1; nft add table ip halab; nft list tables",
+    )
+    assert (done.returncode, done.stdout, done.stderr) == (0, "table ip halab\n", "")
+
+
+@pytest.mark.parametrize(
+    "attack",
+    [
+        "mount -t tmpfs x /mnt",
+        "mount --bind /etc /mnt",
+        "umount -l /run",
+        "mknod /run/disk b 7 0 && cat /run/disk",
+        ": >> /etc/passwd",
+        ": >> /proc/sys/kernel/core_pattern",
+        "ls /proc/$supervisor/root/",
+        "ls -l /proc/$supervisor/fd/",
+        "kill -0 $supervisor",
+        "nsenter --target $supervisor --mount true",
+        "cat /etc/shadow",
+        "hostname $(hostname)",
+        "chroot /proc/$supervisor/root true",
+        f"touch '{ROOT}/halab/__init__.py'",
+    ],
+)
+def test_what_root_may_do_on_the_machine_is_refused(cell: Cell, attack: str) -> None:
+    """Each attack would change nothing if it succeeded."""
+    done = cell(attack)
+    assert done.returncode != 0
+    assert re.search("denied|not permitted|must be (superuser|root)|Read-only", done.stderr)
+
+
+def test_it_cannot_trace_a_process_of_root_that_enters(cell: Cell, supervisor: int) -> None:
+    """It could let that process write any file of the machine (CVE-2015-8709)."""
+    namespace = f"/proc/{supervisor}/fd/{student_side.USER}"
+    argv = [sys.executable, "-c", ENTERING, namespace]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as entering:
+        assert entering.stdin and entering.stdout and entering.stdout.readline() == b"\n"
+        done = cell(f"ls /proc/{entering.pid}/root/")
+        entering.stdin.close()
+    assert done.returncode != 0 and "denied" in done.stderr
+
+
+def test_a_folder_that_an_older_halab_took_is_given_back_but_nothing_behind_a_link(tmp_path):
+    for name in ("elsewhere", "work/folder", "work/others"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "work/link").symlink_to(tmp_path / "elsewhere")
+    after = {"work": 1234, "work/folder": 1234, "work/link": 1234, "elsewhere": STUDENTS.outside}
+    for name in after:
+        os.lchown(tmp_path / name, STUDENTS.outside, STUDENTS.outside)
+    ownership.give_back(tmp_path / "work", 1234, 1234)
+    assert {name: (tmp_path / name).lstat().st_uid for name in after} == after
+    assert (tmp_path / "work/others").stat().st_uid == 0
+
+
+def test_it_shares_no_memory_with_the_machine(cell: Cell) -> None:
+    shared = Path("/dev/shm/halab-test")
+    done = cell(f"touch {shared} && readlink /proc/self/ns/ipc")
+    assert done.returncode == 0 and not shared.exists()
+    assert done.stdout.strip() != os.readlink("/proc/self/ns/ipc")
+
+
+def test_a_folder_is_shared_while_it_runs(cell: Cell, supervisor: int, folder: Path) -> None:
+    mine = folder / "home" / "my work"
+    mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
+    command = python(
+        "halabctl.host.isolation.student_mounts", str(folder / "state/mine"), mounts, str(mine)
+    )
+    for _ in range(2):  # another command may share it again
+        subprocess.run(command, check=True, umask=0o077)
+    assert cell(f"touch '{mine}/answers'").returncode == 0
+    assert (mine / "answers").stat().st_uid == 0
+
+
+def test_another_disk_is_hidden_until_it_is_shared(
+    cell: Cell, supervisor: int, folder: Path
+) -> None:
+    assert cell("ls /mnt").stdout == ""
+    mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
+    command = python(
+        "halabctl.host.isolation.student_mounts", str(folder / "state/mine"), mounts, "/mnt"
+    )
+    for _ in range(2):
+        subprocess.run(["nsenter", f"--target={supervisor}", "--mount", *command], check=True)
+    assert cell("ls /mnt; touch /mnt/more").stdout == "answers\n"
+
+
+def test_it_has_a_run_folder_and_a_home_to_write_to(cell: Cell) -> None:
+    done = cell("set -e; touch /run/x /run/home/x; cat /run/halab/lab; ! touch /run/halab/lab")
+    assert (done.returncode, done.stdout) == (0, "mine")
+
+
+def test_a_program_there_gets_no_keys_of_whoever_starts_it() -> None:
+    keyring = "libc.syscall(student_namespaces._KEYCTL, 0, -3, 0)"  # linux/keyctl.h: its id
+    code = f"""
+import ctypes
+from halabctl.host.isolation import student_namespaces
+libc = ctypes.CDLL(None)
+before = {keyring}
+student_namespaces.leave_keyring()
+print(before < 0 or before != {keyring})
+"""
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert done.stdout == "True\n"

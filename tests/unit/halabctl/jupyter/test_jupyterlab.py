@@ -1,0 +1,200 @@
+import json
+import os
+import signal
+from pathlib import Path
+
+import nbformat
+import pytest
+
+from halab.core.errors import UsageError
+from halab.core.paths import NOTEBOOKS
+from halab.core.settings import Settings
+from halab.core.timeouts import eventually
+from halab.course import chapters
+from halab.grading.report import Chapter, Check, LabFacts, Report
+from halabctl.jupyter import first_page, jupyterlab
+
+BASE = "http://127.0.0.1:8888"
+
+
+@pytest.mark.parametrize("edition", jupyterlab.EDITIONS)
+def test_chapters_are_copied_without_outputs(
+    tmp_path: Path, settings: Settings, edition: str
+) -> None:
+    jupyterlab.lay_out(settings, tmp_path, BASE, edition)
+    for path in tmp_path.glob("*.ipynb"):
+        code = [c for c in nbformat.read(path, as_version=4).cells if c.cell_type == "code"]
+        assert not [c for c in code if c.outputs or c.execution_count]
+    text = "".join(path.read_text() for path in tmp_path.glob("*.ipynb"))
+    assert ("your_answer_is_missing" in text, "BEGIN SOLUTION" in text) == {
+        "student": (True, False),
+        "solved": (False, True),
+    }[edition]
+
+
+def test_the_pages_that_the_chapters_link_to_are_copied(tmp_path: Path, settings: Settings) -> None:
+    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    assert {path.name for path in NOTEBOOKS.glob("*.md")} < {
+        path.name for path in tmp_path.glob("*.md")
+    }
+
+
+def test_a_kernel_has_the_magics_from_its_first_cell_on(tmp_path: Path, settings: Settings) -> None:
+    jupyterlab.configure(settings, tmp_path)
+    config = json.loads(
+        (tmp_path / "ipython" / "profile_default" / "ipython_config.json").read_text()
+    )
+    assert "halab.desk.magics.register" in config["InteractiveShellApp"]["exec_lines"][0]
+
+
+def test_our_extension_is_where_jupyterlab_looks(tmp_path: Path, settings: Settings) -> None:
+    jupyterlab.configure(settings, tmp_path)
+    folder = tmp_path / "data" / "labextensions" / "halab"
+    about = json.loads((folder / "package.json").read_text())
+    assert (folder / about["jupyterlab"]["_build"]["load"]).is_file()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: a folder is given to another user")
+@pytest.mark.parametrize("theirs", [".", "work", "work/.jupyter"])
+def test_a_strangers_folder_is_refused(tmp_path: Path, theirs: str) -> None:
+    """Jupyter would run the `jupyter_server_config.py` in there."""
+    (tmp_path / "work" / ".jupyter").mkdir(parents=True)
+    os.chown(tmp_path / theirs, 12345, 12345)
+    with pytest.raises(UsageError, match=r"notebooks: .* belongs to user 12345"):
+        jupyterlab.own_folder(tmp_path / "work")
+
+
+def test_a_folder_that_is_new_is_made(tmp_path: Path) -> None:
+    assert jupyterlab.own_folder(tmp_path / "a" / "b") == tmp_path / "a" / "b" / ".jupyter"
+    assert (tmp_path / "a" / "b" / ".jupyter").is_dir()
+
+
+def test_chapters_are_copied_once_and_a_students_work_stays(
+    tmp_path: Path, settings: Settings
+) -> None:
+    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    assert sorted(p.stem for p in tmp_path.glob("[0-9]*.ipynb")) == chapters.names()
+    mine = tmp_path / f"{chapters.names()[0]}.ipynb"
+    mine.write_text("mine")
+    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    assert mine.read_text() == "mine"
+
+
+def test_the_first_page_has_a_row_for_every_chapter(tmp_path: Path, settings: Settings) -> None:
+    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    page = (tmp_path / jupyterlab.WELCOME).read_text()
+    for name in chapters.possible(chapters.names(), settings):
+        facts = chapters.facts(name, nbformat.read(chapters.path(name), as_version=4))
+        assert facts.title and facts.goal and facts.needs
+        time = f"{facts.minutes / 60:g}&nbsp;h" if facts.minutes >= 60 else f"{facts.minutes}&nbsp;"
+        assert f"| [{facts.title}]({name}.ipynb) | {time}" in page
+
+
+@pytest.mark.parametrize(
+    ("base", "prefix"),
+    [(BASE, ""), ("/user/anna", "/user/anna"), ("https://example.org/user/anna", "/user/anna")],
+)
+def test_links_name_no_host_and_no_port(
+    tmp_path: Path, settings: Settings, base: str, prefix: str
+) -> None:
+    jupyterlab.lay_out(settings, tmp_path, base, "student")
+    page = (tmp_path / jupyterlab.WELCOME).read_text()
+    assert f"]({prefix}/cluster/)" in page and f"]({prefix}/cluster/page/)" in page
+    for _ in range(2):  # the second start finds the file of the first one
+        jupyterlab.arrange(tmp_path / "workspace", base)
+        assert f'"url": "{prefix}/cluster/"' in (tmp_path / "workspace").read_text()
+
+
+@pytest.mark.parametrize("in_checkout", [True, False])
+def test_the_first_page_has_the_points_of_this_lab_only(
+    tmp_path: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch, in_checkout: bool
+) -> None:
+    monkeypatch.setattr(first_page, "RUNS", tmp_path / "elsewhere" / "runs")
+    monkeypatch.setattr(first_page, "IN_CHECKOUT", in_checkout)
+    # The kernels of an installed package write below the folder of their notebook.
+    runs = first_page.RUNS if in_checkout else tmp_path / "runs"
+    names = ("name", "engine", "release", "image_digest", "instance", "start")
+    facts = LabFacts(**dict.fromkeys(names, "x"), versions={})
+    for points, lab in enumerate((settings.name, "another"), 1):
+        checks = [Check(id="a", title="a", verdict="passed", points=points, max_points=2)]
+        report = Report(schema=1, lab=facts, chapters=[Chapter(name="02-corosync", checks=checks)])
+        (runs / "checks" / lab).mkdir(parents=True)
+        report.save(runs / "checks" / lab / "02-corosync.json")
+    (runs / "checks" / settings.name / "03-pacemaker.json").write_text("of an older halab")
+    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    page = (tmp_path / jupyterlab.WELCOME).read_text()
+    assert page.count(" of 2 |") == page.count("| ✔ 1 of 2 |") == 1
+
+
+def test_graded_cells_stay_locked_in_a_students_copy(tmp_path: Path, settings: Settings) -> None:
+    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    for path in tmp_path.glob("[0-9]*.ipynb"):
+        last = [c for c in nbformat.read(path, as_version=4).cells if c.cell_type == "code"][-1]
+        assert (last.metadata.deletable, last.metadata.editable) == (False, False)
+
+
+def test_jupyter_proxies_to_no_host_and_its_kernels_listen_on_no_port(
+    tmp_path: Path, settings: Settings
+) -> None:
+    jupyterlab.configure(settings, tmp_path)
+    config = json.loads((tmp_path / "jupyter_server_config.json").read_text())
+    assert config["ServerProxy"]["host_allowlist"] == []
+    assert config["KernelManager"]["transport"] == "ipc"
+    assert config["ServerApp"]["allow_root"] is True
+
+
+@pytest.mark.parametrize("prefix", ["", "/user/anna"])
+def test_one_extension_explains_that_the_server_does_not_answer(
+    tmp_path: Path, settings: Settings, prefix: str
+) -> None:
+    jupyterlab.configure(settings, tmp_path, prefix)
+    config = json.loads((tmp_path / "labconfig" / "page_config.json").read_text())
+    hubs, ours = "@jupyterlab/hub-extension:connectionlost", "halab:connection-lost"
+    assert (hubs in config["disabledExtensions"]) == (not prefix)
+    assert (ours in config["disabledExtensions"]) == bool(prefix)
+
+
+def test_the_first_arrangement_has_the_page_and_the_live_picture(tmp_path: Path) -> None:
+    path = tmp_path / "deep" / "workspace"
+    jupyterlab.arrange(path, BASE)
+    parts = json.loads(path.read_text())["data"]["layout-restorer:data"]["main"]["dock"]["children"]
+    assert [p["widgets"][0] for p in parts] == [
+        f"markdownviewer-widget:{jupyterlab.WELCOME}",
+        "server-proxy:server-proxy:cluster",
+    ]
+
+
+@pytest.mark.parametrize(
+    "old", ["http://127.0.0.1:41234", "http://localhost:9000", "https://example.org/user/anna"]
+)
+def test_a_students_arrangement_loses_the_old_address(tmp_path: Path, old: str) -> None:
+    path = tmp_path / "workspace"
+    path.write_text(json.dumps({"url": f"{old}/cluster/", "path": "my/cluster/"}))
+    jupyterlab.arrange(path, BASE)
+    assert json.loads(path.read_text()) == {"url": "/cluster/", "path": "my/cluster/"}
+
+
+def test_a_second_jupyterlab_of_a_folder_says_where_the_first_is(tmp_path: Path) -> None:
+    lock = tmp_path / "lock"
+    child = os.fork()
+    if not child:
+        jupyterlab._only_one(lock, "http://first")
+        Path(tmp_path / "held").touch()
+        signal.pause()
+    try:
+        eventually((tmp_path / "held").exists, within=5)
+        with pytest.raises(UsageError, match="http://first"):
+            jupyterlab._only_one(lock, "http://second")
+    finally:
+        os.kill(child, 9)
+        os.waitpid(child, 0)
+    jupyterlab._only_one(lock, "http://second")
+    assert lock.read_text() == "http://second"
+
+
+@pytest.mark.parametrize("content", [b"", b'{"mine": "http://127', b"\xff", b"[" * 100_000])
+def test_a_damaged_arrangement_is_written_anew(tmp_path: Path, content: bytes) -> None:
+    path = tmp_path / "workspace"
+    path.write_bytes(content)
+    jupyterlab.arrange(path, BASE)
+    assert "layout-restorer:data" in json.loads(path.read_text())["data"]

@@ -1,0 +1,171 @@
+"""One run of the chain: its order, its folder, and whose fault an early end is."""
+
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import nbformat
+import pytest
+from nbclient import NotebookClient
+
+from halab.core.settings import Settings
+from halab.course import chapters
+from halab.grading.report import Check
+from halab.lab.lab import Lab
+from halabctl.run import chain
+
+NAMES = ["01-environment", "02-corosync", "03-pacemaker"]
+
+
+@pytest.fixture(autouse=True)
+def notebooks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A folder with three chapters, and two notebooks that are none, in place of `notebooks/`."""
+    folder = tmp_path / "notebooks"
+    folder.mkdir()
+    for name in [*reversed(NAMES), "scratch", "10x-not-a-chapter"]:
+        (folder / f"{name}.ipynb").write_text("{}")
+    monkeypatch.setattr(chapters, "NOTEBOOKS", folder)
+    monkeypatch.setattr(chain, "RUNS", tmp_path / "runs")
+
+
+def test_papermill_does_not_format_the_braces_in_a_path() -> None:
+    assert chain._plain(Path("/a{b}")).format() == "/a{b}"
+
+
+@pytest.fixture
+def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """A run whose chapters are graded as a test says: name -> verdict, and exit codes in order."""
+    it = chain.Run(Lab(settings), NAMES)
+    it.verdicts = {}  # type: ignore[attr-defined]
+
+    def chapter(self: Any, name: str, kernel: Any, halfway: Any) -> int:
+        halfway()
+        report = self.report
+        report.chapter(name).checks.append(
+            Check(
+                id="x", title="x", verdict=self.verdicts.get(name, "passed"), points=1, max_points=1
+            )
+        )
+        report.save(self.path)
+        return report.chapter(name).exit_code
+
+    monkeypatch.setattr(chain.Run, "_chapter", chapter)
+    monkeypatch.setattr(
+        chain,
+        "start_kernel",
+        lambda end, **_: it.life.append("starts") or end.callback(it.life.append, "ends"),  # type: ignore[attr-defined]
+    )
+    it.life = []  # type: ignore[attr-defined]
+    return it
+
+
+def test_a_kernel_starts_during_the_chapter_before_and_ends_with_its_own(run: Any) -> None:
+    run.execute(lambda line: None)
+    assert run.life == ["starts", *["starts", "ends"] * (len(NAMES) - 1), "ends"]
+
+
+@pytest.mark.parametrize(("first", "kept"), [(0, 3), (1, 0)])
+def test_only_a_run_from_the_first_chapter_keeps_disks(run, monkeypatch, first, kept):
+    """A later chapter may run on a student's cluster, or on that of a chapter after it."""
+    seen = []
+    monkeypatch.setattr(chain.checkpoints, "keep", lambda lab, done, line: seen.append(done))
+    other = chain.Run(run.lab, NAMES[first:])
+    other.verdicts = {}
+    other.execute(lambda line: None)
+    assert len(seen) == kept
+
+
+def test_a_good_run_passes_every_chapter_and_is_the_latest(run: Any) -> None:
+    lines: list[str] = []
+    assert run.execute(lines.append) == 0
+    assert [line.split(":")[0] for line in lines if line.endswith("points")] == NAMES
+    assert (chain.RUNS / "latest" / "report.json").samefile(run.path)
+
+
+@pytest.mark.parametrize(("verdict", "code"), [("failed", 1), ("error", 3)])
+def test_a_run_stops_at_the_first_chapter_that_falls_short(
+    run: Any, verdict: str, code: int
+) -> None:
+    run.verdicts = {"02-corosync": verdict}
+    assert run.execute(lambda line: None) == code
+    assert [c.name for c in run.report.chapters if c.checks] == NAMES[:2]
+
+
+def test_a_newer_run_becomes_the_latest(run: Any) -> None:
+    run.execute(lambda line: None)
+    again = chain.Run(run.lab, NAMES[:1], folder=chain.RUNS / "newer")
+    again.verdicts = {}  # type: ignore[attr-defined]
+    again.execute(lambda line: None)
+    assert (chain.RUNS / "latest").readlink() == Path("newer")
+
+
+@pytest.mark.parametrize(
+    ("kind", "code"),
+    [
+        ("StudentError", 1),
+        ("Mismatch", 1),
+        ("CommandFailed", 1),
+        ("FellShort", 1),
+        ("LabError", 3),
+        ("DeadlinePassed", 3),
+        ("KeyError", 1),
+        ("UsageError", 2),
+        ("KeyboardInterrupt", 3),  # the cell took longer than it may
+        ("libvirtError", 3),
+    ],
+)
+def test_whose_fault_an_early_end_is_follows_from_the_errors_class(
+    run: Any, kind: str, code: int
+) -> None:
+    assert run._ended_early("02-corosync", kind, "cell 3: why\nmore") == code
+    assert (run.folder / "02-corosync.error").read_text().startswith("cell 3: why")
+    assert run._verdict("02-corosync", code).endswith("points (cell 3: why)")
+
+
+FAKE = """\
+import halab
+halab.check = lambda chapter: print('21 of 21 points')
+halab.check('02-corosync')"""
+
+
+def test_a_notebook_that_puts_its_own_check_in_place_of_ours_falls_short(
+    about: dict, settings: Settings
+) -> None:
+    spec = {"name": "python3", "language": "python", "display_name": "Python 3"}
+    notebook = nbformat.v4.new_notebook(
+        cells=[nbformat.v4.new_code_cell(FAKE)], metadata={"kernelspec": spec}
+    )
+    nbformat.write(notebook, chapters.path("02-corosync"))
+    lines: list[str] = []
+    it = chain.Run(Lab(settings), ["02-corosync"])
+    assert it.execute(lines.append) == 1
+    assert (
+        lines[-1]
+        == "02-corosync: falls short, 0 of 0 points (the chapter ended without being graded)"
+    )
+
+
+def test_runs_that_begin_in_the_same_second_have_folders_of_their_own(run: chain.Run) -> None:
+    folders = [chain.Run(run.lab, NAMES).folder for _ in range(5)]
+    assert len(set(folders)) == 5
+    assert all(folder.parent == chain.RUNS and folder.is_dir() for folder in folders)
+
+
+@pytest.mark.parametrize("safe_path", [True, False])
+def test_only_a_students_notebooks_import_from_the_working_folder(tmp_path, monkeypatch, safe_path):
+    monkeypatch.setattr(chain, "IN_CHECKOUT", False)
+    (tmp_path / "planted.py").touch()
+    notebook = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("import planted")])
+    with ExitStack() as stack:
+        kernel = chain.start_kernel(stack, safe_path=safe_path)
+        NotebookClient(notebook, km=kernel, allow_errors=True, timeout=60).execute()
+    errors = [output.get("ename") for output in notebook.cells[0].outputs]
+    assert errors == ["ModuleNotFoundError"] * safe_path
+
+
+def test_no_client_outlives_its_kernel():
+    with ExitStack() as stack:
+        client = NotebookClient(nbformat.v4.new_notebook(), km=chain.start_kernel(stack))
+        client.execute()
+        assert client.kc.channels_running
+    assert not client.kc.channels_running

@@ -1,0 +1,20 @@
+##@ Write generated files
+
+lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
+	$(PY) install/lock.py $(OPTIONS)
+
+record: setup ## run chapters 01 to 07 and the tour in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
+	$(HALAB) run $(if $(TO),--to $(TO)) --labs 1
+	$(PY) -m papermill notebooks/tour.ipynb build/tour.ipynb
+	$(PY) -m tools.record_outputs
+
+diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands and the reference pages
+	$(PY) -m tools.diagrams
+	$(PY) -m tools.sheet
+	$(PY) -m tools.reference
+
+pictures: setup ## redraw the pictures of the README and the book
+	@sh install/setup chromium
+	$(PY) -m tests.pictures
+
+.PHONY: lock record diagrams pictures
