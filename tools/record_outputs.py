@@ -22,7 +22,7 @@ METADATA = {
     "language_info": {"name": "python", "pygments_lexer": "ipython3"},
 }
 #: The metadata of a cell that stays.
-KEPT = ("tags", "deletable", "editable", "halab", "nbgrader")
+KEPT = ("tags", "deletable", "editable", "halab", "nbgrader", "jupyter")
 #: The first line of a cell whose other lines are commands of a shell.
 SHELL_MAGIC = re.compile(r"%%(host|nodes?|console)\b.*\n?")
 

@@ -3,12 +3,15 @@
 from halab.access.addresses import Sight
 from halab.cluster import _configuration, pacemaker
 from halab.core.timeouts import eventually
+from halab.course import _leftovers
 from halab.drills import until
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common.experiments import await_running
 from ..common.second_run import IN_CIB, ask_first, move_address
 from ..common.trouble import Trouble
+from .experiments import EXPERIMENTS as EXPERIMENTS
 
 RESOURCE = "crm_resource --resource ClusterIP"
 #: No node has this interface.
@@ -24,11 +27,18 @@ def missing(lab: Lab) -> dict[str, Sight]:
 def start_over(lab: Lab) -> None:
     """Remove the address, its constraints, and the defaults of resources."""
     ask_first(lab, IN_CIB + "ClusterIP")
+    _leftovers.undo(lab)
     first = lab.nodes[0]
     # Each tool has its own name for a set of defaults.
     defaults = pacemaker.cib(first).iterfind("configuration/rsc_defaults/*/nvpair")
     _configuration.forget(first, "ClusterIP", *(one.get("id", "") for one in defaults))
     until.gone(first, "ClusterIP")
+
+
+def before_try(lab: Lab, exercise: str) -> None:
+    """An answer to `rejoin` in Python returns before pacemaker runs on that node."""
+    if exercise == "stickiness":
+        await_running(lab)
 
 
 def bring_address_to(home: Node) -> None:

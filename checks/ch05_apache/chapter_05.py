@@ -7,6 +7,7 @@ from halab.access.http import ask
 from halab.cluster import _configuration
 from halab.cluster.clock import ClockStepped
 from halab.core.timeouts import eventually
+from halab.course import _leftovers
 from halab.desk._second_try import END_START
 from halab.drills import until
 from halab.drills.history import History
@@ -17,6 +18,7 @@ from halab.lab.node import Node
 from ..common.second_run import IN_CIB, ask_first, serving, spare
 from ..common.trouble import Trouble
 from ..common.web_site import missing
+from .experiments import EXPERIMENTS as EXPERIMENTS
 
 __all__ = ["has_page", "missing", "serving", "spare", "start_over", "trouble"]
 __all__ += ["phases", "power_on", "visitor"]
@@ -31,6 +33,7 @@ RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
 def start_over(lab: Lab) -> None:
     """Remove the resources of this chapter, with their constraints."""
     ask_first(lab, IN_CIB + "WebSite")
+    _leftovers.undo(lab)
     _part_overlapping(lab)
     _configuration.forget(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")

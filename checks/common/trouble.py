@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from halab.core import answers
 from halab.core.errors import StudentError
-from halab.course import exercises
+from halab.course import _leftovers, exercises
 from halab.grading.expect import describe
 from halab.lab.lab import Lab
 
@@ -41,6 +41,7 @@ class Trouble:
 
     def start(self, lab: Lab) -> None:
         """Cause the fault, or cause it anew. Raises StudentError if the cluster has another."""
+        _leftovers.undo(lab)
         if lab.nodes[0].run("test -e %s", self._mark).ok:
             self.repair(lab)
         if lacking := self.missing(lab):

@@ -64,7 +64,7 @@ class Marker(BaseModel):
     exercise: str
     checks: tuple[str, ...]
     after: str = ""
-    kind: Literal["", "copy", "adapt", "outcome", "diagnose", "incident", "exam"] = ""
+    kind: Literal["", "copy", "adapt", "outcome", "practice", "diagnose", "incident", "exam"] = ""
     undo: str = ""
     optional: bool = False
     changes: tuple[str, ...] = ()

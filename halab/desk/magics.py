@@ -6,9 +6,9 @@
     %%console pacemaker01         on a node's console, before there is a network
 
 With `--fails` the command must fail: the cell prints its exit status, and success is an error.
-`--exercise NAME` removes what an earlier try of that exercise has left. `%%node --watch LABEL`
-records the outage that the cell causes, as `probe`. With `--file PATH`, the cell is the text of
-that file. `%%node?` shows the help of a magic.
+`--exercise NAME` removes what an earlier try of that exercise has left. `--watch LABEL` waits for
+the cell's effect, and shows what a client saw meanwhile. With `--file PATH`, the cell is the text
+of that file. `%%node?` shows the help of a magic.
 
 The shell has these variables from the lab's settings: $BRIDGE, $GATEWAY (the lab host's address on
 the bridge), $SUBNET and $PREFIX (the part that all addresses of the subnet begin with), $OUTSIDE,
@@ -19,8 +19,8 @@ $BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
 import re
 import shlex
 from argparse import Namespace
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from collections.abc import Callable
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from pathlib import Path
 
 from IPython.core.magic import Magics, cell_magic, magics_class
@@ -44,6 +44,7 @@ from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
 from halab.desk import _file_cells, _no_terminal, _node_cells, _second_try
 from halab.desk._node_cells import TIMED_OUT
+from halab.host import _saved
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
@@ -75,6 +76,9 @@ exercise = argument(
     "--exercise", metavar="NAME", help="first remove an earlier try of this exercise"
 )
 _keep = argument("--keep", action="store_true", help="continue the exercise's last try")
+_watch = argument(
+    "--watch", metavar="LABEL", help="wait for the effect, and show what a client saw"
+)
 _file = argument("--file", metavar="PATH", help="write the cell's text into this file")
 
 
@@ -89,16 +93,20 @@ class LabMagics(Magics):
     @fails
     @exercise
     @_keep
+    @_watch
     @cell_magic
     def host(self, line: str, cell: str) -> None:
         """Run the cell as root on the lab host."""
         args = parse_argstring(self.host, line)
         lab = self._lab()
         _no_terminal.warn_if_endless(cell)
-        # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
-        with self._try(lab, args, lab.host.run):
+
+        def commands() -> str:
+            # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
             done = _run("host", lab.host.run, "exec bash -c %s", script(lab, cell))
-        _show(done, args.fails, cell)
+            return _show_all(lab, {"host": done}, args.fails, cell, named=False)
+
+        self._execute(lab, args, lab.host.run, commands)
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -108,7 +116,7 @@ class LabMagics(Magics):
     @_file
     @argument("--creates", metavar="ID", help="skip the cell if the CIB has this object already")
     @argument("--removes", metavar="ID", help="skip the cell if the CIB lacks this object")
-    @argument("--watch", metavar="LABEL", help="record the outage that follows, as `probe`")
+    @_watch
     @cell_magic
     def node(self, line: str, cell: str) -> None:
         """Run the cell as root on a node, over SSH."""
@@ -122,9 +130,11 @@ class LabMagics(Magics):
             return
         if _is_done(node, args):
             return
-        watched = self._watched(lab, args.watch) if args.watch else nullcontext()
-        with self._try(lab, args, node.run), watched:
-            _show(_run_on(lab, (node,), cell)[node.name], args.fails, cell)
+
+        def commands() -> str:
+            return _show_all(lab, _run_on(lab, (node,), cell), args.fails, cell, named=False)
+
+        self._execute(lab, args, node.run, commands)
 
     @magic_arguments()
     @argument("node", nargs="*", help="the names of nodes; without one, all nodes")
@@ -132,6 +142,7 @@ class LabMagics(Magics):
     @exercise
     @_keep
     @_file
+    @_watch
     @cell_magic
     def nodes(self, line: str, cell: str) -> None:
         """Run the cell as root on several nodes at once. Equal answers are shown once."""
@@ -141,16 +152,11 @@ class LabMagics(Magics):
         if args.file:
             self._write(lab, args, chosen, cell)
             return
-        with self._try(lab, args, lambda undo: lab.each(lambda node: node.run(undo), chosen)):
-            results = _run_on(lab, chosen, cell)
-        answers = {(result.status, result.stdout) for result in results.values()}
-        if len(answers) == 1:
-            names = "every node" if len(results) == len(lab.nodes) else ", ".join(results)
-            results = {names: next(iter(results.values()))}
-        for name, result in results.items():
-            if len(results) > 1 or args.fails or _cleaned(result.stdout, cell):
-                print(f"--- {name}")
-            _show(result, args.fails, cell)
+
+        def commands() -> str:
+            return _show_all(lab, _run_on(lab, chosen, cell), args.fails, cell, named=True)
+
+        self._execute(lab, args, lambda undo: lab.each(lambda n: n.run(undo), chosen), commands)
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -192,6 +198,33 @@ class LabMagics(Magics):
                 for shell in shells:
                     print(_file_cells.write(shell, args.file, text))
 
+    def _execute(
+        self, lab: Lab, args: Namespace, undo: Callable[[str], object], commands: Callable[[], str]
+    ) -> None:
+        """Run a cell's commands as the try of its exercise, and under its watch."""
+        attempt = self._try(lab, args, undo)
+        is_practice = args.exercise and self.last_exercise and self.last_exercise.kind == "practice"
+        if is_practice and _saved.confined(lab.settings.paths).exists():
+            print("This exercise gives no points and must cost none, so grading leaves it out.")
+            return
+        try:
+            with attempt:
+                if args.watch:
+                    self._watched(lab, args.watch, commands)
+                else:
+                    commands()
+        except HalabError as error:
+            if not is_practice or questions._interactive():
+                raise
+            print(f"This exercise gives no points, so we go on: {error.one_line}")
+
+    def _watched(self, lab: Lab, label: str, commands: Callable[[], str]) -> None:
+        from halab.desk._watch import watched  # slow to import, and a reset watches nothing
+
+        assert self.shell
+        with watched(lab, label.strip("\"'"), self.shell.user_ns) as watch:
+            watch.output = commands()
+
     def _try(
         self, lab: Lab, args: Namespace, run: Callable[[str], object]
     ) -> AbstractContextManager[None]:
@@ -201,25 +234,6 @@ class LabMagics(Magics):
         _clusters.refuse_tour(lab)
         self.last_exercise = _running(args.exercise) or exercises.find(args.exercise)
         return _second_try.fresh(lab, self.last_exercise, run, args.keep)
-
-    @contextmanager
-    def _watched(self, lab: Lab, label: str) -> Iterator[None]:
-        """Record the block, until the page has gone and come back, in the variable `probe`."""
-        from halab.drills import until
-        from halab.drills.heal import quorate_node
-        from halab.drills.probe import Probe
-
-        assert self.shell
-        with Probe(lab, holders=lab.settings.capabilities.sees_inside) as probe:
-            self.shell.user_ns["probe"] = probe
-            until.served(probe)
-            begin = probe.mark(label)
-            yield
-            until._back(probe, begin)
-            # A busy node can lose a single request before the cluster has begun to act.
-            with suppress(HalabError):  # the cell may have ended the cluster
-                until.idle(quorate_node(lab))
-            until._back(probe, begin)
 
     def _lab(self) -> Lab:
         """The notebook's own `lab`, so that its connections are shared; else the current lab."""
@@ -286,7 +300,7 @@ def _running(name: str = "") -> Exercise | None:
 def _unchecked(chapter: str) -> list[str]:
     """The names of a chapter's exercises that were not checked in this lab."""
     settings = current().settings
-    found = [one.name for one in exercises._of_chapter(chapter)]
+    found = [one.name for one in exercises._of_chapter(chapter) if one.checks]
     return [name for name in found if not exercises.tried(name, settings, chapter)]
 
 
@@ -382,6 +396,19 @@ def _shortened(text: str) -> str:
 def _cleaned(text: str, cell: str) -> str:
     lines = ANSI.sub("", text).splitlines(keepends=True)
     return "".join(line for line in lines if "crm_verify" in cell or REPEATED not in line).rstrip()
+
+
+def _show_all(lab: Lab, results: dict[str, Result], fails: bool, cell: str, *, named: bool) -> str:
+    """Print each machine's output as `_show` does, equal ones only once, and return all of it."""
+    answers = {(result.status, result.stdout) for result in results.values()}
+    if len(answers) == 1:
+        names = "every node" if len(results) == len(lab.nodes) else ", ".join(results)
+        results = {names: next(iter(results.values()))}
+    for name, result in results.items():
+        if named and (len(results) > 1 or fails or _cleaned(result.stdout, cell)):
+            print(f"--- {name}")
+        _show(result, fails, cell)
+    return "".join(result.stdout for result in results.values())
 
 
 def _show(result: Result, fails: bool, cell: str = "") -> None:

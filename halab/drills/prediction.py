@@ -61,7 +61,9 @@ class Prediction:
                 raise UsageError(f"{name}={value!r} is not a number of seconds above 0")
 
     def __repr__(self) -> str:
-        answers = [f"{_words(name)} {_text(name, value)}" for name, value in self.said.items()]
+        answers = []
+        for name, value in self.said.items():
+            answers.append(f"{_words(name)} {_text(name, value).removeprefix('within ')}")
         return f"predicted: {'; '.join(answers)}"
 
     def against(self, **seen: object) -> Comparison:

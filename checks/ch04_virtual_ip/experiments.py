@@ -1,0 +1,71 @@
+"""The experiments of chapter 04."""
+
+from functools import partial
+
+from halab.cluster import corosync
+from halab.core.errors import StudentError
+from halab.course._leftovers import changed
+from halab.drills._address_probe import AddressProbe
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Experiment, Watch, moved, whole
+from halab.lab.lab import Lab
+
+from ..common.experiments import await_running, bring_service_to, outage, outage_after_loss
+
+
+def _on_the_favourite(lab: Lab) -> None:
+    """Switching a node on is the exercise `rejoin`, so halab must not do it."""
+    for node in lab:
+        if node.state == "shut off":
+            fix = 'switch it on, as the exercise "rejoin" asks, and run this cell again'
+            raise StudentError(f"this experiment needs all nodes, but {node.name} is off", fix=fix)
+    await_running(lab)
+    bring_service_to(lab.nodes[0])
+
+
+def _before_the_cut(lab: Lab) -> None:
+    """The node is off if this cell has run before, and the cell switches it off again."""
+    if lab.nodes[0].state == "shut off":
+        lab.nodes[0].start()
+        changed(f"switched {lab.nodes[0].name} on again")
+    _on_the_favourite(lab)
+
+
+def _after_the_cut(watch: Watch) -> dict[str, Fact]:
+    holder = watch.server or "nobody"
+    right = {holder, "another node"} if watch.server not in (None, watch.home) else {holder}
+    return {
+        "seconds": outage_after_loss(watch),
+        "holder": Fact(
+            "Who holds the address?",
+            holder,
+            "Among nodes with the same score, pacemaker may take any.",
+            accepts=lambda said: str(said).lower() in right,
+        ),
+        "quorum": Fact(
+            "Do the others have quorum?",
+            bool(corosync.quorate(watch.lab.nodes[1])),
+            "Quorum takes more than half of all votes.",
+        ),
+    }
+
+
+def _comes_back(watch: Watch) -> dict[str, Fact]:
+    why = "The favourite has 50 points, and the node that holds the address has its stickiness."
+    back = watch.lab.holder() == watch.lab.nodes[0].name
+    return {"comes_back": Fact("Does the address return?", back, why)} if whole(watch) else {}
+
+
+def _after_the_standby(watch: Watch) -> dict[str, Fact]:
+    why = "Nobody has to notice a failure: one node removes the address, and another adds it."
+    return {"seconds": outage(watch, why)}
+
+
+_Experiment = partial(Experiment, client=AddressProbe)
+_return = partial(_Experiment, over=whole, facts=_comes_back, continues=True, undone=False)
+EXPERIMENTS = {
+    "power cut": _Experiment(_before_the_cut, over=moved, facts=_after_the_cut, undone=False),
+    "power on": _return(),
+    "standby": _Experiment(_on_the_favourite, over=moved, facts=_after_the_standby),
+    "online": _return(draws=False),
+}

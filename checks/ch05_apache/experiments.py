@@ -1,0 +1,94 @@
+"""The experiments of chapter 05."""
+
+from halab.access.http import ask
+from halab.cluster import pacemaker
+from halab.course._leftovers import changed
+from halab.drills import until
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Experiment, Watch, idle, moved, whole
+from halab.lab.lab import Lab
+
+from ..common.experiments import outage, outage_after_loss, serving_on
+
+
+def _page(watch: Watch, why: str) -> Fact:
+    return Fact("Is there a page?", bool(ask(f"http://{watch.lab.virtual_ip}/", 5)), why)
+
+
+def _started(lab: Lab) -> None:
+    until.runs(lab, "WebSite")
+    until.idle(lab.nodes[0])
+
+
+def _apart(watch: Watch) -> dict[str, Fact]:
+    together = watch.lab.where("WebSite") == watch.lab.holder()
+    why = "Without a rule, pacemaker spreads resources over the nodes."
+    return {
+        "same_node": Fact("Do both run on one node?", together, why),
+        "page": _page(watch, "A client reaches only the node that holds the address."),
+    }
+
+
+def _moves(lab: Lab) -> list[str]:
+    """The constraints that `move` and `ban` have left."""
+    ids = [one.get("id", "") for one in pacemaker.constraints(pacemaker.cib(lab.nodes[0]))]
+    return [name for name in ids if name.startswith("cli-")]
+
+
+def _before_the_move(lab: Lab) -> None:
+    """The cell writes this constraint anew, so the exercise `clear` still has to remove it."""
+    if lab.nodes[0].answers and "cli-prefer-WebSite" in _moves(lab):
+        lab.nodes[0].run("crm_resource --clear --resource WebSite")
+        changed("cleared the constraint of the last move")
+    serving_on(1)(lab)
+
+
+def _after_the_move(watch: Watch) -> dict[str, Fact]:
+    has_moved = watch.lab.holder() != watch.home
+    why = "Your colocation lets WebSite run only where the address is."
+    if not has_moved:
+        why = "It takes a colocation, and a stickiness below the move's score of INFINITY."
+    return {
+        "seconds": outage(watch, "A move costs only the stops and the starts."),
+        "address_moves": Fact("Does the address move too?", has_moved, why),
+    }
+
+
+def _moved_cleanly(watch: Watch) -> tuple[bool, str]:
+    lab, target = watch.lab, watch.lab.nodes[2]
+    if watch.server != target.name:
+        return False, f"The page should come from {target.name}. Try again, or just go on."
+    cib = pacemaker.cib(target)
+    if left := [one.get("id", "") for one in cib.iter("rsc_location")]:
+        return False, f"The service has moved, but a constraint is left: {', '.join(left)}."
+    if len(pacemaker.status(target).ready) < len(lab.nodes):
+        return False, "The service has moved, but not every node could take it over now."
+    return True, f"{target.name} serves, and the cluster is free to move the service again."
+
+
+def _stays(watch: Watch) -> dict[str, Fact]:
+    why = "Stickiness keeps it where it runs, unless a constraint gives another node more points."
+    return {"stays": Fact("Does the service stay?", watch.lab.holder() == watch.home, why)}
+
+
+def _mistake(watch: Watch) -> dict[str, Fact]:
+    failures = [one for one in pacemaker.status(watch.lab.nodes[0]).failures if "Mistake" in one]
+    why = "After each failed start, the cluster tries the next node."
+    return {
+        "failures": Fact("On how many nodes does it fail?", len(failures), why),
+        "page": _page(watch, "No constraint ties your service to Mistake."),
+    }
+
+
+EXPERIMENTS = {
+    "apart": Experiment(_started, client=None, over=idle, facts=_apart, undone=False),
+    "move by hand": Experiment(_before_the_move, over=moved, facts=_after_the_move, undone=False),
+    "your move": Experiment(
+        serving_on(2), over=moved, goal=_moved_cleanly, draws=False, units=("apache2",)
+    ),
+    "power cut": Experiment(
+        serving_on(3), over=moved, facts=lambda watch: {"seconds": outage_after_loss(watch)}
+    ),
+    "power on": Experiment(over=whole, facts=_stays, continues=True, draws=False, undone=False),
+    "mistake": Experiment(client=None, over=idle, facts=_mistake),
+}

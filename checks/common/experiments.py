@@ -1,0 +1,77 @@
+"""What the chapters' experiments share (`halab.drills._experiment`)."""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from halab.core.errors import DeadlinePassed, StudentError
+from halab.course._leftovers import changed
+from halab.drills import faults, until
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Watch
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from halab.lab.predictions import detection_time
+
+from .second_run import _is_whole
+
+#: Keeps the address off all other nodes. `crm resource move` would tie with a stickiness of
+#: INFINITY, and `clear` would also remove a constraint that is the student's to remove.
+ONLY_HERE = """<rsc_location id="halab-experiment" rsc="ClusterIP">
+<rule id="halab-experiment-rule" score="-INFINITY">
+<expression id="halab-experiment-node" attribute="#uname" operation="ne" value="{}"/>
+</rule></rsc_location>"""
+#: One script, so that the node removes the constraint also if the cell is interrupted.
+BRING = """trap '' HUP INT PIPE TERM
+cibadmin --modify --allow-create --scope constraints --xml-text %s
+crm_resource --wait --timeout 25s
+cibadmin --delete --xml-text '<rsc_location id="halab-experiment"/>'
+crm_resource --wait --timeout 25s"""
+
+
+def bring_service_to(home: Node) -> None:
+    """Let this node hold the address, so that a cell can name it. Raises StudentError."""
+    until.idle(home)
+    if until.held(home.lab) == home.name:
+        return
+    home.run(BRING, ONLY_HERE.format(home.name))
+    until.idle(home)
+    if (holder := until.held(home.lab)) != home.name:
+        raise StudentError(
+            f"this experiment needs the service on {home.name}, but the cluster prefers {holder}",
+            fix="finish the exercises above; `crm_simulate -sL` on a node shows the scores",
+        )
+    changed(f"moved the service to {home.name}, where this experiment begins")
+
+
+def serving_on(number: int) -> Callable[[Lab], None]:
+    """A `prepare` for a whole cluster whose page comes from the node of this number."""
+
+    def prepare(lab: Lab) -> None:
+        if not _is_whole(lab):
+            faults.heal(lab, settings=False)  # a constraint may be an exercise's to remove
+            changed("repaired your cluster, because an experiment needs a healthy one")
+        bring_service_to(lab.node(number))
+
+    return prepare
+
+
+def await_running(lab: Lab) -> None:
+    """If all nodes have power, give them the time to join. It repairs nothing."""
+    if all(node.state != "shut off" for node in lab):
+        with suppress(DeadlinePassed):  # the cell's own commands will say what is missing
+            lab.each(Node.wait_for_ssh)
+            until.all_ready(lab)
+
+
+def outage(watch: Watch, why: str) -> Fact:
+    """The fact for the question `seconds`."""
+    what = "page" if watch.history.answer == "page" else "address"
+    return Fact(
+        f"How long is the {what} gone?", watch.history.longest if watch.server else None, why
+    )
+
+
+def outage_after_loss(watch: Watch) -> Fact:
+    """The same where corosync had to notice that a node is gone."""
+    why = f"Corosync alone needs {detection_time(watch.lab):.2f} s, token and consensus, to give a "
+    return outage(watch, why + "node up. Only then can pacemaker start anything elsewhere.")

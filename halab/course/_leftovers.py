@@ -1,0 +1,212 @@
+"""Undo what an experiment or a practice has left, if the student has not.
+
+The rule: a node that was healthy before the cell is repaired, and what the cell itself changed is
+taken back unless somebody has changed it since. So what was wrong before stays wrong, and halab
+does no graded work. The notes lie on the nodes' disks, where they outlive the kernel, and follow
+the cluster through a reset and a restore.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from copy import deepcopy
+
+from lxml import etree
+from pydantic import BaseModel, ValidationError
+
+from halab.cluster import _configuration, pacemaker
+from halab.core import _course
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import eventually
+from halab.drills import node_repair, until
+from halab.drills._experiment import Experiment
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+NOTES = "/var/lib/halab-experiments"
+UNITS = ("corosync", "pacemaker")
+#: What systemctl(1) says about a unit -> the commands that bring this state back.
+BACK_TO = {"enabled": "unmask enable", "disabled": "unmask disable", "inactive": "stop"}
+
+
+class Settings(BaseModel):
+    """What a cell can change for good. `units` has node -> `QUESTION UNIT` -> systemd's answer."""
+
+    configuration: str
+    units: dict[str, dict[str, str]] = {}
+
+
+class Note(BaseModel):
+    """The cluster before one cell, and its settings after it."""
+
+    chapter: str
+    label: str
+    healthy: list[str]
+    ready: tuple[str, ...]
+    had_failures: bool
+    before: Settings
+    after: Settings | None = None
+
+
+def experiment(chapter: str, label: str) -> Experiment | None:
+    """The experiment that a chapter has under this label."""
+    record = _course.records().get(chapter)
+    if not record or not record.code.exists():
+        return None
+    return getattr(_course.code(record.code), "EXPERIMENTS", {}).get(label)
+
+
+def changed(what: str) -> None:
+    """Tell the student what halab has done to the cluster, such as "switched pacemaker01 on"."""
+    print(f"halab has {what}.")
+
+
+@contextmanager
+def noted(lab: Lab, chapter: str, label: str, one: Experiment) -> Iterator[None]:
+    """Keep a note about the block, for `undo`."""
+    notes, healthy = _read(lab), _healthy(lab)
+    if not healthy:  # there is no cluster to bring back
+        yield
+        return
+    status = pacemaker.status(healthy[0])
+    note = Note(
+        chapter=chapter,
+        label=label,
+        healthy=[node.name for node in healthy],
+        ready=status.ready,
+        had_failures=bool(status.failures),
+        before=_settings(lab, healthy[0], one),
+    )
+    _write(lab, [*notes, note])
+    try:
+        yield
+    finally:
+        with suppress(HalabError):
+            note.after = _settings(lab, (_healthy(lab) or healthy)[0], one)
+            _write(lab, [*notes, note])
+
+
+def end_experiments(lab: Lab) -> None:
+    """Undo what the chapter's experiments and practices have left, and say what that was.
+
+    Raises DeadlinePassed if the cluster does not recover.
+    """
+    undo(lab)
+    print("No experiment is left in your cluster.")
+
+
+def undo(lab: Lab) -> None:
+    """The same, but silent if nothing was left."""
+    if not _running(lab):  # the notes are out of reach, and no exercise ends in this state
+        lab.each(node_repair.bring_up)
+        changed("switched all nodes on")
+    notes = _read(lab)
+    if not notes:
+        return
+    for what in _undo(lab, notes):
+        changed(what)
+    lab.each(lambda node: node.run(f"rm -f {NOTES}"), _running(lab))
+
+
+def _undo(lab: Lab, notes: list[Note]) -> Iterator[str]:
+    """Undo these cells, the last one first, and yield each change."""
+    first = notes[0]
+    nodes = tuple(lab.node(name) for name in first.healthy)
+    off = tuple(node for node in nodes if node.state != "running")
+    lab.each(node_repair.bring_up, off)
+    yield from (f"switched {node.name} on again" for node in off)
+    for note in reversed(notes):
+        one = experiment(note.chapter, note.label)
+        if one and one.undo and (what := one.undo(lab)):
+            yield what
+        yield from _put_units_back(lab, note)
+    healthy = _healthy(lab)
+    broken = tuple(node for node in nodes if node not in healthy)
+    lab.each(node_repair.repair, broken)
+    yield from (f"brought {node.name} back into the cluster" for node in broken if node not in off)
+    status = eventually(
+        lambda: pacemaker.status(nodes[0]),
+        lambda seen: seen.dc and set(first.ready) <= set(seen.online),
+        within="election",
+        what="the nodes are online again after the last experiment",
+        retry=(StudentError,),
+    )
+    yield from _take_back(nodes[0], notes)
+    for state, names in (("standby", status.standby), ("maintenance", status.maintenance)):
+        for name in sorted(set(names) & set(first.ready)):
+            for lifetime in ("forever", "reboot"):
+                nodes[0].run("crm_attribute -N %s -n %s -l %s --delete", name, state, lifetime)
+            yield f"ended the {state} of {name}"
+    until.idle(nodes[0])
+    if not first.had_failures and pacemaker.status(nodes[0]).failures:
+        nodes[0].run("crm_resource --cleanup; crm_resource --wait --timeout 50s")
+        yield "cleaned up the failures of the last experiment"
+
+
+def _take_back(node: Node, notes: list[Note]) -> Iterator[str]:
+    present = _configuration.read(node)
+    wanted = deepcopy(present)
+    for note in reversed(notes):
+        if note.after:
+            texts = (note.before.configuration, note.after.configuration)
+            before, after = (pacemaker.parse(text, "configuration") for text in texts)
+            _configuration.take_back(wanted, before, after)
+    if names := _configuration.changed(present, wanted):
+        _configuration.write(node, wanted)
+        node.run("crm_resource --wait --timeout 50s")
+        yield f"taken back what the last experiment did to the configuration: {', '.join(names)}"
+
+
+def _put_units_back(lab: Lab, note: Note) -> Iterator[str]:
+    for name, answers in (note.after.units if note.after else {}).items():
+        node = lab.node(name)
+        for question, after in answers.items():
+            before, unit = note.before.units.get(name, {}).get(question, after), question.split()[1]
+            if before != after and before in BACK_TO and _systemd(node, question) == after:
+                for command in BACK_TO[before].split():
+                    node.run("systemctl %s %s", command, unit)
+                yield f"made the unit {unit} {before} again on {name}"
+
+
+def _settings(lab: Lab, member: Node, one: Experiment) -> Settings:
+    found = Settings(configuration=etree.tostring(_configuration.read(member)).decode())
+    if one.goal:  # only a student's own commands touch units
+        asked = [f"is-enabled {unit}" for unit in (*UNITS, *one.units)]
+        asked += [f"is-active {unit}" for unit in one.units]
+        found.units = lab.each(lambda n: {key: _systemd(n, key) for key in asked}, _running(lab))
+    return found
+
+
+def _systemd(node: Node, question: str) -> str:
+    return node.run("systemctl %s %s", *question.split()).stdout.strip()
+
+
+def _running(lab: Lab) -> tuple[Node, ...]:
+    answers = lab.each(lambda node: node.state == "running" and node.answers)
+    return tuple(node for node in lab if answers[node.name])
+
+
+def _healthy(lab: Lab) -> list[Node]:
+    """The nodes on which all daemons of the cluster run, and none is paused."""
+
+    def is_healthy(node: Node) -> bool:
+        with suppress(HalabError):
+            if node.state == "running" and not node_repair.missing_daemons(node):
+                return not node.run("pgrep --runstates T 'corosync|pacemaker'").ok
+        return False
+
+    found = lab.each(is_healthy)
+    return [node for node in lab if found[node.name]]
+
+
+def _read(lab: Lab) -> list[Note]:
+    """The longest copy is the newest: a node that lost its power has missed the later notes."""
+    copies = lab.each(lambda node: node.run(f"cat {NOTES}").stdout, _running(lab)).values()
+    for text in sorted(copies, key=len, reverse=True):
+        with suppress(ValidationError):
+            return [Note.model_validate_json(line) for line in text.splitlines()]
+    return []
+
+
+def _write(lab: Lab, notes: list[Note]) -> None:
+    text = "".join(f"{note.model_dump_json()}\n" for note in notes).encode()
+    lab.each(lambda node: node.put(text, NOTES, mode=0o600), _running(lab))

@@ -1,0 +1,86 @@
+"""What a watch says at its end: what the client saw, and the prediction beside the measurement."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from halab.drills.history import History
+
+#: A predicted time is close within this share of the measured one, or within these seconds.
+SHARE, SLACK = 0.35, 2.0
+
+
+@dataclass(frozen=True)
+class Fact:
+    """The true answer to one question of a prediction.
+
+    Attributes:
+        question: the question in a few words, such as "Who holds the address?"
+        value: what happened. A float is a time in seconds, and None is a time that never ended.
+        why: the reason for this value, in a sentence.
+        accepts: whether an answer is right, where several are.
+    """
+
+    question: str
+    value: object
+    why: str = ""
+    accepts: Callable[[Any], bool] | None = None
+
+
+class Row(NamedTuple):
+    """One line of a comparison. `mark` and `predicted` are empty without a prediction."""
+
+    mark: str
+    question: str
+    predicted: str
+    measured: str
+    why: str
+
+
+def compared(fact: Fact, said: object = None) -> Row:
+    """Put an answer beside its fact. A time gets no cross: a busy computer changes it, too."""
+    is_time = fact.value is None or isinstance(fact.value, float)
+    measured = f"{fact.value:.1f} s" if isinstance(fact.value, float) else _words(fact.value)
+    if said is None:
+        return Row("", fact.question, "", measured, fact.why)
+    predicted = f"{said:g} s" if is_time and isinstance(said, int | float) else _words(said)
+    if fact.accepts:
+        right = fact.accepts(said)
+    elif isinstance(fact.value, float) and isinstance(said, int | float):
+        right = abs(said - fact.value) <= max(SLACK, SHARE * fact.value)
+    else:
+        right = predicted.lower() == measured.lower()
+    mark = "✔" if right else "≠" if is_time else "✘"
+    return Row(mark, fact.question, predicted, measured, fact.why)
+
+
+def _words(value: object) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, float):
+        return f"{value:g}"
+    return "no end" if value is None else str(value)
+
+
+def headline(history: History) -> str:
+    """Say what the client saw."""
+    what = f"The {history.answer if history.answer != 'reply' else 'address'}"
+    server = history.samples[-1].node if history.samples else None
+    if not history.servers:
+        text = f"{what} was gone before this cell, and it has not come back."
+    elif not server:
+        gone = history.end - max(one.done for one in history.samples if one.node)
+        text = f"{what} has been gone for {gone:.1f} s, and it has not come back."
+    elif not any(one.node for one in history.samples if one.sent <= history.fault_at):
+        back = min(one.done for one in history.samples if one.node) - history.fault_at
+        text = f"{what} was back after {back:.1f} s, and {server} serves it now."
+    elif history.outages:
+        text = f"{what} was gone for {history.longest:.1f} s, and {server} serves it now."
+    else:
+        text = f"{what} was never gone, and {server} serves it now."
+    if history.watched and history.doubles:
+        holders = history.observations[-1].holders
+        if len(holders) > 1:
+            return f"{text} {' and '.join(holders)} hold the address at the same time."
+        return f"{text} Two nodes held the address for {history.double_seconds:.1f} s."
+    return text
