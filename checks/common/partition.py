@@ -1,0 +1,106 @@
+"""A partition that a cell makes with nft, on the lab host's end of one node's cable.
+
+    %%host --watch partition
+    nft -f - <<EOF
+    table netdev halab_fault_partition {
+      chain sent { type filter hook ingress device pacemaker02 priority 0; udp dport 5405 drop; }
+      chain heard { type filter hook egress device pacemaker02 priority 0; udp dport 5405 drop; }
+    }
+    EOF
+
+    %%host --watch reconnect
+    nft delete table netdev halab_fault_partition
+
+Only corosync's packets are dropped, so SSH, the page and fence_xvm still work. The first experiment
+ends its `prepare` with `expect(node)`, and has `undo=undo`. The second has `prepare=before_repair`.
+`heal` knows the table by the start of its name, and a stopped lab keeps no table of this family.
+"""
+
+import re
+from contextlib import ExitStack, suppress
+from threading import Event, Thread
+
+from halab.core.errors import HalabError
+from halab.core.timeouts import eventually
+from halab.host.lab_host import Host
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+TABLE = "netdev halab_fault_partition"
+#: Corosync's default (corosync.conf(5), mcastport).
+PORT = "5405"
+#: Seconds between two polls for a new cable. A node needs longer than this to boot.
+POLL = 0.2
+#: The threads that accompany a partition, each with the event that ends it.
+_followers: list[tuple[Thread, Event]] = []
+
+
+def expect(node: Node) -> None:
+    """Make the next cell's table cut this node off in every lab, and also after its reboot."""
+    _end_followers()
+    reason = _out_of_reach(node)
+    if reason:
+        print(f"{reason}, so halab also drops the packets on the bridge while this table exists.")
+    ended = Event()
+    thread = Thread(target=_follow, args=(node, bool(reason), ended), daemon=True)
+    _followers.append((thread, ended))
+    thread.start()
+
+
+def before_repair(lab: Lab) -> None:
+    """End halab's share of the partition. Flows outlive the kernel that has added them."""
+    _end_followers()
+    if lab.settings.bridge_type == "openvswitch":
+        lab.network.heal(())
+
+
+def undo(lab: Lab) -> str:
+    """End the partition, and say so if it was still there."""
+    _end_followers()
+    was_there = _rules(lab.host)
+    lab.network.heal(())
+    return "deleted the firewall rules of the partition" if was_there else ""
+
+
+def _out_of_reach(node: Node) -> str:
+    """Why the cell's rules would miss packets of corosync; empty if they catch all."""
+    if node.lab.settings.bridge_type == "openvswitch":
+        return "Open vSwitch can take a packet before nft sees it"
+    sockets = node.run("ss --udp --listening --numeric --processes").stdout
+    if set(re.findall(r':(\d+) .*"corosync"', sockets)) != {PORT}:
+        return f"Your corosync uses another port than {PORT}"
+    return ""
+
+
+def _follow(node: Node, on_bridge: bool, ended: Event) -> None:
+    """Wait for the table, and keep the node cut off until somebody deletes it."""
+    lab, host = node.lab, node.lab.host
+    with suppress(HalabError), ExitStack() as stack:  # the cell has failed, or the lab has ended
+        eventually(lambda: ended.is_set() or _rules(host), within="daemon", every=POLL)
+        rules, hooked = _rules(host), _cable(node)
+        if rules and on_bridge:
+            others = [one.name for one in lab if one.name != node.name]
+            stack.enter_context(lab.network.dropping(([node.name], others), (others, [node.name])))
+        # A node that restarts gets a new cable, and older kernels remove a chain with its
+        # interface. As one transaction, this cannot bring back a table that was just deleted.
+        again = f"delete table {TABLE}\n{rules}".encode()
+        while not ended.wait(POLL) and _rules(host):
+            cable = _cable(node)
+            if cable not in ("", hooked) and host.run("nft -f -", input=again).ok:
+                hooked = cable
+
+
+def _end_followers() -> None:
+    while _followers:
+        thread, ended = _followers.pop()
+        ended.set()
+        thread.join()
+
+
+def _rules(host: Host) -> str:
+    return host.run(f"nft list table {TABLE}").stdout
+
+
+def _cable(node: Node) -> str:
+    """The index of the node's cable; empty while the node has no power."""
+    return node.lab.host.run("ip -oneline link show %s", node.name).stdout.partition(":")[0]
