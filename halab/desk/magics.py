@@ -42,9 +42,9 @@ from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
-from halab.desk import _file_cells, _no_terminal, _node_cells, _second_try
+from halab.desk import _file_cells, _no_terminal, _node_cells, _power_cells, _second_try
 from halab.desk._node_cells import TIMED_OUT
-from halab.host import _saved
+from halab.host import _saved, _virsh
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
@@ -100,13 +100,14 @@ class LabMagics(Magics):
         args = parse_argstring(self.host, line)
         lab = self._lab()
         _no_terminal.warn_if_endless(cell)
+        _power_cells.require_socket(lab, cell)
 
-        def commands() -> str:
+        def shell(text: str) -> str:
             # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
-            done = _run("host", lab.host.run, "exec bash -c %s", script(lab, cell))
-            return _show_all(lab, {"host": done}, args.fails, cell, named=False)
+            done = _run("host", lab.host.run, "exec bash -c %s", script(lab, text))
+            return _show_all(lab, {"host": done}, args.fails, text, named=False)
 
-        self._execute(lab, args, lab.host.run, commands)
+        self._execute(lab, args, lab.host.run, lambda: _power_cells.run(lab, cell, shell))
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -321,6 +322,8 @@ def script(lab: Lab, cell: str) -> str:
     # timeout(1) ends a cell that takes too long, so we still get what the cell has printed.
     limit = f"--preserve-status --signal ALRM {0.95 * seconds(DEADLINE):g}"
     text = _no_terminal.ON_HOST + _text(lab, cell)
+    if uri := _virsh.uri(lab.settings):  # with `host = "system"`, a cell lacks our environment
+        text = f"export LIBVIRT_DEFAULT_URI={shlex.quote(uri)}; {text}"
     return f"exec timeout {limit} bash -c {shlex.quote(text)} < /dev/null 2>&1"
 
 

@@ -26,7 +26,7 @@ from halab.core.process import Process
 from halab.core.records import read_record
 from halab.core.settings import PREFIX, Settings
 from halab.core.timeouts import seconds
-from halab.host import _cgroup_tree, _saved, student_side
+from halab.host import _cgroup_tree, _saved, _virsh, student_side
 from halab.host.broker import Client
 from halab.host.host_record import HostRecord
 from halab.host.student_side import MARK
@@ -376,6 +376,8 @@ class Host(HostMethods):
         if record.two_sides and not as_root:
             environment |= {"HOME": student_side.HOME, "USER": "root", "LOGNAME": "root"}
             uri = self.settings.capabilities.libvirt_uri_through(LIBVIRT_READ_ONLY)
+            environment["LIBVIRT_DEFAULT_URI"] = uri
+        if not as_root and (uri := _virsh.uri(self.settings)):
             environment["LIBVIRT_DEFAULT_URI"] = uri
         given = self.settings.slowed(record.slowness)
         for key in ("name", "state", "timeout_scale"):

@@ -157,15 +157,26 @@ def _power_cut(uri: str, uuid: UUID) -> Iterator[None]:
 
 
 def refusal(message: Message) -> bytes:
-    """The answer that a client reads as libvirt's own "operation denied" (struct remote_error)."""
+    """The answer that a client reads as libvirt's own "operation denied"."""
     text = (
-        b"halabctl.host.broker.power_proxy: refused; a fence device may read states,"
-        b" and power this lab's nodes off and on"
+        "halabctl.host.broker.power_proxy: refused; a fence device may read states,"
+        " and power this lab's nodes off and on"
     )
+    return failure(message, REFUSED, text)
+
+
+def failure(message: Message, error: tuple[int, int, int], why: str) -> bytes:
+    """The answer to a call that failed (struct remote_error); `error` is like REFUSED."""
+    text = why.encode()
     explanation = struct.pack(">I", len(text)) + text + b"\0" * (-len(text) % 4)
-    code, domain, level = REFUSED
+    code, domain, level = error
     body = struct.pack(">iiI", code, domain, 1) + explanation
     body += struct.pack(">iIIIIiiI", level, 0, 0, 0, 0, 0, 0, 0)
+    return reply(message, ERROR, body)
+
+
+def reply(message: Message, status: int = 0, body: bytes = b"") -> bytes:
+    """The answer to a call; by default a success without results."""
     header = struct.pack(
         ">IIiiIi",
         message.program,
@@ -173,7 +184,7 @@ def refusal(message: Message) -> bytes:
         message.procedure,
         REPLY,
         message.serial,
-        ERROR,
+        status,
     )
     return framed(header + body)
 
@@ -183,14 +194,14 @@ def framed(data: bytes) -> bytes:
     return struct.pack(">I", len(data) + 4) + data
 
 
-def messages(read: Callable[[int], bytes]) -> Iterator[bytes]:
+def messages(read: Callable[[int], bytes], longest: int = LONGEST) -> Iterator[bytes]:
     """Each message without its length, until the stream ends or what comes is no message."""
     while True:
         head = read(4)
         if len(head) < 4:
             return
         length = struct.unpack(">I", head)[0] - 4
-        if not 24 <= length <= LONGEST:
+        if not 24 <= length <= longest:
             return
         data = read(length)
         if len(data) < length:

@@ -17,6 +17,7 @@ from importlib import metadata
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Annotated, Literal
+from uuid import UUID
 
 from pydantic import Base64Bytes, Field
 
@@ -29,6 +30,7 @@ from halab.core.files import remove_tree
 from halab.core.paths import LabPaths
 from halab.core.settings import PREFIX, Identity
 from halab.core.timeouts import SCALE
+from halab.host import _virsh
 from halab.host.lab_host import INSIDE, Host
 from halab.lab import _incident_record, predictions
 from halab.lab.disk_files import disk_files
@@ -38,6 +40,7 @@ from halabctl.host.broker.cluster_keeper import Keeper, Resumed
 from halabctl.host.broker.fence_daemon import FenceDaemon
 from halabctl.host.broker.listener import Broker, Program
 from halabctl.host.broker.space_guard import watch
+from halabctl.host.broker.virsh_socket import VirshSocket
 from halabctl.host.engines.selection import engine_for
 from halabctl.host.supervisor import recorded
 
@@ -366,6 +369,9 @@ def main() -> None:
         threading.Thread(target=verbs.keeper.watch, args=(over,), daemon=True).start()
         threading.Thread(target=watch, args=(engine_for(host), over), daemon=True).start()
         threading.Thread(target=_incident_record.watch, args=(settings, over), daemon=True).start()
+        nodes = {UUID(node.uuid): node.name for node in settings.identities}
+        virsh = VirshSocket(_virsh.socket(settings), record.student, _by_name(verbs), nodes)
+        threading.Thread(target=virsh.serve_forever, daemon=True).start()
     with Broker(paths.starting_broker, record.student, _by_name(verbs)) as broker:
         broker.serve_forever()
 

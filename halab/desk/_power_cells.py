@@ -1,0 +1,59 @@
+"""Cells on the lab host that switch nodes with `virsh start` and `virsh destroy`."""
+
+import re
+from collections.abc import Callable
+
+from halab.core.errors import LabError
+from halab.host import _virsh
+from halab.lab.lab import Lab
+
+SWITCHES = re.compile(r"(?m)^[^#\n]*\bvirsh +(start|destroy)\b")
+#: A line with only a command of virsh, and perhaps a comment.
+LINE = re.compile(r"(?m)^(virsh(?: +[\w.-]+)+) *(?:#.*)?$")
+
+
+def require_socket(lab: Lab, cell: str) -> None:
+    """Raise LabError if the cell switches a node, but this lab's virsh can only look."""
+    has_libvirt = lab.settings.capabilities.libvirt_uri
+    if SWITCHES.search(cell) and has_libvirt and not _virsh.uri(lab.settings):
+        raise LabError(
+            "virsh cannot switch the nodes, because an older version of halab started this lab",
+            fix="on your machine, run `halab stop` and then `halab up`; your cluster stays",
+        )
+
+
+def run(lab: Lab, cell: str, shell: Callable[[str], str]) -> str:
+    """Run a cell with `shell`, which shows and returns the output of a script."""
+    if not SWITCHES.search(cell):
+        return shell(cell)
+    if not lab.settings.capabilities.libvirt_uri:
+        return _without_libvirt(lab, cell, shell)
+    try:
+        return shell(cell)
+    finally:
+        for node in lab:
+            if node.name in cell:
+                node.close()  # or its next command would first wait for the dead connection
+
+
+def _without_libvirt(lab: Lab, cell: str, shell: Callable[[str], str]) -> str:
+    print("Your own machines have no libvirt, so virsh cannot switch them.")
+    output = ""
+    for number, part in enumerate(LINE.split(cell)):
+        if number % 2:
+            _instead_of(lab, part)
+        elif part.strip():
+            output += shell(part)
+    return output
+
+
+def _instead_of(lab: Lab, command: str) -> None:
+    match command.split():
+        case [_, "destroy", name]:
+            print(f"Instead of `{command}`, halab cuts the power of {name}.")
+            lab.node(name).power_off()
+        case [_, "start", name]:
+            print(f"Instead of `{command}`, halab switches {name} on if it is off.")
+            lab.node(name).start()
+        case _:
+            print(f"halab leaves out `{command}`.")
