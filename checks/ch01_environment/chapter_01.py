@@ -2,9 +2,13 @@
 
 from halab.core.errors import StudentError
 from halab.course.begin import remove_nodes
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Watch
 from halab.grading.expect import attempt
 from halab.lab import _mutual_ssh
 from halab.lab.lab import Lab
+
+from ..common.experiments import Look
 
 FORWARDED = "nstat -asz IpForwDatagrams | awk '/Forw/ { print $2 }'"
 
@@ -36,3 +40,20 @@ def ask_outside(lab: Lab) -> tuple[bool, bool]:
     before = int(lab.host.check_output(FORWARDED))
     answer = lab.nodes[0].run("curl --max-time 0.5 http://%s/", lab.settings.outside_address)
     return int(lab.host.check_output(FORWARDED)) > before, answer.ok
+
+
+def _forwarded(lab: Lab) -> int:
+    return int(lab.host.check_output(FORWARDED))
+
+
+def _request(watch: Watch) -> dict[str, Fact]:
+    passed_on = _forwarded(watch.lab) != watch.prepared
+    counter = "The kernel counts what it forwards, and nstat shows that counter."
+    why = "The server has no route to a private address." if passed_on else "Nothing has left."
+    return {
+        "passed_on": Fact("Does the host forward the request?", passed_on, counter),
+        "answered": Fact("Does a reply come back?", "curl: (" not in watch.output, why),
+    }
+
+
+EXPERIMENTS = dict.fromkeys(("no way back", "no forwarding"), Look(_forwarded, facts=_request))

@@ -8,10 +8,13 @@ from halab.core.command import Result
 from halab.core.errors import DeadlinePassed
 from halab.core.timeouts import eventually
 from halab.drills import until
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Watch
 from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common.experiments import Look
 from ..common.second_run import END_PACEMAKER, ask_first
 from ..common.trouble import Trouble
 
@@ -125,3 +128,42 @@ def _same_key(lab: Lab) -> bool:
 
 
 trouble = Trouble("lonely", _not_encrypted, _another_key, _same_key)
+
+
+def _typos(watch: Watch) -> dict[str, Fact]:
+    first = watch.lab.nodes[0]
+    value, option = (
+        not first.run("corosync -t -c /tmp/%s.conf", one).ok for one in ("value", "option")
+    )
+    return {
+        "bad_value_refused": Fact("Is the bad value refused?", value, "A token must be a number."),
+        "bad_option_refused": Fact(
+            "Is the bad option refused?", option, "Corosync keeps any name that it does not know."
+        ),
+    }
+
+
+def _one_node(watch: Watch) -> dict[str, Fact]:
+    first = watch.lab.nodes[0]
+    quorum, why = quorum_with(first, 1), "That is more than half of the expected votes."
+    return {
+        "needed": Fact("How many votes does it need?", votes_needed(first), why),
+        "with_one": Fact("Is there quorum with one node?", quorum, "Each node has one vote."),
+    }
+
+
+def _two_nodes(watch: Watch) -> dict[str, Fact]:
+    quorum, why = (
+        quorum_with(watch.lab.nodes[0], 2),
+        f"They have 2 of {len(watch.lab.nodes)} votes.",
+    )
+    return {"with_two": Fact("Is there quorum with two nodes?", quorum, why)}
+
+
+EXPERIMENTS = {
+    "typos": Look(facts=_typos),
+    "links": Look(all_members),
+    "one node": Look(facts=_one_node),
+    "two nodes": Look(facts=_two_nodes, continues=True),
+    "all nodes": Look(over=lambda watch: not missing(watch.lab), continues=True),
+}

@@ -3,9 +3,12 @@
 from halab.cluster import pacemaker
 from halab.core.errors import StudentError
 from halab.drills import until
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Watch
 from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
 
+from ..common.experiments import Look
 from ..common.second_run import END_PACEMAKER, IN_CIB, ask_first
 from ..common.trouble import Trouble
 
@@ -56,3 +59,24 @@ def _end_maintenance(lab: Lab) -> bool:
 
 
 trouble = Trouble("forgotten", missing, _begin_maintenance, _end_maintenance)
+
+
+def _election(watch: Watch) -> dict[str, Fact]:
+    seen = watch.lab.each(pacemaker.status).values()
+    dcs, quorum = len({one.dc for one in seen}), all(one.quorum for one in seen)
+    return {
+        "dcs": Fact("How many DCs do the nodes name?", dcs, "Each partition elects one."),
+        "quorum": Fact("Is there quorum?", quorum, "Pacemaker takes it from corosync."),
+    }
+
+
+def _monitor(watch: Watch) -> dict[str, Fact]:
+    seen, names = pacemaker.status(watch.lab.nodes[0]), tuple(node.name for node in watch.lab)
+    return {
+        "online": Fact("Is every node online?", seen.online == names, "No daemon has stopped."),
+        "quorum": Fact("Is there quorum?", seen.quorum, "No vote is missing."),
+        "ready": Fact("Is every node ready?", seen.ready == names, "The change marks no node."),
+    }
+
+
+EXPERIMENTS = {"election": Look(until.all_ready, facts=_election), "monitor": Look(facts=_monitor)}

@@ -2,12 +2,13 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.course._leftovers import changed
 from halab.drills import faults, until
 from halab.drills._comparison import Fact
-from halab.drills._experiment import Watch
+from halab.drills._experiment import Experiment, Watch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.predictions import detection_time
@@ -26,6 +27,10 @@ cibadmin --modify --allow-create --scope constraints --xml-text %s
 crm_resource --wait --timeout 25s
 cibadmin --delete --xml-text '<rsc_location id="halab-experiment"/>'
 crm_resource --wait --timeout 25s"""
+
+
+#: An experiment without a client: it waits where it must, compares, and leaves all as it is.
+Look = partial(Experiment, client=None, over=lambda watch: True, undone=False)
 
 
 def bring_service_to(home: Node) -> None:

@@ -110,6 +110,7 @@ def tools(chapter: str) -> ModuleType:
     record = chapters._way_to(str(chapter))[-1]
     if not record.code.exists():
         raise UsageError(f"{record.name} has no code of its own", fix=f"write {record.code}")
+    exercises._kernel.chapter = exercises._kernel.chapter or record.name  # it may lack `begin`
     return _course.code(record.code)
 
 
