@@ -1,0 +1,44 @@
+"""Debian's virsh on the student's side, with the environment that a terminal has."""
+
+import shutil
+
+import pytest
+
+from halab.host.broker import Client
+from halab.lab import predictions
+
+
+@pytest.mark.parametrize("bridge_type", ["linux", "openvswitch"])
+def test_virsh_switches_a_node_and_changes_nothing_else(new_lab, bridge_type: str) -> None:
+    if bridge_type == "openvswitch" and not shutil.which("ovs-vsctl"):
+        pytest.skip("Open vSwitch is not installed")
+    live = new_lab(nodes=2, bridge_type=bridge_type).up()
+    settings = live.lab.settings
+
+    def virsh(command: str) -> str:
+        line = f"virsh {command} pacemaker02 2>&1 || true"
+        return live.halab("exec", "--", "sh", "-c", line).stdout
+
+    assert "already active" in virsh("start")
+    for command in ("destroy --graceful", "undefine", "suspend"):
+        assert "read only access" in virsh(command)
+    Client(settings.paths.broker).ask("predict", seconds=None)
+    assert "destroyed" in virsh("destroy")
+    assert predictions.registered(settings)[-1].power_cut
+    assert "domain is not running" in virsh("destroy")
+    assert "read only access" in virsh("start --paused")
+    assert "shut off" in virsh("domstate")
+    assert "started" in virsh("start")
+    assert live.halab("exec", "--", "python", "-c", BEHIND_THE_KERNEL).stdout.endswith("True\n")
+
+
+#: The kernel's first command after the restart meets the connection from before it.
+BEHIND_THE_KERNEL = """
+from halab.lab.lab import Lab, current
+lab = current()
+node = lab.node(2)
+node.wait_for_ssh()
+lab.host.check_output("virsh destroy pacemaker02 && virsh start pacemaker02")
+Lab(lab.settings).node(2).wait_for_ssh()
+print(node.run("true").ok)
+"""
