@@ -5,7 +5,7 @@
 Runs in the lab host. A kernel gets each cell three times, as from a student in JupyterLab: it is
 interrupted in its middle, runs again, and runs a second time. The last cell grades the chapter. It
 runs once, and must give full points. The lab is reset before a chapter that does not go on from
-the one before it.
+the one before it. A tool may refuse a repeat, as with "already exists", if the cell explains that.
 
 `twice.json` says how long the cells take, and so where their middle is. `--measure RUN` writes it
 from the folder of a `halab run`.
@@ -31,6 +31,7 @@ from jupyter_client.utils import run_sync
 from halab.core.command import python
 from halab.core.timeouts import seconds
 from halab.course import chapters
+from halab.desk import _repeats
 from halab.lab.lab import current
 from halabctl.editions import student_edition
 from halabctl.run import chain
@@ -56,6 +57,7 @@ class Try:
 
     text: str = ""
     failed: bool = False
+    refused: bool = False
     interrupted: bool = False
     seconds: float = 0
 
@@ -118,14 +120,23 @@ def tries(kernel: Kernel, source: str, length: float, mode: str) -> dict[str, Tr
         found = {"after an interruption": kernel.run(source, seconds(DEADLINE))}
     if mode in ("twice", "both"):
         found["a second time"] = kernel.run(source, seconds(DEADLINE))
+    for name, done in found.items():
+        if name != "first" and _repeats.SENTENCE in done.text:
+            done.failed, done.refused = False, True
     return found
+
+
+def reached_goal(text: str) -> bool:
+    """Whether the output of a practice says that it went well."""
+    return re.search(r"(?m)^✔ ", text) is not None
 
 
 def show(cell: str, found: dict[str, Try]) -> None:
     """Print a line for each try, with the end of its output if it failed."""
     for name, done in found.items():
         verdict = "WRONG" if done.failed else "ok"
-        print(f"{verdict:5} {cell:10} {done.seconds:5.1f} s  {name}")
+        remark = ", which the tool refused" if done.refused else ""
+        print(f"{verdict:5} {cell:10} {done.seconds:5.1f} s  {name}{remark}")
         lines = COLOURS.sub("", done.text).splitlines()
         # A busy machine may refute a prediction, so a cross is only shown.
         for line in lines[-40:] if done.failed else [one for one in lines if "✘" in one]:

@@ -125,7 +125,7 @@ def power_cut(chapter: NotebookNode) -> NotebookNode:
     """
     cut = False
     for cell in chapter.cells:
-        cut = cut or "faults.power_cut(" in cell.source
+        cut = cut or "virsh destroy" in cell.source
         for output in cell.get("outputs", []):
             data = output.get("data", {})
             if cut and data.get("text/plain", "").startswith("A timeline"):
@@ -155,7 +155,16 @@ def _chapter(app: Sphinx, name: str) -> NotebookNode:
     solutions.fold(notebook)
     for cell in notebook.cells:
         cell.source = MARKER.sub("", cell.source)
+        label_fold(cell)
     return notebook
+
+
+def label_fold(cell: NotebookNode) -> None:
+    """Show the first comment of a folded cell on its fold (MyST-NB, "Hide cell contents")."""
+    comment = re.search(r"(?m)^# (.+)", cell.source)
+    if comment and "hide-input" in cell.metadata.get("tags", []):
+        label = comment[1]
+        cell.metadata["mystnb"] = {"code_prompt_show": label, "code_prompt_hide": label}
 
 
 if __name__ == "__main__":

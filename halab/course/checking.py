@@ -29,6 +29,11 @@ def check(chapter: str, only: str | None = None) -> None:
     """
     if only:
         exercise = exercises.find(only, chapter)
+        if exercise.kind == "practice":
+            exercises.keep_attempt(exercise.name, current().settings, exercise.chapter)
+            print(f'The exercise "{only}" is a practice, so it has no checks and no points.')
+            print(f'Its own cell says how it went, and halab.solution("{only}") shows one way.')
+            return
         try:
             _check_exercise(chapter, exercise)
         except FellShort:
@@ -125,6 +130,11 @@ def solution(name: str) -> None:
     if exercise.kind == "incident":
         raise UsageError("an incident has a debriefing instead", fix="halab.incident.give_up()")
     if not exercises.tried(exercise.name, current().settings, exercise.chapter):
+        if exercise.kind == "practice" and "--exercise" in exercise.text:
+            raise UsageError(
+                f'the solution of the exercise "{name}" is shown after a try',
+                fix="write an answer into its cell, and run that cell",
+            )
         raise UsageError(
             f'the exercise "{name}" has not been checked yet; its solution is shown after a try',
             fix=f'halab.check("{exercise.chapter}", only="{name}")',

@@ -87,7 +87,7 @@ def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]
                 text=cell.source,
                 kind=marker.kind,
                 undo=marker.undo,
-                optional=marker.optional,
+                optional=marker.optional or marker.kind == "practice",
                 changes=marker.changes,
                 creates=marker.creates,
             )

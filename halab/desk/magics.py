@@ -42,7 +42,7 @@ from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises, questions
 from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
-from halab.desk import _file_cells, _no_terminal, _node_cells, _power_cells, _second_try
+from halab.desk import _file_cells, _no_terminal, _node_cells, _power_cells, _repeats, _second_try
 from halab.desk._node_cells import TIMED_OUT
 from halab.host import _saved, _virsh
 from halab.lab.lab import Lab, current
@@ -107,7 +107,7 @@ class LabMagics(Magics):
             done = _run("host", lab.host.run, "exec bash -c %s", script(lab, text))
             return _show_all(lab, {"host": done}, args.fails, text, named=False)
 
-        self._execute(lab, args, lab.host.run, lambda: _power_cells.run(lab, cell, shell))
+        self._execute(lab, args, cell, lab.host.run, lambda: _power_cells.run(lab, cell, shell))
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -135,7 +135,7 @@ class LabMagics(Magics):
         def commands() -> str:
             return _show_all(lab, _run_on(lab, (node,), cell), args.fails, cell, named=False)
 
-        self._execute(lab, args, node.run, commands)
+        self._execute(lab, args, cell, node.run, commands)
 
     @magic_arguments()
     @argument("node", nargs="*", help="the names of nodes; without one, all nodes")
@@ -157,7 +157,9 @@ class LabMagics(Magics):
         def commands() -> str:
             return _show_all(lab, _run_on(lab, chosen, cell), args.fails, cell, named=True)
 
-        self._execute(lab, args, lambda undo: lab.each(lambda n: n.run(undo), chosen), commands)
+        self._execute(
+            lab, args, cell, lambda undo: lab.each(lambda n: n.run(undo), chosen), commands
+        )
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -200,7 +202,12 @@ class LabMagics(Magics):
                     print(_file_cells.write(shell, args.file, text))
 
     def _execute(
-        self, lab: Lab, args: Namespace, undo: Callable[[str], object], commands: Callable[[], str]
+        self,
+        lab: Lab,
+        args: Namespace,
+        cell: str,
+        undo: Callable[[str], object],
+        commands: Callable[[], str],
     ) -> None:
         """Run a cell's commands as the try of its exercise, and under its watch."""
         attempt = self._try(lab, args, undo)
@@ -209,7 +216,7 @@ class LabMagics(Magics):
             print("This exercise gives no points and must cost none, so grading leaves it out.")
             return
         try:
-            with attempt:
+            with attempt, _repeats.of_answer(cell) if args.exercise else nullcontext():
                 if args.watch:
                     self._watched(lab, args.watch, commands)
                 else:
@@ -234,6 +241,9 @@ class LabMagics(Magics):
             return nullcontext()
         _clusters.refuse_tour(lab)
         self.last_exercise = _running(args.exercise) or exercises.find(args.exercise)
+        if self.last_exercise.kind == "practice":  # no check will count this try
+            one = self.last_exercise
+            exercises.keep_attempt(one.name, lab.settings, one.chapter)
         return _second_try.fresh(lab, self.last_exercise, run, args.keep)
 
     def _lab(self) -> Lab:
@@ -278,6 +288,9 @@ class Unanswered:
             with suppress(UsageError):
                 exercise = exercises.find(option[1])
         name = f'the exercise "{exercise.name}"' if exercise else "this exercise"
+        if exercise and exercise.kind == "practice":
+            text = f"To try {name}, replace the line {MISSING} with your answer. You may skip it."
+            return [f"print({text!r})\n"]
         if exercise and exercise.optional and not questions._interactive():
             return [f"print({f'{name} has no answer; it is optional'!r})\n"]
         fix = f"replace the line {MISSING} with your answer, then run this cell again"
@@ -410,7 +423,8 @@ def _show_all(lab: Lab, results: dict[str, Result], fails: bool, cell: str, *, n
     for name, result in results.items():
         if named and (len(results) > 1 or fails or _cleaned(result.stdout, cell)):
             print(f"--- {name}")
-        _show(result, fails, cell)
+        with _repeats.explained(result.stdout):
+            _show(result, fails, cell)
     return "".join(result.stdout for result in results.values())
 
 

@@ -74,7 +74,9 @@ def in_chapter(record: Record, checks: Checks) -> Iterator[str]:
         return
     names = [cell.metadata.get("halab", {}).get("exercise") for cell in notebook.cells]
     code = "\n".join(cell.source for cell in notebook.cells if cell.cell_type == "code")
-    if not checks and (any(names) or ("check", record.name) in CALL.findall(code)):
+    kinds = [cell.metadata.get("halab", {}).get("kind") for cell in notebook.cells]
+    graded = [name for name, kind in zip(names, kinds, strict=True) if kind != "practice"]
+    if not checks and (any(graded) or ("check", record.name) in CALL.findall(code)):
         file = record.code.with_name(runner._module(record.name).name)
         yield f"{file} {'has no checks' if file.exists() else 'is missing'}"
     for index, cell in enumerate(notebook.cells):
@@ -123,6 +125,8 @@ def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> It
         yield "an exercise must be a code cell"
     if not exercises._NAME.fullmatch(marker.exercise):
         yield "an exercise's name has 1 to 54 of the characters a-z, A-Z, 0-9, - and _"
+    if marker.kind == "practice" and marker.checks:
+        yield 'a practice has no checks; write "checks": [], or choose another kind'
     if marker.after and marker.after not in [cell.id for cell in cells]:
         yield f'"after" is "{marker.after}", but no cell from this one on has that id'
     known = {*checks, *(check.partition("[")[0] for check in checks)}

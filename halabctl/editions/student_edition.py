@@ -53,7 +53,8 @@ Begin with [01-environment](01-environment.ipynb), and do the chapters in order.
   the cell above it describes the task. Replace those two lines with your answer, and run the cell.
 - Below each task are hints that open with a click. Try without them first.
 - A locked cell checks each exercise. A red line says what we expected and what we saw, and it gives
-  a hint. Your next attempt gets a stronger hint.
+  a hint. Your next attempt gets a stronger hint. A practice has no such cell: it gives no points,
+  and its own output tells you how it went.
 - After an attempt, `halab.solution("NAME")` in a new cell shows one solution.
 - If nothing helps, run `halab reset NN-chapter` in a terminal. It brings the lab to the start of
   that chapter, with everything before it done. `halab restore` brings your own cluster back.
@@ -202,6 +203,8 @@ def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.
     ids = {cell.id for cell in made.cells}
     checks: dict[str, list[nbformat.NotebookNode]] = {}
     for exercise in found:
+        if exercise.kind == "practice":
+            continue
         fold = f"pcs-{exercise.after}"  # the pcs commands stay right below their cell
         place = fold if fold in ids else exercise.after
         checks.setdefault(place, []).append(_check_cell(chapter, exercise.name))
@@ -237,8 +240,8 @@ def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbforma
         if cell.cell_type == "code":
             cell.outputs = []
             cell.execution_count = None
-        if "parameters" in cell.metadata.get("tags", ()):
-            cell.metadata["jupyter"] = {"source_hidden": True}
+        if {"parameters", "hide-input"}.intersection(cell.metadata.get("tags", ())):
+            cell.metadata.setdefault("jupyter", {})["source_hidden"] = True
     return made
 
 

@@ -8,7 +8,11 @@
    cell blank, up to the cell where the exercise is checked. Cells after the blank one may raise
    errors, as they do for a student. One of the checks that the exercise names must fail (but see
    `NOTICED_AS`), and only those in `GUARDS` may pass.
-3. The cell is filled in and runs twice, like the second try of a student. The checks must pass.
+3. The cell is filled in and runs twice, like the second try of a student. The checks must pass,
+   even if the tool refuses the repeat.
+
+A practice has no checks. Blank, it must raise no error. Filled in, it must reach its goal, and the
+chapter must still earn full points after a second try.
 
 Exit status: 1 when an exercise does not behave like this.
 """
@@ -31,11 +35,13 @@ from rich.console import Console
 from halab.core.timeouts import seconds
 from halab.course import _clusters, chapters, exercises
 from halab.course.exercises import Exercise
+from halab.desk import _repeats
 from halab.lab.lab import Lab, current
 from halabctl.checker import runner
 from halabctl.editions import student_edition
 from halabctl.run import chain, reset
 from tests.sampling import ON_CONTAINERS
+from tests.twice import reached_goal
 
 #: Factor for the timeouts of the checks. A blank exercise stays blank, so half the time is enough.
 TIMEOUT_FACTOR = 0.5
@@ -134,6 +140,8 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
     """
     reset.reset_to(lab, one.chapter, lambda text: None)
     lab.settings.paths.predictions.unlink(missing_ok=True)  # a right one outlasts a reset
+    if one.kind == "practice":
+        return try_practice(one)
     with ExitStack() as kernels:
         kernel = chain.start_kernel(kernels)
         raised = execute(blank(one), kernel)
@@ -151,6 +159,21 @@ def try_exercise(lab: Lab, one: Exercise) -> list[str]:
             found.append(f"{check} passed although the exercise is blank")
         if when_filled_in[check] != "passed":
             found.append(f"{check} is {when_filled_in[check]} at the second try: {raised_again}")
+    return found
+
+
+def try_practice(one: Exercise) -> list[str]:
+    """Run the whole chapter, with this practice blank and then twice. Returns what is wrong."""
+    tries, rest = filled_in(one), student_edition.read(one.chapter)
+    rest.cells = rest.cells[[cell.id for cell in rest.cells].index(one.after) + 1 :]
+    with ExitStack() as kernels:
+        kernel = chain.start_kernel(kernels)
+        found = execute(blank(one), kernel)
+        found += [text for text in execute(tries, kernel) if _repeats.SENTENCE not in text]
+        found += execute(rest, kernel)  # its last cell fails without full points
+    shown = [output.get("data", {}).get("text/plain", "") for output in tries.cells[0].outputs]
+    if not reached_goal("\n".join(shown)):
+        found.append(f"the solution did not reach its goal: {shown}")
     return found
 
 

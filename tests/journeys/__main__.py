@@ -30,6 +30,7 @@ from halab.core.errors import LabError
 from halab.core.timeouts import seconds
 from halab.course import _clusters, exercises
 from halab.course.exercises import Exercise
+from halab.desk import _repeats
 from halab.grading import client
 from halab.grading._finding import DEFECT
 from halab.lab.fence_device import FenceDevice
@@ -38,7 +39,7 @@ from halabctl.editions import student_edition
 from halabctl.run import booting
 from tests.journeys import routes
 from tests.journeys.routes import Choice, Route
-from tests.twice import COLOURS, DEADLINE, LOST, Kernel, Try
+from tests.twice import COLOURS, DEADLINE, LOST, Kernel, Try, reached_goal
 
 #: The incidents and the exam bring clusters of their own.
 CHAPTERS = [name for name in _course.records() if name[:2] not in ("08", "09")]
@@ -97,6 +98,10 @@ class Walk:
     def must_work(self, cell: str, remark: str = "") -> Try:
         done = self.execute(self.cells[cell])
         one = self.exercises.get(cell)
+        if remark and _repeats.SENTENCE in done.text:
+            done.failed = False
+        elif one and one.kind == "practice" and not reached_goal(done.text):
+            done.failed = True
         answer = f" {one.name}: {self.choice(one).valid or 'ours'}{remark}" if one else ""
         if one or done.failed or done.seconds > 60:
             self.tell(cell + answer, done, not done.failed)
@@ -110,6 +115,9 @@ class Walk:
         wrong, begun = routes.answers()[one.name].wrong[name], time.monotonic()
         before, after = one.text.partition(exercises.BEGIN)[0], one.text.partition(exercises.END)[2]
         done = self.execute(before + wrong.text + after)
+        if one.kind == "practice":
+            self.tell(f"{one.cell} {one.name}: {name} (wrong)", done, not reached_goal(done.text))
+            return
         ids = list(self.cells)
         for cell in ids[ids.index(one.cell) + 1 : ids.index(one.after) + 1]:
             if not cell.startswith("check-"):

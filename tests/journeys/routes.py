@@ -9,7 +9,8 @@ A file has the name of its chapter, and a table for each exercise:
     wrong.NAME.text = "…"
     wrong.NAME.fails = "tidy"     # a check of the chapter that must fail with it
 
-An exercise without a table, or without a valid answer, gets our solution.
+An exercise without a table, or without a valid answer, gets our solution. A practice has no checks,
+so its wrong answers have no `fails`: they must miss its goal.
 """
 
 import random
@@ -29,7 +30,7 @@ QUICK_SLIPS = ("hosts", "nat", "website")
 
 class Wrong(BaseModel, extra="forbid"):
     text: str
-    fails: str
+    fails: str = ""
 
 
 class Answers(BaseModel, extra="forbid"):

@@ -55,6 +55,12 @@ def ran() -> Iterator[tuple[Live, Result, Path]]:
         yield live, result, newest(live)
 
 
+def checked_in(chapters: list[str]) -> set[str]:
+    """The exercises of these chapters, without the practices."""
+    known = exercises.known()
+    return {name for name, one in known.items() if one.chapter in chapters and one.checks}
+
+
 def green_cells(folder):
     """The names of the exercises whose locked cell ran, and showed only passed checks."""
     found = set()
@@ -70,7 +76,7 @@ def green_cells(folder):
 
 @pytest.mark.quick
 def test_the_locked_cell_of_every_exercise_is_green(ran):
-    known = {name for name, one in exercises.known().items() if one.chapter in CHAPTERS}
+    known = checked_in(CHAPTERS)
     assert green_cells(ran[2]) == known, ran[1].stdout
 
 
@@ -79,7 +85,7 @@ def test_the_whole_student_edition_gets_every_point(new_lab, tmp_path):
     live = new_lab()
     done = live.halab("run", "--notebooks", str(hand_ins.filled_in(tmp_path)), timeout=3000)
     assert done.ok, done.stdout + done.stderr
-    required = {name for name, one in exercises.known().items() if one.chapter in pick(None, None)}
+    required = checked_in(pick(None, None))
     assert green_cells(newest(live)) == required
     assert sum(check["points"] for check in all_checks(newest(live) / "report.json")) == 180
 

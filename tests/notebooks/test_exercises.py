@@ -3,9 +3,11 @@
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections import Counter
+from itertools import pairwise
 from pathlib import Path
 
 import nbformat
@@ -13,7 +15,7 @@ import pytest
 
 from halab.core.errors import UsageError
 from halab.core.paths import NOTEBOOKS
-from halab.course import exercises
+from halab.course import _leftovers, exercises
 from halabctl.checker import runner
 from halabctl.editions import student_edition
 from tests import listing
@@ -24,6 +26,15 @@ EXERCISES = [
     for path in CHAPTERS
     for e in exercises.in_notebook(nbformat.read(path, as_version=4), path.stem)
 ]
+CHECKED = [e for e in EXERCISES if e.kind != "practice"]
+PRACTICES = [e for e in EXERCISES if e.kind == "practice"]
+each_checked = pytest.mark.parametrize("one", CHECKED, ids=lambda e: e.name)
+
+
+def label(source: str) -> str:
+    """The label of a cell's watch; empty without one."""
+    words = shlex.split(source.partition("\n")[0]) if source.startswith("%%") else []
+    return words[words.index("--watch") + 1] if "--watch" in words else ""
 
 
 def cells(path: Path) -> list[nbformat.NotebookNode]:
@@ -50,7 +61,7 @@ def edition(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_each_chapter_has_three_to_nine_exercises() -> None:
     assert {
-        name: 3 <= count <= 9 for name, count in Counter(e.chapter for e in EXERCISES).items()
+        name: 3 <= count <= 9 for name, count in Counter(e.chapter for e in CHECKED).items()
     } == dict.fromkeys(runner.chapters(), True) | {"09-exam": False}
 
 
@@ -58,6 +69,7 @@ def test_names_are_unique_over_all_chapters() -> None:
     assert len({e.name for e in EXERCISES}) == len(EXERCISES)
 
 
+@each_checked
 def test_its_checks_are_checks_of_its_chapter(one: exercises.Exercise) -> None:
     assert {check.split("/")[0] for check in one.checks} == {one.chapter}
     assert set(one.checks) <= set(listing.ids())
@@ -95,11 +107,12 @@ def test_its_task_has_hints_and_its_cell_names_it_and_cleans_nothing_up(one):
 
 def test_few_exercises_can_be_copied_and_each_chapter_from_02_on_has_a_diagnosis():
     kinds = Counter(e.kind for e in EXERCISES)
-    assert "" not in kinds and kinds["copy"] <= len(EXERCISES) / 4
+    assert "" not in kinds and kinds["copy"] <= len(CHECKED) / 4
     lessons = [name for name in runner.chapters()[1:] if name not in ("08-incidents", "09-exam")]
     assert [e.chapter for e in EXERCISES if e.kind == "diagnose"] == lessons
 
 
+@each_checked
 def test_an_optional_diagnosis_is_repaired_by_a_cell_that_a_hand_in_runs(one, edition):
     all_cells = cells(edition / f"{one.chapter}.ipynb")
     after = all_cells[[c.id for c in all_cells].index(f"check-{one.name}") + 1]
@@ -122,12 +135,38 @@ def test_each_solution_is_between_markers_in_a_cell_that_nbgrader_knows(path: Pa
 def test_each_prediction_is_compared_later(path: Path) -> None:
     sources = [c.source for c in cells(path) if c.cell_type == "code"]
     predicted = [k for k, source in enumerate(sources) if "halab.predict(" in source]
-    compared = [k for k, source in enumerate(sources) if "guess.against(" in source]
     assert predicted or path.stem == "09-exam", "a chapter asks for a prediction"
-    assert len(predicted) == len(compared)
-    assert sorted([*predicted, *compared])[::2] == predicted, (
-        "each is compared before the next one is asked"
-    )
+    assert not any("guess.against(" in source for source in sources[: min(predicted, default=None)])
+    for begin, end in pairwise([*predicted, len(sources)]):
+        before_the_next = sources[begin:end]
+        in_python = sum("guess.against(" in source for source in before_the_next)
+        watches = [_leftovers.experiment(path.stem, label(source)) for source in before_the_next]
+        by_a_watch = any(one and one.facts for one in watches)
+        assert in_python == 1 or (by_a_watch and not in_python), sources[begin]
+
+
+def test_each_label_of_a_watch_is_an_experiment_of_its_chapter(path: Path) -> None:
+    labels = {label(cell.source) for cell in cells(path)} - {""}
+    assert not [name for name in labels if not _leftovers.experiment(path.stem, name)]
+
+
+@pytest.mark.parametrize("one", PRACTICES, ids=lambda e: e.name)
+def test_a_practice_has_a_goal_instead_of_checks_and_is_undone(one, edition):
+    experiment = _leftovers.experiment(one.chapter, label(one.text))
+    assert experiment.goal and experiment.undone and not one.checks
+    complete = {c.id: c for c in cells(NOTEBOOKS / f"{one.chapter}.ipynb")}
+    assert "skip-in-reset" in complete[one.cell].metadata.tags
+    given = cells(edition / f"{one.chapter}.ipynb")
+    ids = [c.id for c in given]
+    assert f"check-{one.name}" not in ids
+    later = [c for c in given[ids.index(one.cell) :] if "nbgrader" not in c.metadata]
+    assert any("halab.end_experiments(lab)" in c.source for c in later)
+
+
+def test_folded_cells_are_folded_in_the_edition(path: Path, edition: Path) -> None:
+    tagged = {c.id for c in cells(path) if "hide-input" in c.metadata.get("tags", [])}
+    given = cells(edition / path.name)
+    assert tagged <= {c.id for c in given if c.metadata.get("jupyter", {}).get("source_hidden")}
 
 
 def test_grade_ids_are_unique_in_a_chapter(path: Path) -> None:
@@ -170,6 +209,7 @@ def test_a_blank_cell_keeps_its_first_line_and_says_what_is_missing(
     assert blank.source.startswith("%%") == one.text.startswith("%%")
 
 
+@each_checked
 def test_a_locked_cell_checks_each_exercise(one: exercises.Exercise, edition: Path) -> None:
     all_cells = {c.id: c for c in cells(edition / f"{one.chapter}.ipynb")}
     check = all_cells[f"check-{one.name}"]

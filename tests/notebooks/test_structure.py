@@ -108,6 +108,13 @@ def test_no_cell_hides_the_error_of_a_tool(path):
             assert "||" in line, cell.id
 
 
+def test_a_folded_cell_is_given_python_whose_first_line_says_why_to_run_it(path: Path) -> None:
+    for cell in cells(path, "code"):
+        if "hide-input" in cell.metadata.get("tags", []):
+            assert re.match(r"# [A-Z].*\.\n", cell.source), cell.id
+            assert cell.metadata.jupyter.source_hidden and "nbgrader" not in cell.metadata, cell.id
+
+
 def test_cells_need_no_lambda_and_no_walrus(path: Path) -> None:
     assert not [c.source for c in cells(path, "code") if "lambda" in c.source or ":=" in c.source]
 
@@ -160,7 +167,7 @@ def test_outputs_are_committed(path: Path) -> None:
 
 
 def test_no_output_refutes_our_own_prediction(path):
-    """`against` marks a wrong prediction with a cross, and a run still passes with it."""
+    """A comparison marks a wrong prediction with a cross, and a run still passes with it."""
     lines = [(c.id, line) for c in cells(path, "code") for line in texts(c).splitlines()]
     assert not [(cell, line) for cell, line in lines if "✘" in line]
 

@@ -11,7 +11,7 @@ from tests.journeys import routes
 #: These chapters have mostly wrong answers, and not for every exercise.
 ONLY_SLIPS = {"10-operations", "11-load-balancing", "12-database", "15-storage"}
 COMPLETE = set(routes.chapters()) - ONLY_SLIPS
-EXERCISES = [one for one in exercises.known().values() if one.chapter in COMPLETE]
+EXERCISES = [one for one in exercises.known().values() if one.chapter in COMPLETE and one.checks]
 #: All right answers to these leave the same cluster.
 ONE_STATE = {"rejoin", "favourite", "clear", "gap", "agent"}
 
@@ -27,7 +27,10 @@ def test_an_exercise_has_valid_and_wrong_answers(one):
 def test_answers_name_real_checks_and_have_no_syntax_error(name):
     one, answers = exercises.find(name), routes.answers()[name]
     for wrong in answers.wrong.values():
-        assert f"{one.chapter}/{wrong.fails}" in listing.ids()
+        if one.kind == "practice":
+            assert not wrong.fails
+        else:
+            assert f"{one.chapter}/{wrong.fails}" in listing.ids()
     # A slip in our data would also turn a check red, and prove nothing.
     for text in [*answers.valid.values(), *(wrong.text for wrong in answers.wrong.values())]:
         if one.text.startswith("%%"):

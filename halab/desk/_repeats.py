@@ -1,0 +1,42 @@
+"""A tool refuses to do again what it has done. We leave its error as it is, and add a sentence."""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from halab.core.errors import CommandFailed
+
+#: How crm, pcs, virsh, ip and nft refuse a repeat.
+REFUSAL = re.compile(
+    r"(?i)already (exists|active|running|in use|assigned)|does not exist|Found existing"
+    r"|domain is not running|File exists|(parameter|attribute) \S+ not found"
+    r"|Error: (Could not process rule: )?No such file or directory"
+)
+SENTENCE = "if you have run this cell before, that is the reason, and you can go on"
+#: The answers that have run in this kernel without failing.
+_ran: set[str] = set()
+
+
+@contextmanager
+def explained(output: str) -> Iterator[None]:
+    """Add our sentence to the block's error, if the cell's output ends with such a refusal."""
+    try:
+        yield
+    except CommandFailed as error:
+        if REFUSAL.search("\n".join(output.splitlines()[-5:])):
+            error.fix = error.fix or SENTENCE
+        raise
+
+
+@contextmanager
+def of_answer(cell: str) -> Iterator[None]:
+    """Keep the sentence only for a real repeat. In a new answer, the reason is a wrong name."""
+    is_repeat = cell in _ran
+    _ran.add(cell)
+    try:
+        yield
+    except CommandFailed as error:
+        if not is_repeat:
+            _ran.remove(cell)
+            error.fix = error.fix.replace(SENTENCE, "")
+        raise

@@ -1,0 +1,71 @@
+"""An exercise of the kind `practice` has no checks, and costs and blocks nothing."""
+
+import json
+from argparse import Namespace
+from copy import deepcopy
+
+import pytest
+
+from halab.core.errors import UsageError
+from halab.course import chapters, checking, exercises, questions
+from halab.course.variant import Variant
+from halab.desk import magics
+from halab.lab.lab import Lab
+from halabctl.classroom.hand_ins import copies
+from halabctl.editions import answered_cells, cell_matching, examination
+
+
+@pytest.fixture
+def one():
+    return next(one for one in exercises.known().values() if one.kind == "practice")
+
+
+@pytest.fixture
+def notebook(one):
+    return deepcopy(cell_matching._release(one.chapter, "pacemaker"))
+
+
+@pytest.fixture
+def cell(one, notebook):
+    return next(cell for cell in notebook.cells if cell.id == one.cell)
+
+
+@pytest.fixture
+def lab(settings, monkeypatch):
+    settings.paths.progress.mkdir(parents=True)
+    monkeypatch.setattr(checking, "current", lambda: Lab(settings))
+    return Lab(settings)
+
+
+def test_the_solution_is_shown_after_a_run_of_the_cell(one, lab, capsys):
+    with pytest.raises(UsageError, match="run that cell"):
+        checking.solution(one.name)
+    magics.LabMagics()._try(lab, Namespace(exercise=one.name, keep=False), print)
+    checking.solution(one.name)
+    assert one.solution in capsys.readouterr().out
+
+
+def test_a_check_says_that_there_is_none(one, lab, capsys):
+    checking.check(one.chapter, only=one.name)
+    assert "no checks and no points" in capsys.readouterr().out
+
+
+def test_a_blank_one_does_not_stop_a_student_who_runs_all_cells(cell, monkeypatch, capsys):
+    monkeypatch.setattr(questions, "_interactive", lambda: True)
+    exec("".join(magics.Unanswered()(cell.source.splitlines(keepends=True))))
+    assert "You may skip it" in capsys.readouterr().out
+
+
+def test_it_is_neither_missing_nor_an_answer_in_a_hand_in(one, notebook, cell):
+    assert one.name not in answered_cells.of(notebook, one.chapter, Variant()).blank
+    cell.source = one.solution
+    assert not answered_cells.of(notebook, one.chapter, Variant()).answered
+    notebook.cells.remove(cell)
+    assert copies.copy_of(json.dumps(notebook).encode()).notes == ()
+
+
+def test_the_examination_accepts_it_only_without_checks(one, cell):
+    record = chapters._records()[one.chapter]
+    assert not list(examination.in_exercise(record, [cell], {}))
+    cell.metadata.halab.checks = ["page"]
+    assert "a practice has no checks" in next(examination.in_exercise(record, [cell], {}))

@@ -1,0 +1,54 @@
+"""Our sentence below a tool's refusal of a repeat."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from halab.core.command import Result
+from halab.core.errors import CommandFailed
+from halab.desk import _repeats, magics
+from tests import twice
+
+ACTIVE = "error: Domain is already active"
+
+
+def fail(output):
+    results = {"host": Result("host", "", 1, output, "")}
+    magics._show_all(Mock(nodes=()), results, False, "", named=False)
+
+
+@pytest.mark.parametrize(
+    ("output", "explained"),
+    [
+        (ACTIVE, True),
+        ("error: Requested operation is not valid: domain is not running", True),
+        ("ERROR: object likes does not exist", True),
+        ("bash: line 2: crm: command not found", False),
+        ("cat: /etc/x: No such file or directory", False),
+    ],
+)
+def test_the_tools_own_error_stays(capsys, output, explained):
+    with pytest.raises(CommandFailed) as raised:
+        fail(output)
+    assert (_repeats.SENTENCE in str(raised.value)) == explained
+    assert output in capsys.readouterr().out
+
+
+def test_an_answer_gets_the_sentence_only_after_it_has_worked(monkeypatch):
+    def fix():
+        with pytest.raises(CommandFailed) as raised, _repeats.of_answer("virsh start one"):
+            fail(ACTIVE)
+        return raised.value.fix
+
+    monkeypatch.setattr(_repeats, "_ran", set())
+    assert [fix(), fix()] == ["", ""]
+    with _repeats.of_answer("virsh start one"):
+        pass
+    assert [fix(), fix()] == [_repeats.SENTENCE] * 2
+
+
+@pytest.mark.parametrize(("text", "fails_again"), [(_repeats.SENTENCE, False), ("other", True)])
+def test_make_twice_accepts_a_refusal_only_on_a_repeat(text, fails_again):
+    kernel = Mock(run=lambda *_: twice.Try(text, failed=True))
+    found = twice.tries(kernel, "", 0, "twice")
+    assert [done.failed for done in found.values()] == [True, fails_again]
