@@ -9,7 +9,7 @@ from nbformat import NotebookNode
 from halab.course import chapters, exercises
 from halab.course._hand_in_note import _is_blank
 from halab.course.variant import Variant, _unnamed
-from halabctl.editions import cell_matching
+from halabctl.editions import cell_matching, given_cells
 
 
 @dataclass(frozen=True)
@@ -17,7 +17,7 @@ class Answers:
     """The work in one notebook.
 
     Attributes:
-        answered, blank: the names of the exercises with and without an answer.
+        answered, blank: the names of the exercises with and without an answer, except practices.
         own: the texts of the cells that the student wrote or changed.
         elsewhere: one of those is not the cell of an exercise.
         ours: it is a complete chapter of the course, with our solutions.
@@ -33,15 +33,18 @@ class Answers:
 def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
     """Look at a copy of a chapter. This gives the nodes in its code their usual names."""
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    given = given_cells.untouched(notebook, variant.node_name)
     for cell in code if variant != Variant() else ():
         cell.source = _unnamed(cell.source, variant.node_name)
     cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
     answers = {name: cell for name, cell in cells if not _is_blank(cell.source)}
     answered = set(answers)
-    own = _own(code, chapter)
+    own = _own(code, chapter) - given
     if own and not answered >= set(_places(chapter).values()):
         answered |= _answered_beside(notebook, chapter, own)
-    blank = [name for name in dict(cells) if name not in answered]
+    practices = {one.name for one in _exercises(chapter).values() if one.kind == "practice"}
+    answered -= practices  # or they could decide which copy counts
+    blank = [name for name in dict(cells) if name not in answered | practices]
     elsewhere = bool(own - {cell.source for _, cell in cells})
     ours = 2 * sum(exercises.BEGIN in cell.source for _, cell in cells) > len(cells)
     return Answers(answered, blank, own, elsewhere, ours)
@@ -77,7 +80,7 @@ def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set
 def _places(chapter: str) -> dict[str, str]:
     """The id of a cell -> the exercise that a cell below it answers, from the task to the check."""
     ids = [cell.id for cell in cell_matching._release(chapter, Variant().node_name).cells]
-    known = _exercises(chapter)
+    known = {id: one for id, one in _exercises(chapter).items() if one.kind != "practice"}
     found: dict[str, str] = {}
     for id, one in known.items():
         last = f"check-{one.name}"  # a wrong name or `after` leaves an exercise without this cell

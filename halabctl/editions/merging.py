@@ -25,6 +25,12 @@ STUB = re.compile(rf"(?m)^[ \t]*#.*\n[ \t]*{MISSING}$")
 #: The metadata and the tags that say how a cell runs and is graded. All others are the student's.
 OUR_METADATA = ("halab", "nbgrader", "deletable", "editable", "magics_language")
 OUR_TAGS = re.compile(r"parameters$|waits$|raises-exception$|nbval-")
+WATCH = re.compile(r""" --watch[ =]("[^"]*"|'[^']*'|\S+)""")
+#: Follows an answer in Python, which has no `--watch` to wait for its effect.
+WAIT = """
+# halab has added this wait, because the next cells need the whole cluster.
+halab.until.all_ready(lab)
+idle = halab.until.idle(lab.nodes[0])"""
 
 
 class Stamp(BaseModel):
@@ -45,7 +51,7 @@ class Stamp(BaseModel):
         """The stamp that a copy carries, if any."""
         try:
             return cls.model_validate(copy.metadata.get("halab", {}).get("stamp"))
-        except ValidationError:
+        except (ValidationError, AttributeError):  # a hand-in's metadata can be anything
             return None
 
 
@@ -135,6 +141,12 @@ def _carry(
     elif place is None or cell.id not in solutions:
         what = "exercise is gone" if exercise else "cell has changed, too"
         merged.problems.append(f"you wrote in cell {cell.id}, and that {what}")
+    elif place.source.startswith("%%host") and not _language(cell.source):
+        # Python runs on the lab host, too, so this answer still does its work.
+        lacks_wait = WATCH.search(place.source) and WAIT not in cell.source
+        _take(place, cell, cell.source + (WAIT if lacks_wait else ""))
+        place.metadata.pop("magics_language", None)
+        merged.carried += 1
     elif _language(cell.source) != _language(place.source):
         merged.problems.append(f"the exercise in cell {cell.id} needs another kind of answer now")
     else:
@@ -168,6 +180,8 @@ def _add_own_metadata(place: NotebookNode, cell: NotebookNode) -> None:
     place.metadata.update(_own_metadata(cell))
     if ours:
         place.metadata.tags = list(dict.fromkeys([*ours, *place.metadata.tags]))
+    if "hide-input" in ours:
+        place.metadata.setdefault("jupyter", {})["source_hidden"] = True
 
 
 def _answered(cell: NotebookNode, place: NotebookNode | None) -> bool:
@@ -193,7 +207,22 @@ def _reframed(answered: str, before: str, now: str) -> str:
         rest = answered.removeprefix(old[0])
         if rest.endswith(old[1]):
             return new[0] + rest.removesuffix(old[1]) + new[1]
-    return answered
+    if not _language(answered):
+        return answered
+    own, was, wanted = (text.partition("\n")[0] for text in (answered, before, now))
+    return _first_line(own, was, wanted) + answered.removeprefix(own)
+
+
+def _first_line(own: str, was: str, wanted: str) -> str:
+    """The line with an answer's magic. A student's own choice stays, unless it needs a variable."""
+    if was == wanted:
+        return own
+    if own.split() == was.split() or "{" in own:
+        return wanted
+    watch = WATCH.search(wanted)
+    if watch and "--watch" not in own:  # the cell that used to wait is gone
+        return own.replace(" --exercise", f"{watch[0]} --exercise")
+    return own
 
 
 def _language(source: str) -> str:
@@ -210,8 +239,9 @@ def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str
     imports = _imports(before)
     for cell in code:
         for name in sorted(undefined & _undefined([cell.source]) & imports.keys()):
-            cell.source = f"{imports[name]}\n{cell.source}"
-            undefined.remove(name)
+            if not _language(cell.source):  # a magic must stay in the first line
+                cell.source = f"{imports[name]}\n{cell.source}"
+                undefined.remove(name)
     # Names that the old copy lacked, too, are mistakes or open exercises.
     if lost := undefined - _undefined(before):
         merged.problems.append(f"with your cells, it would lack `{'`, `'.join(sorted(lost))}`")
@@ -237,10 +267,14 @@ def _undefined(sources: Iterable[str]) -> set[str]:
 
 
 def _nodes(sources: Iterable[str]) -> Iterator[ast.AST]:
-    """The syntax nodes of the cells that are Python."""
+    """The syntax nodes of the cells that are Python, and of `{…}` in the line of a magic."""
     for source in sources:
+        if _language(source):
+            line = source.partition("\n")[0]
+            made = ["probe = outages = None"] if WATCH.search(line) else []  # as a watch does
+            source = "\n".join([*re.findall(r"\{(.+?)\}", line), *made])
         try:
-            tree = ast.parse("" if _language(source) else re.sub(r"(?m)^[%!].*", "", source))
+            tree = ast.parse(re.sub(r"(?m)^[%!].*", "", source))
         except (SyntaxError, ValueError, RecursionError):
             continue
         yield from ast.walk(tree)

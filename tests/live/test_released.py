@@ -6,7 +6,9 @@ import subprocess
 import pytest
 
 from halabctl.classroom.records.results import Results
+from halabctl.editions import maximum_points
 from halabctl.jupyter.jupyterlab import lay_out
+from tests import older_hand_ins
 from tests.live.livelab import REPOSITORY, Live
 from tests.released import unpack
 from tools.inputs import GIT
@@ -107,3 +109,14 @@ def test_chapters_01_to_07_of_3b76499_get_every_point(new_lab, tmp_path, updated
         lay_out(live.settings, work, "http://127.0.0.1:8888", "student")
     done = live.halab("run", "--notebooks", str(work), "--to", "07", timeout=3000)
     assert done.ok, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_hand_ins_of_b62ba21_get_every_point(new_lab, tmp_path):
+    folder, out = older_hand_ins.write(tmp_path / "hand-ins"), tmp_path / "results"
+    options = ("--chapters", "04-07", "--out", str(out))
+    done = new_lab().halab("grade", str(folder), *options, timeout=9000)
+    assert done.ok, done.stdout + done.stderr
+    full = sum(map(maximum_points.points, older_hand_ins.PRINTING))
+    points = {student: one.points for student, one in Results(out).known().items()}
+    assert points == dict.fromkeys(older_hand_ins.STUDENTS, full)

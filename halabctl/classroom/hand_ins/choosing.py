@@ -22,7 +22,7 @@ from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies
 from halabctl.classroom.hand_ins.search import HandIn, Notebook
 from halabctl.classroom.records.counting import Attempt, counting, is_earlier
-from halabctl.editions import answered_cells
+from halabctl.editions import answered_cells, given_cells
 from halabctl.editions.submission import HELPER, MANIFEST, TOUR
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
@@ -225,6 +225,7 @@ def see(file: Notebook) -> Seen:
     notebook = copies._read(data)
     variant = Variant.in_notebook(notebook)
     chapter = copies._chapter(notebook, variant.node_name)
+    given = given_cells.untouched(notebook, variant.node_name)
     answers = answered_cells.of(notebook, chapter, variant)
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
     optional = {one.name for one in answered_cells._exercises(chapter).values() if one.optional}
@@ -235,7 +236,7 @@ def see(file: Notebook) -> Seen:
         answered=len(answers.answered),
         unanswered=tuple(name for name in answers.blank if name not in optional),
         ours=answers.ours,
-        shortcuts=_shortcuts(code, chapter),
+        shortcuts=_shortcuts(code, chapter, given),
         digest=hashlib.sha256(data).hexdigest(),
         begun=bool(answers.answered or answers.own),
         left_out=_left_out(data) if any(map(_is_typed_into, code)) else (),
@@ -257,14 +258,18 @@ def _left_out(data: bytes) -> tuple[str, ...]:
     return tuple(copies._name(cell) for cell in typed if cell.source.strip() not in run)
 
 
-def _shortcuts(code: list[NotebookNode], chapter: str) -> tuple[str, ...]:
+def _shortcuts(code: list[NotebookNode], chapter: str, untouched: set[str]) -> tuple[str, ...]:
     """The helpers in lines that we did not write. Older chapters of ours used some themselves."""
     older = not any(re.search(r"halab\.tools\(|--exercise ", cell.source) for cell in code)
     names = SHORTCUTS if older else (*SHORTCUTS, *chapters._records()[chapter].shortcuts)
     lines = set()
     for cell in code:
         given = older and re.match(r"\d\d-", cell.id) and not copies._is_exercise(cell)
-        if not given and any(name in cell.source for name in names):
+        if (
+            not given
+            and cell.source not in untouched
+            and any(name in cell.source for name in names)
+        ):
             lines |= _run_by(cell.source)
     text = "\n".join(lines - _run_by_us(chapter))
     used = [name for name in names if re.search(rf"\b{re.escape(name)}(\b|(?<=\W))", text)]

@@ -5,12 +5,14 @@ programs, which lose the ids of cells, rename files and keep old outputs. So hal
 code from the student, and the text from the release. It leaves out locked cells: they only check,
 and the checks run afterwards, where no notebook can change them.
 
-A notebook from another version of the course does not fit the release. Its own code runs instead.
+The cells of two editions may not work together, so halab never mixes them. If a notebook was made
+from other code than the release's, its own code runs, in its own order.
 """
 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
@@ -29,14 +31,16 @@ from halabctl.editions.cell_matching import (
     CHECK,
     SHARE,
     _checks,
+    _first,
     _is_exercise,
+    _keys,
     _locked,
     _matched,
     _name,
     _release,
     shares_of,
 )
-from halabctl.editions.merging import Stamp, _as_stamped
+from halabctl.editions.merging import OURS, Stamp, _as_stamped
 
 UNREADABLE = "Jupyter cannot open the file as a notebook"
 #: A line or a value of JSON costs about 100 bytes of memory, however short it is in the file.
@@ -79,41 +83,31 @@ def copy_of(data: bytes) -> Copy:
     variant = Variant.in_notebook(handed_in)
     chapter = _chapter(handed_in, variant.node_name)
     release = _release(chapter, variant.node_name)
-    if _is_other_version(handed_in, release):
-        return Copy(chapter, variant, _own_code(handed_in, release), ())
-    cells = _of_one_edition(handed_in, release)
-    own, added = _matched(handed_in.cells, cells)
+    own, added = _matched(handed_in.cells, release.cells)
     made = deepcopy(release)
-    made.cells = []
-    for original in cells:
-        cell = deepcopy(original)
+    if _is_other_edition(handed_in, release):
+        made.cells = _own_code(handed_in, made.cells)
+        stamp = Stamp.on(handed_in)
+        asked = [cell for cell in release.cells if stamp and cell.id in stamp.cells]
+    else:
+        made.cells, asked = _fitted(made.cells, own, added), release.cells
+    split_answers.keep(handed_in, made)
+    return Copy(chapter, variant, _going_on(made), tuple(_notes(asked, own)))
+
+
+def _fitted(
+    release: list[NotebookNode], own: dict[str, str], added: dict[str, list[str]]
+) -> list[NotebookNode]:
+    """The release's cells with the student's code, as `_matched` has found it."""
+    cells = []
+    for cell in release:
         if cell.cell_type == "code":
             cell.source = own.get(cell.id, cell.source)
         if not _locked(cell):
-            made.cells.append(cell)
+            cells.append(cell)
         for number, source in enumerate(added[cell.id], 1):
-            made.cells.append(new_code_cell(source, id=f"{cell.id}-added-{number}"))
-    split_answers.keep(handed_in, made)
-    return Copy(chapter, variant, _going_on(made), tuple(_notes(release.cells, own)))
-
-
-def _of_one_edition(handed_in: NotebookNode, release: NotebookNode) -> list[NotebookNode]:
-    """The release's cells without the given ones that we added after the student got the chapter.
-
-    Given cells of two editions may not work together. So if a deleted cell comes back with a newer
-    text, all new cells stay, and the hand-in's unedited ones get their newer text, too.
-    """
-    stamp = Stamp.on(handed_in) if isinstance(handed_in.metadata.get("halab"), dict) else None
-    if not stamp:
-        return release.cells
-    given = {c.id: c for c in release.cells if c.cell_type == "code" and not _is_exercise(c)}
-    absent = given.keys() - {cell.id for cell in handed_in.cells}
-    if all(_as_stamped(given[name], stamp) for name in absent & stamp.cells.keys()):
-        return [cell for cell in release.cells if cell.id not in absent - stamp.cells.keys()]
-    for cell in handed_in.cells:
-        if cell.id in given and _as_stamped(cell, stamp):
-            cell.source = given[cell.id].source
-    return release.cells
+            cells.append(new_code_cell(source, id=f"{cell.id}-added-{number}"))
+    return cells
 
 
 def _going_on(notebook: NotebookNode) -> NotebookNode:
@@ -124,26 +118,67 @@ def _going_on(notebook: NotebookNode) -> NotebookNode:
     return notebook
 
 
-def _is_other_version(notebook: NotebookNode, release: NotebookNode) -> bool:
-    """True if the notebook has a whole chapter's code, and most of ours is not in it."""
-    ours, theirs = _given_code(release), _given_code(notebook)
-    return 2 * len(ours & theirs) < len(ours) < 3 * len(theirs - ours)
+def _is_other_edition(notebook: NotebookNode, release: NotebookNode) -> bool:
+    """True if the notebook was made from other code than the release's.
+
+    Without a stamp, the sign is other given code in place of ours. That may be the student's edit,
+    but then, too, the code runs as the student saw it.
+    """
+    if stamp := Stamp.on(notebook):
+        code = [cell for cell in release.cells if cell.cell_type == "code" and not _locked(cell)]
+        return not all(_as_stamped(cell, stamp) for cell in code)
+    ids = {cell.id for cell in release.cells}
+    not_added = [cell for cell in notebook.cells if cell.id in ids or OURS.match(cell.id)]
+    ours = _given_code(release.cells)
+    lacking = ours - _given_code(notebook.cells)
+    return bool(lacking and _given_code(not_added or notebook.cells) - ours)
 
 
-def _given_code(notebook: NotebookNode) -> set[str]:
+def _given_code(cells: list[NotebookNode]) -> set[str]:
     """The texts of the code cells that are neither exercises nor checks."""
-    code = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    code = [cell for cell in cells if cell.cell_type == "code" and not _locked(cell)]
     return {cell.source.strip() for cell in code if not (_is_exercise(cell) or _checks(cell))}
 
 
-def _own_code(notebook: NotebookNode, release: NotebookNode) -> NotebookNode:
-    """A notebook with the code of this one, without the cells that check."""
-    made = deepcopy(release)
-    made.cells = [cell for cell in made.cells if "parameters" in cell.metadata.get("tags", [])]
-    for number, cell in enumerate(notebook.cells):
-        if cell.cell_type == "code" and not _checks(cell):
-            made.cells.append(new_code_cell(cell.source, id=f"own-{number}"))
-    return _going_on(made)
+def _own_code(notebook: NotebookNode, release: list[NotebookNode]) -> list[NotebookNode]:
+    """The notebook's code without its checks, and with a cell for papermill's parameters.
+
+    A cell that the release still has gets its id and metadata from there, for the feedback.
+    """
+    code = [cell for cell in release if cell.cell_type == "code"]
+    known = {key: number for number, cell in enumerate(code) for key in _keys(cell)}
+    parameters = [cell for cell in code if "parameters" in cell.metadata.get("tags", [])]
+    if not Stamp.on(notebook):  # halab 0.1 and 0.2 had other parameters under the same id
+        for cell in parameters:
+            del known[cell.id]
+    names = Counter(map(_name, notebook.cells))
+    made: dict[str, NotebookNode] = {}
+    for number, cell in enumerate(_with_deleted(notebook, release)):
+        is_check = _checks(cell) or (_locked(cell) and names[_name(cell)] == 1)
+        place = _first(known, cell)
+        is_answer = place is not None and _is_exercise(code[place]) and _is_exercise(cell)
+        if is_check or not (cell.cell_type == "code" or is_answer):
+            continue
+        new = new_code_cell(cell.source, id=f"own-{number}")
+        if place is not None and code[place].id not in made and not _locked(code[place]):
+            new.id, new.metadata = code[place].id, code[place].metadata
+        made[new.id] = new
+    return [*(cell for cell in parameters if cell.id not in made), *made.values()]
+
+
+def _with_deleted(notebook: NotebookNode, release: list[NotebookNode]) -> list[NotebookNode]:
+    """The notebook's cells, and the deleted ones whose text we still have from their edition."""
+    cells, stamp = list(notebook.cells), Stamp.on(notebook)
+    present, _ = _matched(cells, release)
+    ids, below = [cell.id for cell in cells], 0
+    for cell in release:
+        if cell.id in ids:
+            below = ids.index(cell.id) + 1
+        elif below and cell.id not in present and not _locked(cell) and _as_stamped(cell, stamp):
+            cells.insert(below, cell)
+            ids.insert(below, cell.id)
+            below += 1
+    return cells
 
 
 def _read(data: bytes) -> NotebookNode:
@@ -214,5 +249,6 @@ def _chapter(notebook: NotebookNode, node_name: str) -> str:
 def _notes(release: list[NotebookNode], own: dict[str, str]) -> Iterator[str]:
     """Say which exercises are missing."""
     for cell in release:
-        if _is_exercise(cell) and cell.id not in own:
+        is_practice = cell.metadata.get("halab", {}).get("kind") == "practice"
+        if _is_exercise(cell) and cell.id not in own and not is_practice:
             yield f"the cell of the exercise {_name(cell)} is missing"

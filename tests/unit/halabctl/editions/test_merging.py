@@ -200,3 +200,35 @@ def test_the_notebook_keeps_its_author(update):
     update.complete.metadata.title = "new"
     metadata = update.run().metadata
     assert (metadata.get("authors"), metadata.title) == ([{"name": "student"}], "new")
+
+
+def with_first_lines(update, was, now):
+    solution = "### BEGIN SOLUTION\nours\n### END SOLUTION\nshow"
+    update.ours("01-exercise").source = f"{was}\n{solution}"
+    update.give_out()
+    update.ours("01-exercise").source = f"{now}\n{solution}"
+
+
+@pytest.mark.parametrize(
+    ("own", "node"), [("{old.name}", "one"), ("{other.name}", "one"), ("two", "two")]
+)
+def test_an_answer_with_an_edited_frame_gets_the_new_watch(update, own, node):
+    was, now = "%%node {old.name} --exercise b", '%%node one --watch "a b" --exercise b'
+    with_first_lines(update, was, now)
+    update.mine("01-exercise").source = f"%%node {own} --exercise b\nmine"
+    assert f'%%node {node} --watch "a b" --exercise b\nmine' in sources(update.run())
+
+
+def test_a_copy_stays_if_an_own_magic_needs_a_variable_that_is_gone(update):
+    update.ours("01-setup").source = "old = 1"
+    update.give_out()
+    update.ours("01-setup").source = "new = 1"
+    update.old.cells.append(new_code_cell("%%node {old.name}\nmine"))
+    assert "old = 1" in sources(update.run())
+
+
+def test_a_folded_cell_stays_folded_beside_the_students_own_folds(update):
+    update.mine("01-setup").metadata["jupyter"] = {"outputs_hidden": True}
+    update.ours("01-setup").metadata.update(tags=["hide-input"], jupyter={"source_hidden": True})
+    folds = cell(update.run(), "01-setup").metadata.jupyter
+    assert folds == {"outputs_hidden": True, "source_hidden": True}

@@ -52,7 +52,8 @@ def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
     notebook, path = deepcopy(cell_matching._release(chapter, "pacemaker")), tmp_path / "mine.ipynb"
     for one in exercises._of_chapter(chapter):
         path.write_text(json.dumps(notebook))
-        assert f'"{one.name}" is missing' in missing_answers.note(tmp_path, chapter, [one.name])
+        note = missing_answers.note(tmp_path, chapter, [one.name])
+        assert (f'"{one.name}" is missing' in note) == (one.kind != "practice")
         next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
         path.write_text(json.dumps(notebook))
         assert not missing_answers.note(tmp_path, chapter, [one.name])

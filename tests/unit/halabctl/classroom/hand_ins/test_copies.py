@@ -211,11 +211,11 @@ def test_a_deleted_cell_runs_but_not_one_that_the_students_edition_lacked(handed
     assert "01-09" in ids and "01-libvirt" not in ids
 
 
-def test_a_deleted_cell_that_we_have_changed_brings_our_other_changes_along(handed_in):
+def test_a_deleted_cell_that_we_have_changed_brings_none_of_our_changes(handed_in):
     for cell in handed_in.cells:
         if cell.id in ("01-06", "01-09"):
             cell.source = f"older = {cell.id!r}"
     older = stamped(handed_in)
     assert "older = '01-06'" in code(copy_of(data(older)).notebook)
     older.cells = [cell for cell in older.cells if cell.id != "01-09"]
-    assert "older = '01-06'" not in code(copy_of(data(older)).notebook)
+    assert code(copy_of(data(older)).notebook) == code(older)

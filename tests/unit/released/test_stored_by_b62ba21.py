@@ -1,0 +1,100 @@
+"""The notebooks of 0.5.0, whose experiments were Python, in an update and in a hand-in."""
+
+import json
+from pathlib import PurePosixPath
+
+import nbformat
+import pytest
+
+from halab.course import chapters
+from halabctl.classroom.hand_ins import choosing, copies
+from halabctl.classroom.hand_ins.search import Notebook
+from halabctl.editions import cell_matching, merging, work_copies
+from tests import older_hand_ins
+from tests.released import unpack
+
+SOLVED = chapters.names()[:7]
+LOSSES = ["nothing", "the stamp", "ids and metadata"]
+
+
+@pytest.fixture(scope="module")
+def work(tmp_path_factory):
+    return unpack("work-b62ba21", tmp_path_factory.mktemp("work"))
+
+
+@pytest.fixture(scope="module")
+def hand_ins(tmp_path_factory):
+    return older_hand_ins.write(tmp_path_factory.mktemp("hand-ins"))
+
+
+def read(folder, chapter):
+    return nbformat.read(folder / f"{chapter}.ipynb", as_version=4)
+
+
+def saved(notebook, lost="nothing"):
+    made = json.loads(json.dumps(notebook))
+    if lost != "nothing":
+        del made["metadata"]["halab"]
+    if lost == "ids and metadata":
+        for cell in made["cells"]:
+            cell["metadata"] = {}
+            del cell["id"]
+    return json.dumps(made).encode()
+
+
+def code(notebook):
+    cells = [cell for cell in notebook.cells if cell.cell_type == "code"]
+    return [cell.source.strip() for cell in cells if not cell_matching._locked(cell)]
+
+
+def see(data):
+    return choosing.see(Notebook(PurePosixPath("mine.ipynb"), lambda: data))
+
+
+@pytest.mark.parametrize("chapter", SOLVED)
+def test_an_update_keeps_every_answer_under_the_new_first_line(work, tmp_path, chapter):
+    old = read(work, chapter)
+    nbformat.write(old, tmp_path / f"{chapter}.ipynb")
+    assert "stays as it is" not in work_copies.provide(tmp_path, chapter, "pacemaker", "student")
+    new = {cell.id: cell.source for cell in read(tmp_path, chapter).cells}
+    fresh = {cell.id: cell.source for cell in cell_matching._release(chapter, "pacemaker").cells}
+    for cell in filter(cell_matching._is_exercise, old.cells):
+        before, after = merging.STUB.split(old.metadata.halab.stamp.stubs[cell.id])
+        assert cell.source.removeprefix(before).removesuffix(after) in new[cell.id]
+        if before.startswith("%%"):
+            assert new[cell.id].splitlines()[0] == fresh[cell.id].splitlines()[0]
+    assert "A note of my own." in new.values()
+    assert see(saved(read(tmp_path, chapter))).unanswered == ()
+
+
+def test_the_answer_to_rejoin_stays_python_and_waits_for_the_node(hand_ins):
+    ran = copies.copy_of(saved(read(hand_ins / "merged", "04-virtual-ip")))._code
+    assert "home.start()\nhome.wait_for_ssh()" + merging.WAIT in ran
+
+
+@pytest.mark.parametrize("lost", LOSSES)
+@pytest.mark.parametrize("chapter", SOLVED)
+def test_a_hand_in_runs_its_own_code_in_its_own_order(work, chapter, lost):
+    old = read(work, chapter)
+    copy, seen = copies.copy_of(saved(old, lost)), see(saved(old, lost))
+    assert (copy.chapter, copy._code, copy.notes) == (chapter, code(old), ())
+    assert (seen.unanswered, seen.shortcuts, seen.left_out) == ((), (), ())
+    nbformat.validate(copy.notebook)
+
+
+@pytest.mark.parametrize("lost", LOSSES)
+@pytest.mark.parametrize("chapter", older_hand_ins.PRINTING)
+def test_a_deleted_cell_brings_no_new_code(work, hand_ins, chapter, lost):
+    old = read(hand_ins / "deleted", chapter)
+    assert copies.copy_of(saved(old, lost))._code in (code(old), code(read(work, chapter)))
+
+
+@pytest.mark.parametrize("lost", LOSSES)
+@pytest.mark.parametrize("chapter", chapters.names())
+def test_old_given_cells_are_no_work_of_the_student(work, chapter, lost):
+    """Or an untouched copy could replace an answered attempt."""
+    old = read(work, chapter)
+    for cell in old.cells:
+        cell.source = old.metadata.halab.stamp.stubs.get(cell.id, cell.source)
+    seen = see(saved(old, lost))
+    assert (seen.answered, seen.begun, seen.shortcuts) == (0, False, ())
