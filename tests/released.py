@@ -1,10 +1,17 @@
 """Files that the released versions of halab wrote."""
 
 import lzma
+import re
 import subprocess
 from pathlib import Path
 
 DATA = Path(__file__).parent / "unit" / "released" / "data"
+
+
+def without_our_lines(answer):
+    """An answered cell without the lines that we gave, which an update may change."""
+    answer = re.sub(r"\A%%.*\n|\Aguess = halab.predict\(\n( *#.*\n)*", "", answer)
+    return answer.removesuffix("\ncorosync -t")
 
 
 def unpack(name, folder):

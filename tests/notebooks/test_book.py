@@ -333,3 +333,9 @@ def test_axe_finds_nothing_wrong_in_a_chapter(site: Path) -> None:
             page = browser.new_page(color_scheme=scheme, reduced_motion="reduce")
             page.goto(f"file://{site}/notebooks/02-corosync.html")
             assert violations(page) == [], scheme
+
+
+def test_a_folded_cell_has_its_first_comment_as_its_label(site: Path) -> None:
+    page = (site / "notebooks" / "04-virtual-ip.html").read_text()
+    labels = "".join(re.findall(r"(?s)<summary.*?</summary>", page))
+    assert "Run this cell first: it connects the notebook to your lab." in labels

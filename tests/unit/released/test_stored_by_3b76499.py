@@ -15,7 +15,7 @@ from halabctl.classroom.records.results import Results
 from halabctl.cli import class_commands
 from halabctl.editions import student_edition
 from halabctl.jupyter.jupyterlab import lay_out
-from tests.released import unpack
+from tests.released import unpack, without_our_lines
 from tests.unit.halabctl.cli.invoke import halab
 from tests.unit.released.test_stored_by_797b6cf import BASE, answers, notebooks, sources, table
 
@@ -29,10 +29,10 @@ def test_work_keeps_every_answer_and_note_in_an_update(settings, tmp_path):
     for path, old in solved.items():
         assert old in after.values(), path.name
         own, now = [*answers(json.loads(old)), "A note of my own."], "\n".join(sources(path))
-        # We gave this last line, which now has a cell of its own.
-        own = [text.removesuffix("\ncorosync -t") for text in own]
+        own = [without_our_lines(text) for text in own]
         assert [text for text in own if text not in now] == [], path.name
-        assert chapters.MISSING not in now, path.name
+        blank = [c for c in nbformat.read(path, 4).cells if chapters.MISSING in c.source]
+        assert [c.id for c in blank if c.metadata.halab.get("kind") != "practice"] == []
     for chapter in chapters.names():
         updated = nbformat.read(work / f"{chapter}.ipynb", 4)
         assert updated.metadata.halab.version == student_edition.SERIES

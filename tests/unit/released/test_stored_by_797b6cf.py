@@ -28,7 +28,7 @@ from halabctl.cli import class_commands, lab_commands
 from halabctl.editions import student_edition
 from halabctl.host.broker import cluster_keeper
 from halabctl.jupyter.jupyterlab import lay_out
-from tests.released import unpack
+from tests.released import unpack, without_our_lines
 from tests.unit.halabctl.cli.invoke import halab
 from tests.unit.halabctl.host.broker.test_cluster_keeper import Engine
 
@@ -73,8 +73,7 @@ def test_work_keeps_every_answer_and_every_older_copy_in_the_next_update(
     for name in (name for name in before if name.match("[0-9][0-9]-*") and len(name.parts) == 1):
         if own := answers(json.loads(before[name])):
             answered += 1
-            # We gave this last line, which now has a cell of its own.
-            own = [text.removesuffix("\ncorosync -t") for text in own]
+            own = [without_our_lines(text) for text in own]
             now = "\n".join(sources(work / name))
             assert [text for text in [*own, "A note of my own."] if text not in now] == [], name
     assert answered == 11
