@@ -111,7 +111,7 @@ def remove_exercise(course):
 
 
 def change_language(course):
-    course.correct(PYTHON, "guess = halab", "%%host\nguess = halab")
+    course.correct(PYTHON, "guess = halab", "%%nodes\nguess = halab")
 
 
 def remove_name(course):
