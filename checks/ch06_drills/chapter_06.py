@@ -5,7 +5,9 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from halab.cluster import corosync, effective, pacemaker, scheduler
 from halab.core.errors import HalabError, MachineLacks
+from halab.core.settings import Settings
 from halab.core.timeouts import eventually
+from halab.course import _leftovers
 from halab.drills import faults, until
 from halab.drills.probe import Probe
 from halab.lab.lab import Lab
@@ -15,6 +17,7 @@ from ..common import web_site
 from ..common.second_run import IN_CIB, ask_first, serving
 from ..common.trouble import Trouble
 from . import token_timeout
+from .experiments import EXPERIMENTS as EXPERIMENTS
 from .ledger import Ledger
 from .token_timeout import trade
 
@@ -43,9 +46,30 @@ def missing(lab: Lab) -> dict[str, object]:
 def start_over(lab: Lab) -> None:
     """Set the token of chapter 02, and make the cluster healthy."""
     ask_first(lab, IN_CIB + "migration-threshold")
+    _leftovers.undo(lab)
     lab.each(lambda node: node.run("rm -f %s", FILE))
     token_timeout.set_token(lab, lab.settings.token)
     faults.heal(lab)
+
+
+def solutions(settings: Settings) -> dict[str, str]:
+    """Our answers for a lab that needs other numbers than the chapter's: a slow or a large one."""
+    found = {}
+    timeout = max(settings.token // 1000, 1) * 20
+    if timeout != 20:
+        lines = []
+        for option in ("interval 5s", f"timeout {timeout}s"):
+            for resource in ("WebSite", "ClusterIP"):
+                lines.append(f"crm configure set {resource}.monitor.{option}")
+        found["watch"] = "\n".join(lines)
+    token = 2 * settings.token - 650 * (len(settings.identities) - 2)
+    if token != 1350:
+        found["token"] = (
+            f"sed -i 's/token: .*/token: {token}/' /etc/corosync/corosync.conf\n"
+            "for node in $OTHERS; do scp /etc/corosync/corosync.conf $node:/etc/corosync/; done\n"
+            "corosync-cfgtool -R"
+        )
+    return found
 
 
 def before_try(lab: Lab, exercise: str) -> None:

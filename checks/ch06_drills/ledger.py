@@ -6,7 +6,7 @@ owner can write anything into it, so a check takes no points for it (`halab.lab.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from jinja2 import Template
@@ -14,6 +14,8 @@ from jinja2 import Template
 from halab.core.errors import LabError
 from halab.core.records import read_record, write_record
 from halab.core.settings import Settings
+from halab.drills._comparison import Fact, compared
+from halab.drills.history import History
 from halab.drills.probe import Probe
 from halab.lab.predictions import timeouts_in_force
 
@@ -35,10 +37,11 @@ class Row:
 
     Attributes:
         fault: the name that the chapter gives it.
-        said: the gap that was predicted, an upper bound; None if no time was predicted.
+        said: the gap that was predicted; None if no time was predicted.
         gap: the gap that was measured.
         double: for how long two nodes held the address.
         detection: token + consensus in force.
+        estimate: `said` is an estimate, and not an upper bound.
     """
 
     fault: str
@@ -46,21 +49,26 @@ class Row:
     gap: float
     double: float
     detection: float
+    estimate: bool = False
 
     @property
     def right(self) -> bool | None:
-        """Whether the gap was within the bound; None if no time was predicted."""
+        """Whether the gap was within the bound, or near the estimate; None without either."""
         if self.said is None:
             return None
+        if self.estimate:
+            return compared(Fact("", self.gap), self.said).mark == "✔"
         return self.gap <= self.said
 
     @property
     def mark(self) -> str:
-        """✔ for a right prediction, ✘ for a wrong one, a space for none."""
-        return {None: " ", True: "✔", False: "✘"}[self.right]
+        """✔ for a right prediction, ✘ for a broken bound, ≠ for a far estimate, a space for none."""
+        return {None: " ", True: "✔", False: "≠" if self.estimate else "✘"}[self.right]
 
     def __str__(self) -> str:
         bound = "no bound" if self.said is None else f"within {self.said:g} s"
+        if self.estimate:
+            bound = "no time" if self.said is None else f"about {self.said:g} s"
         return (
             f"{self.mark} {self.fault}: predicted {bound}, "
             f"the gap was {self.gap:.1f} s, two holders for {self.double:.1f} s"
@@ -69,7 +77,8 @@ class Row:
     @property
     def cells(self) -> tuple[str, str, str, str]:
         """The row as it appears in a table."""
-        bound = "–" if self.said is None else f"≤ {self.said:g} s {self.mark}"
+        sign = "about" if self.estimate else "≤"
+        bound = "–" if self.said is None else f"{sign} {self.said:g} s {self.mark}"
         return self.fault, bound, f"{self.gap:.1f} s", f"{self.double:.1f} s"
 
 
@@ -91,16 +100,31 @@ class Ledger:
         """Store what was predicted for this fault, and what the probe measured.
 
         Raises StudentError if corosync runs on no node."""
+        return self._store(self._row(fault, guess, probe.history))
+
+    def enter(self, fault: str, guess: Prediction, history: History, *, goes_on: bool) -> Row:
+        """The same for a watch. Its time is an estimate, except for the graded power cut.
+
+        With `goes_on`, the history is a drill's second part, and the longer times count."""
+        row = replace(self._row(fault, guess, history), estimate=fault != "power cut")
+        for old in self.rows:
+            if goes_on and old.fault == fault:
+                row = replace(old, gap=max(old.gap, row.gap), double=max(old.double, row.double))
+        return self._store(row)
+
+    def _row(self, fault: str, guess: Prediction, history: History) -> Row:
         said = guess.said.get("seconds")
-        row = Row(
+        return Row(
             fault,
             said=float(said) if isinstance(said, (int, float)) else None,
-            gap=probe.history.longest,
-            double=probe.history.double_seconds,
+            gap=history.longest,
+            double=history.double_seconds,
             detection=sum(timeouts_in_force(self.lab)),
         )
+
+    def _store(self, row: Row) -> Row:
         rows = {old.fault: old for old in self.rows}
-        rows[fault] = row
+        rows[row.fault] = row
         write_record(self.path, list(rows.values()))
         return row
 
