@@ -62,7 +62,7 @@ class Row:
 
     @property
     def mark(self) -> str:
-        """✔ for a right prediction, ✘ for a broken bound, ≠ for a far estimate, a space for none."""
+        """✔ if it was right, ✘ for a broken bound, ≠ for a far estimate, a space for none."""
         return {None: " ", True: "✔", False: "≠" if self.estimate else "✘"}[self.right]
 
     def __str__(self) -> str:

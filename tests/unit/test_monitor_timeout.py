@@ -9,18 +9,21 @@ import pytest
 from halab.core import _course
 from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import Settings
+from halabctl.editions import student_edition
+from halabctl.run import chain
 
 checks = _course.code(CHECKS / "ch06_drills/test_06_drills.py")
 #: The timeout that a monitor without its own has after chapter 05, in ms.
 INHERITED = 240_000
 
 
-def answered(environment):
+def answered(settings):
     """The timeouts in ms that our answer to the exercise `watch` sets."""
-    cells = nbformat.read(NOTEBOOKS / "06-drills.ipynb", 4).cells
+    notebook = nbformat.read(NOTEBOOKS / "06-drills.ipynb", 4)
+    cells = student_edition._with_solutions(notebook, chain._solutions("06-drills", settings)).cells
     (cell,) = (one for one in cells if "--exercise watch\n" in one.source)
     script = 'crm() { echo "$@"; }\n' + cell.source.partition("\n")[2]
-    printed = subprocess.check_output(["bash", "-ec", script], env=environment, text=True)
+    printed = subprocess.check_output(["bash", "-ec", script], env={}, text=True)
     last = dict(line.split()[-2:] for line in printed.splitlines())
     values = [last[f"{name}.monitor.timeout"] for name in ("WebSite", "ClusterIP")]
     return [int(value.removesuffix("s")) * 1000 for value in values]
@@ -32,7 +35,7 @@ def answered(environment):
 )
 def test_the_check_accepts_our_timeout_and_not_the_inherited_one(scale, token, seconds):
     settings = Settings(timeout_scale=scale, token_timeout=token)
-    assert answered({"TOKEN": str(settings.token)}) == [seconds * 1000] * 2
+    assert answered(settings) == [seconds * 1000] * 2
     assert seconds * 1000 <= checks._longest_timeout(SimpleNamespace(settings=settings)) < INHERITED
 
 
@@ -40,5 +43,11 @@ def test_an_ordinary_machine_has_the_limit_in_the_title_of_the_check():
     assert checks._longest_timeout(SimpleNamespace(settings=Settings(timeout_scale=1))) == 60_000
 
 
-def test_real_servers_lack_the_variables_of_the_lab_and_get_20_seconds():
-    assert answered({}) == [20_000] * 2
+def test_an_ordinary_lab_runs_the_answers_as_the_chapter_prints_them():
+    assert chain._solutions("06-drills", Settings(timeout_scale=1)) == {}
+
+
+@pytest.mark.parametrize(("scale", "nodes", "token"), [(5, 3, 9350), (1, 4, 700)])
+def test_a_slow_or_a_large_lab_gets_its_own_token(scale, nodes, token):
+    answers = chain._solutions("06-drills", Settings(timeout_scale=scale, nodes=nodes))
+    assert f"/token: {token}/" in answers["token"]

@@ -67,3 +67,21 @@ def test_no_corosync_anywhere_is_told(lab: Lab, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(corosync, "cmap", down)
     with pytest.raises(StudentError, match="corosync runs on a node"):
         Ledger(lab).note("move", Prediction(seconds=8), PROBE)
+
+
+@pytest.mark.parametrize(
+    ("fault", "said", "mark"),
+    [("move", 5, "✔"), ("move", 20, "≠"), ("power cut", 5, "✘"), ("power cut", 8.5, "✔")],
+)
+def test_a_watch_takes_a_time_as_an_estimate_but_the_graded_one_as_a_bound(lab, fault, said, mark):
+    Ledger(lab).enter(fault, Prediction(seconds=said), PROBE.history, goes_on=False)
+    assert [row.mark for row in Ledger(lab).rows] == [mark]
+
+
+def test_the_second_part_of_a_drill_keeps_the_longer_times_and_a_new_try_does_not(lab):
+    book, guess = Ledger(lab), Prediction(seconds=3)
+    paused = SimpleNamespace(longest=0.5, double_seconds=2.0)
+    book.enter("corosync paused", guess, paused, goes_on=False)
+    row = book.enter("corosync paused", guess, PROBE.history, goes_on=True)
+    assert (row.gap, row.double) == (5.512, 2.0)
+    assert book.enter("corosync paused", guess, paused, goes_on=False).gap == 0.5
