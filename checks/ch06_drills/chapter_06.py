@@ -74,6 +74,8 @@ def solutions(settings: Settings) -> dict[str, str]:
 
 def before_try(lab: Lab, exercise: str) -> None:
     """A wrong corosync.conf may have ended corosync, and a reload reaches only the members."""
+    if lab.nodes[0].state == "shut off":  # the student has skipped the repair of a power cut
+        _leftovers.undo(lab)
     if exercise == "token":
         with suppress(HalabError):  # this try may be the repair
             serving(lab)

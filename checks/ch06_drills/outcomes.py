@@ -46,7 +46,7 @@ def power_cut(watch: Watch) -> Facts:
 
     gap = outage_after_loss(watch)
     return {
-        "seconds": replace(gap, why=f"{gap.why} Your bound must not be less.", accepts=is_kept),
+        "seconds": replace(gap, why=f"{gap.why} Your time counts as a bound.", accepts=is_kept),
         "twice": _twice(watch, "A node without power holds nothing."),
     }
 
