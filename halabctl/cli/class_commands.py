@@ -13,7 +13,7 @@ from halabctl.cli.class_progress import Display
 from halabctl.cli.lab_host_entry import as_owner, as_root, screen
 from halabctl.machine import doctor
 
-OUTDATED = "these points are from an earlier grading, because the last lab failed"
+OUTDATED = "these points are from an earlier grading, because the last one did not finish"
 
 
 @click.command()

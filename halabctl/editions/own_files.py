@@ -123,7 +123,8 @@ def without_solutions(content: bytes, asked: set[str]) -> bytes:
     needed = {name for one in public for name in mentioned(one)}
     others = [one for one in module.body if "solutions" not in defined(one)]
     needed = used_by(needed | asked, others)
-    if "solutions" in needed:
+    lost = {name for one in module.body if one not in others for name in defined(one)}
+    if lost & needed:
         raise ValueError("other code uses `solutions`, which students do not get")
     module.body = [one for one in others if one in public or defined(one) & needed]
     return f"{ast.unparse(module)}\n".encode()
@@ -146,6 +147,9 @@ def defined(statement: ast.stmt) -> set[str]:
             return mentioned(target)
         case ast.AugAssign(target=target) | ast.Expr(ast.Call(ast.Attribute(value=target))):
             return mentioned(target)
+        case ast.Try() | ast.With():
+            inside = [defined(one) for one in statement.body]
+            return set().union(*inside) if all(inside) else set()
         case ast.If() | ast.For():
             parts = [defined(one) for one in statement.body + statement.orelse]
             return set().union(*parts) if all(parts) else set()

@@ -66,7 +66,7 @@ class Saver {
     this.next = null; // the save that has not begun yet
     this.timer = null;
     this.changed = false; // since the last save began
-    this.paused = false; // the last save failed or was cancelled, and its dialog must not come back at once
+    this.paused = false; // the last save was cancelled, and its dialog must not come back at once
     context.save = () => this.save();
     context.model.contentChanged.connect(() => this.saveSoon());
     context.fileChanged.connect(() => { this.paused = false; }); // it was loaded anew
@@ -92,8 +92,8 @@ class Saver {
   save() {
     if (!this.next) {
       this.next = this.queue = this.queue.then(() => this.write());
-      this.next.catch(() => { // JupyterLab has shown why. A save that waited for this one fails with it.
-        this.paused = true;
+      this.next.catch(error => { // JupyterLab has shown why. A save that waited for this one fails with it.
+        this.paused = ["ModalCancelError", "ModalDuplicateError"].includes(error?.name);
         this.next = null;
         this.queue = Promise.resolve();
       });

@@ -14,7 +14,7 @@ from pathlib import Path, PurePosixPath
 from halab.grading.report import Report
 from halabctl.classroom.job import Job, Outcome, _Part
 
-OUTDATED = "these points are from an earlier grading, because the last lab failed"
+OUTDATED = "these points are from an earlier grading, because the last one did not finish"
 JOB, OUTCOME = "./job.json", "./outcome.json"
 #: Name in an archive -> the bytes.
 Files = dict[str, bytes]

@@ -464,3 +464,12 @@ def test_solutions_that_a_module_collects_in_steps_stay_behind(desk, fill):
     (desk.folder / "chapter_50.py").write_text(code)
     desk.edition()
     assert "kept" in (desk.out / ".course/chapter_50.py").read_text()
+
+
+@pytest.mark.parametrize(
+    "block", ["try:\n  {}\nexcept OSError: pass", "with open(__file__):\n  {}"]
+)
+def test_solutions_in_a_block_stay_behind(desk, block):
+    (desk.folder / "chapter_50.py").write_text(block.format("def solutions(s): return 'SECRET'"))
+    desk.edition()
+    assert "SECRET" not in (desk.out / ".course/chapter_50.py").read_text()

@@ -123,3 +123,15 @@ def test_a_lab_host_from_before_an_update_gives_none_even_after_a_restart(host):
     os.utime(host.paths.host_record, (restarted, restarted))
     reference.publish(host)
     assert reference.names(host) == []
+
+
+def test_newer_code_in_halabctl_alone_keeps_disks_out(host, tmp_path, monkeypatch):
+    code = tmp_path / "new.py"
+    code.touch()
+    os.utime(host.paths.host_record, (1, 1))
+    files = {"halab": [], "halabctl": [code]}
+    monkeypatch.setattr(reference.course_digest, "files", lambda package: files[package.name])
+    keep(host, ONE)
+    assert not reference._made_by_present_code(host)
+    os.utime(code, (0, 0))
+    assert reference._made_by_present_code(host)
