@@ -142,4 +142,7 @@ def served(browser, tmp_path_factory) -> Iterator[tuple[Desk, Overview]]:
             desk.page.context.close()
         finally:
             server.terminate()
+            server.wait()
+            own_lab = {"HALAB_NAME": settings.name, "HALAB_STATE": str(top / "state")}
+            subprocess.run(python("halab", "down"), env=os.environ | own_lab, check=False)
             shutil.rmtree(overview.grades, ignore_errors=True)

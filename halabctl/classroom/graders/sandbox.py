@@ -12,7 +12,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache, partial
 from pathlib import Path
 from typing import TypeVar
@@ -25,7 +25,7 @@ from halab.core.paths import CHECKS, IN_CHECKOUT, NOTEBOOKS, ROOT, WRITABLE
 from halab.course import chapters
 from halab.host import _saved
 from halab.host.lab_host import Host
-from halabctl.editions import student_edition
+from halabctl.editions import own_files, student_edition
 from halabctl.folders import PACKAGES
 from halabctl.host.isolation import idmap, libc
 
@@ -134,9 +134,18 @@ def _without_solutions() -> dict[Path, str]:
     for folder in (NOTEBOOKS, *_course.own_folders()):
         for pattern in ("*.json", "*.toml", "*.py"):
             files |= {path: path.read_text() for path in folder.glob(pattern)}
+    cells = []
     for name in chapters.names():
         released = student_edition.student_chapter(student_edition.read(name), name)
         files[chapters.path(name)] = nbformat.writes(released)
+        if chapters.path(name).parent != NOTEBOOKS:
+            cells += [cell.source for cell in released.cells if cell.cell_type == "code"]
+    for path in files:
+        if path.match("chapter_*.py"):
+            # `halab student` refuses a module that cannot be split. Here it must cost no points.
+            with suppress(SyntaxError, ValueError):
+                asked = own_files.asked_of(path, "\n".join(cells))
+                files[path] = own_files.without_solutions(path.read_bytes(), asked).decode()
     return files
 
 
