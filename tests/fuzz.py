@@ -76,7 +76,7 @@ def fuzz(test: str, seed: int, end: float, folder: Path, failing: Path) -> None:
         atheris.Setup(["", *options, f"-exact_artifact_path={failing}", *OPTIONS], keep_failing)
         atheris.Fuzz()
 
-    with atheris.instrument_imports(include=["halab"]):
+    with atheris.instrument_imports(include=["halab", "halabctl"]):
         pytest.main([test, "-s", f"--basetemp={folder}/pytest"], plugins=[Target(run)])
     sys.exit("the test did not start")
 

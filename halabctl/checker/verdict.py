@@ -11,10 +11,10 @@ import pytest
 from halab import _checks
 from halab.cluster.errors import Unobserved
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
-from halab.core.paths import PACKAGE
 from halab.grading.expect import Mismatch, describe
 from halab.grading.report import _CRASHED
 from halab.lab.lab import Lab, current
+from halabctl.folders import PACKAGES
 
 
 class Overrun(BaseException):
@@ -60,7 +60,7 @@ def _place(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> str
         path = Path(entry.path)
         if _checks.top_of(path) in (item.path.parent, item.config.rootpath):
             line, words = f"{path.name}, line {entry.lineno + 1}", _CRASHED
-        elif path.is_relative_to(PACKAGE):  # this may be the lab's fault, and worth another try
+        elif any(map(path.is_relative_to, PACKAGES)):  # the lab may be at fault: try again
             words = "halab crashed in a call from"
     return f"{words} {line}: " if line else ""
 

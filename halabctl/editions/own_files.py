@@ -118,6 +118,9 @@ def without_solutions(content: bytes, asked: set[str]) -> bytes:
             imported |= defined(one)
         elif isinstance(one, ast.Expr | ast.If | ast.For) and defined(one) & imported:
             public.append(one)  # it has an effect elsewhere, as `sys.path.append` does
+    for one in module.body:
+        if not defined(one) and any(map(sets_solutions, ast.walk(one))):
+            raise ValueError(f"line {one.lineno} mixes `solutions` with other code")
     if not any("solutions" in defined(one) for one in module.body):
         return content
     needed = {name for one in public for name in mentioned(one)}
@@ -149,11 +152,19 @@ def defined(statement: ast.stmt) -> set[str]:
             return mentioned(target)
         case ast.Try() | ast.With():
             inside = [defined(one) for one in statement.body]
+            if any(map(sets_solutions, ast.walk(statement))):  # perhaps only after `except`
+                inside.append({"solutions"})
             return set().union(*inside) if all(inside) else set()
         case ast.If() | ast.For():
             parts = [defined(one) for one in statement.body + statement.orelse]
             return set().union(*parts) if all(parts) else set()
     return set()
+
+
+def sets_solutions(node: ast.AST) -> bool:
+    """Whether this one statement, and no block below it, makes `solutions`."""
+    simple = (ast.FunctionDef, ast.Assign, ast.AnnAssign, ast.ImportFrom)
+    return isinstance(node, simple) and "solutions" in defined(node)
 
 
 def mentioned(code: ast.AST) -> set[str]:

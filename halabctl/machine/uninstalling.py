@@ -24,7 +24,7 @@ OF_THE_CACHE = re.compile(
     rf"({'|'.join(RELEASES)})-(vm-)?[0-9a-f]{{12}}|\.building-\w+|accelerator\.json|\.lock"
     f"|{reference.FOLDER}"
 )
-#: The lock that whoever builds an image holds (`halab.lab.images`).
+#: The lock that whoever builds an image holds (`halabctl.host.images`).
 BUILDING = ".lock"
 
 

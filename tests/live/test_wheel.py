@@ -139,10 +139,13 @@ def test_teachers_chapters_get_their_points_with_their_own_helpers_and_with_ours
         execute(halab, "down", cwd=folder, **lab.env)
 
 
-def test_the_wheel_installs_one_package(wheel: Path) -> None:
+def test_the_wheel_installs_only_our_two_packages(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         tops = {name.partition("/")[0] for name in archive.namelist()}
-    assert {top for top in tops if not top.endswith((".dist-info", ".data"))} == {"halab"}
+    assert {top for top in tops if not top.endswith((".dist-info", ".data"))} == {
+        "halab",
+        "halabctl",
+    }
 
 
 def files(folder: Path) -> set[Path]:

@@ -137,4 +137,4 @@ def test_nbgrader_may_have_another_name_for_the_cell(tmp_path, monkeypatch):
     monkeypatch.setattr(cell_matching, "_marks", cell_matching._marks.__wrapped__)
     monkeypatch.setattr(answered_cells, "_by_grade_id", answered_cells._by_grade_id.__wrapped__)
     save(tmp_path)
-    assert NOTE in note(tmp_path)
+    assert NOTE in missing_answers.note(tmp_path, ONE, ["resolver"])

@@ -75,6 +75,7 @@ BY_HAND: dict[str, tuple[str, str]] = {
     "lab.engines.ssh.agent": ("", "the fence agent that the user's halab.toml names"),
     "host.broker.fence_daemon._spawn": ("cut", "what its callers name, and REMEMBER"),
     "host.isolation.idmap.user_namespace": ("cat unshare", "with options for further namespaces"),
+    "host.lab_host._run": ("sh", "the commands of Host.run"),
     "host.lab_host.command_inside": (
         "env python setpriv",
         "what its callers name, behind variables for env(1)",
