@@ -5,7 +5,6 @@ from dataclasses import replace
 from halab.cluster import corosync, pacemaker
 from halab.drills._comparison import Fact
 from halab.drills._experiment import Watch, whole
-from halab.lab.predictions import detection_time
 
 from ..common.experiments import outage, outage_after_loss
 from . import ledger, token_timeout
@@ -141,7 +140,7 @@ def _stayed(watch: Watch, why: str) -> Facts:
 
 def short_pause(watch: Watch) -> Facts:
     """After a pause that the long token should forgive."""
-    return _stayed(watch, f"The others give a node up after {detection_time(watch.lab):.2f} s.")
+    return _stayed(watch, f"The others give a node up after {watch.detection_time:.2f} s.")
 
 
 def bad_network(watch: Watch) -> Facts:
@@ -151,7 +150,7 @@ def bad_network(watch: Watch) -> Facts:
 
 def slow_failover(watch: Watch) -> Facts:
     """The power cut with the long token, beside the first one."""
-    why = f"Token and consensus take {detection_time(watch.lab):.2f} s of that."
+    why = f"Token and consensus take {watch.detection_time:.2f} s of that."
     for row in ledger.kept(watch.lab.settings):
         if row.fault == "power cut":
             why += f" At your first power cut, they took {row.detection:.2f} s of {row.gap:.1f} s."

@@ -66,7 +66,6 @@ RESTS_ON = {"watched": ("03-pacemaker/service",), "token": ("02-corosync/service
 #: The chapter's drills, by their names in the ledger.
 DRILLS = (
     "move",
-    "standby",
     "service killed",
     "address removed",
     "power cut",
@@ -525,7 +524,7 @@ def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
     points=1,
     level="warning",
     hint="run the cells of each missing drill: first the prediction, then the fault",
-    more="a drill counts when its cell with `ledger.note` has run",
+    more="a drill counts when its cell has run after your prediction",
     read="the chapter, Your ledger",
 )
 def test_predicted(lab: Lab) -> None:

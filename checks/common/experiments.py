@@ -5,13 +5,12 @@ from contextlib import suppress
 from functools import partial
 
 from halab.core.errors import DeadlinePassed, StudentError
-from halab.course._leftovers import changed
+from halab.course._leftovers import RELEASE, changed
 from halab.drills import faults, until
 from halab.drills._comparison import Fact
-from halab.drills._experiment import Experiment, Watch
+from halab.drills._experiment import Experiment, Watch, until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halab.lab.predictions import detection_time
 
 from .second_run import _is_whole
 
@@ -21,12 +20,6 @@ ONLY_HERE = """<rsc_location id="halab-experiment" rsc="ClusterIP">
 <rule id="halab-experiment-rule" score="-INFINITY">
 <expression id="halab-experiment-node" attribute="#uname" operation="ne" value="{}"/>
 </rule></rsc_location>"""
-#: One script, so that the node removes the constraint also if the cell is interrupted.
-BRING = """trap '' HUP INT PIPE TERM
-cibadmin --modify --allow-create --scope constraints --xml-text %s
-crm_resource --wait --timeout 25s
-cibadmin --delete --xml-text '<rsc_location id="halab-experiment"/>'
-crm_resource --wait --timeout 25s"""
 
 
 #: An experiment without a client: it waits where it must, compares, and leaves all as it is.
@@ -35,11 +28,16 @@ Look = partial(Experiment, client=None, over=lambda watch: True, undone=False)
 
 def bring_service_to(home: Node) -> None:
     """Let this node hold the address, so that a cell can name it. Raises StudentError."""
-    until.idle(home)
+    until_at_rest(home)
     if until.held(home.lab) == home.name:
         return
-    home.run(BRING, ONLY_HERE.format(home.name))
-    until.idle(home)
+    create = "cibadmin --modify --allow-create --scope constraints --xml-text %s"
+    try:
+        home.check_output(create, ONLY_HERE.format(home.name))
+        until_at_rest(home)
+    finally:
+        home.run(RELEASE)
+    until_at_rest(home)
     if (holder := until.held(home.lab)) != home.name:
         raise StudentError(
             f"this experiment needs the service on {home.name}, but the cluster prefers {holder}",
@@ -78,5 +76,5 @@ def outage(watch: Watch, why: str) -> Fact:
 
 def outage_after_loss(watch: Watch) -> Fact:
     """The same where corosync had to notice that a node is gone."""
-    why = f"Corosync alone needs {detection_time(watch.lab):.2f} s, token and consensus, to give a "
+    why = f"Corosync alone needs {watch.detection_time:.2f} s, token and consensus, to give a "
     return outage(watch, why + "node up. Only then can pacemaker start anything elsewhere.")

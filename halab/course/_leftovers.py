@@ -17,12 +17,14 @@ from halab.cluster import _configuration, pacemaker
 from halab.core import _course
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually
-from halab.drills import node_repair, until
-from halab.drills._experiment import Experiment
+from halab.drills import node_repair
+from halab.drills._experiment import Experiment, until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 NOTES = "/var/lib/halab-experiments"
+#: Removes the constraint with which a chapter brings its service to a node for a moment.
+RELEASE = """cibadmin --delete --xml-text '<rsc_location id="halab-experiment"/>'"""
 UNITS = ("corosync", "pacemaker")
 #: What systemctl(1) says about a unit -> the commands that bring this state back.
 BACK_TO = {"enabled": "unmask enable", "disabled": "unmask disable", "inactive": "stop"}
@@ -96,9 +98,12 @@ def end_experiments(lab: Lab) -> None:
 
 def undo(lab: Lab) -> None:
     """The same, but silent if nothing was left."""
-    if not _running(lab):  # the notes are out of reach, and no exercise ends in this state
+    # Without a node, the notes are out of reach. No exercise is graded on this state.
+    if all(node.state == "shut off" for node in lab):
         lab.each(node_repair.bring_up)
         changed("switched all nodes on")
+    for node in _running(lab)[:1]:  # a kernel that died in that moment has left it
+        node.run(f"grep -qs halab-experiment {pacemaker.SAVED} && {RELEASE}")
     notes = _read(lab)
     if not notes:
         return
@@ -136,9 +141,10 @@ def _undo(lab: Lab, notes: list[Note]) -> Iterator[str]:
             for lifetime in ("forever", "reboot"):
                 nodes[0].run("crm_attribute -N %s -n %s -l %s --delete", name, state, lifetime)
             yield f"ended the {state} of {name}"
-    until.idle(nodes[0])
+    until_at_rest(nodes[0])
     if not first.had_failures and pacemaker.status(nodes[0]).failures:
-        nodes[0].run("crm_resource --cleanup; crm_resource --wait --timeout 50s")
+        nodes[0].run("crm_resource --cleanup")
+        until_at_rest(nodes[0])
         yield "cleaned up the failures of the last experiment"
 
 
@@ -152,7 +158,6 @@ def _take_back(node: Node, notes: list[Note]) -> Iterator[str]:
             _configuration.take_back(wanted, before, after)
     if names := _configuration.changed(present, wanted):
         _configuration.write(node, wanted)
-        node.run("crm_resource --wait --timeout 50s")
         yield f"taken back what the last experiment did to the configuration: {', '.join(names)}"
 
 
@@ -181,7 +186,7 @@ def _systemd(node: Node, question: str) -> str:
 
 
 def _running(lab: Lab) -> tuple[Node, ...]:
-    answers = lab.each(lambda node: node.state == "running" and node.answers)
+    answers = lab.each(lambda node: node.state == "running" and node.placed and node.answers)
     return tuple(node for node in lab if answers[node.name])
 
 

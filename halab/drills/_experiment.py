@@ -11,15 +11,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from halab.cluster import pacemaker
+from halab.cluster import pacemaker, scheduler
 from halab.cluster.clock import ClockStepped
-from halab.core.errors import HalabError
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import eventually
 from halab.drills._comparison import Fact
 from halab.drills.history import History
 from halab.drills.measure import explain
 from halab.drills.prediction import Prediction
 from halab.drills.probe import Probe
 from halab.lab.lab import Lab
+from halab.lab.node import Node
+from halab.lab.predictions import timeouts_in_force
 
 
 @dataclass
@@ -59,6 +62,11 @@ class Watch:
         """Who has answered the client's latest request."""
         return self.probe.now if self.probe else None
 
+    @property
+    def detection_time(self) -> float:
+        """Token + consensus in seconds. It asks no node without power, for which SSH would wait."""
+        return sum(timeouts_in_force(node for node in self.lab if node.state == "running"))
+
     def explained(self) -> History:
         """The history with the phases of the gap, if corosync had to notice a loss."""
         if self.probe and self.home and self.server and self.history.holders[-1:] != [self.home]:
@@ -89,9 +97,21 @@ def idle(watch: Watch) -> bool:
     """The cluster has nothing left to do, as the node that serves sees it, or else the first."""
     running = [node for node in watch.lab if node.state == "running"]
     serving = [node for node in running if node.name == watch.server]
-    # The DC is still idle for a moment after a change, whereas --wait asks the scheduler.
-    wait = "crm_resource --wait --timeout 1s"
-    return any(pacemaker.idle(node) and node.run(wait).ok for node in (serving or running)[:1])
+    return any(at_rest(node) for node in (serving or running)[:1])
+
+
+def at_rest(node: Node) -> bool:
+    """The DC is idle, and the scheduler has no work either: the DC needs a moment to notice some.
+
+    `crm_resource --wait` asks the same, but always sleeps for two seconds first.
+    """
+    return pacemaker.idle(node) and not len(scheduler.graph(node, pacemaker.cib(node)))
+
+
+def until_at_rest(node: Node) -> None:
+    """Wait for that. Raises DeadlinePassed."""
+    what = "the cluster has nothing left to do"
+    eventually(lambda: at_rest(node), within="resource", what=what, retry=(StudentError,))
 
 
 def whole(watch: Watch) -> bool:

@@ -104,12 +104,13 @@ class Probe:
         Raises ClockStepped if a wall clock was set meanwhile: the journals' times would not fit the
         samples. Raises StudentError if corosync runs on no node."""
         self._clock_watch.check()
+        powered = [node for node in victim.lab if node.state != "shut off"]  # SSH would wait
         return replace(
             self.history,
             victim=victim.name,
             elsewhere=elsewhere,
-            events=journal.events(victim.lab, self._zero, self.history.fault_at),
-            timeouts=timeouts_in_force(victim.lab),
+            events=journal.events(powered, self._zero, self.history.fault_at),
+            timeouts=timeouts_in_force(powered),
         )
 
     @property

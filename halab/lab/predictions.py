@@ -8,6 +8,7 @@ ledger.
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -19,6 +20,7 @@ from halab.core.records import read_record, write_record
 if TYPE_CHECKING:
     from halab.core.settings import Settings
     from halab.lab.lab import Lab
+    from halab.lab.node import Node
 
 
 @dataclass(frozen=True)
@@ -70,7 +72,7 @@ def power_was_cut(settings: Settings) -> None:
         write_record(settings.paths.predictions, rows)
 
 
-def timeouts_in_force(lab: Lab) -> tuple[float, float]:
+def timeouts_in_force(lab: Iterable[Node]) -> tuple[float, float]:
     """Return token and consensus (s) from the first node on which corosync answers.
 
     Source: corosync.conf(5). Raises StudentError if corosync runs on no node."""

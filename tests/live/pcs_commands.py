@@ -6,7 +6,14 @@ from halab.course import chapters
 from halabctl.editions import pcs
 
 #: Commands that need a running cluster.
-LIVE = ("crm node", "crm report", "crm resource cleanup")
+LIVE = (
+    "crm cluster",
+    "crm node",
+    "crm report",
+    "crm resource cleanup",
+    "crm resource restart",
+    "crm status",
+)
 
 
 def typed() -> list[str]:
