@@ -12,6 +12,7 @@ from halab.cluster.fencing import clock
 from halab.cluster.fencing import told as fenced_since
 from halab.core.errors import StudentError
 from halab.core.timeouts import eventually, stays
+from halab.course import _leftovers
 from halab.drills import until
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
@@ -20,6 +21,7 @@ from halab.lab.node import Node
 from ..common.second_run import ask_first, serving, spare
 from ..common.trouble import Trouble
 from . import fence_drill, two_node
+from .experiments import EXPERIMENTS as EXPERIMENTS
 from .fencing_setup import disable, host_map
 
 __all__ = [
@@ -56,6 +58,7 @@ def missing(lab: Lab) -> dict[str, object]:
 def start_over(lab: Lab) -> None:
     """Switch fencing off, and remove the devices, the key and the delay at boot."""
     ask_first(lab, "test -x /usr/sbin/fence_xvm")
+    _leftovers.undo(lab)
     disable(lab)
 
 

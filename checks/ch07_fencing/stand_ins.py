@@ -1,0 +1,79 @@
+"""Let given cells name the device `Fencing` and write a topology, whatever the student has."""
+
+from lxml import etree
+
+from halab.cluster import _configuration, pacemaker, stonith
+from halab.core.errors import StudentError
+from halab.course import _leftovers
+from halab.course._leftovers import changed
+from halab.drills import until
+from halab.drills._experiment import Experiment
+from halab.lab.lab import Lab
+
+from .fencing_setup import NAME, PRIMITIVE, host_map
+
+#: The devices that the chapter's cells add, and the agent of the second.
+OURS, LIAR = ("Typo", "Liar"), "/usr/sbin/fence_liar"
+#: Exists on the first node from `begin` to `end`, and holds the student's topology, if any.
+SAVED = "/var/lib/halab-topology.xml"
+NO_TOPOLOGY = "cibadmin --delete-all --force --xpath //fencing-topology"
+
+
+def begin(lab: Lab, label: str) -> None:
+    """Leave one device and no topology. The `undo` of this label's experiment must call `end`."""
+    first = lab.node(1)
+    if first.run("test -e %s", SAVED).ok:
+        return
+    theirs = [name for name in stonith.devices(first) if name not in OURS]
+    if not theirs:
+        raise StudentError(
+            "this experiment needs a fence device, but your cluster has none",
+            fix='finish the exercise "device", and run this cell again',
+        )
+    topology = _configuration.read(first).find("fencing-topology[fencing-level]")
+    # The note makes halab call `end`, and then bring the student's devices back.
+    with _leftovers.noted(lab, "07-fencing", label, Experiment()):
+        first.put(b"" if topology is None else etree.tostring(topology), SAVED)
+        first.run(NO_TOPOLOGY)
+        if topology is not None:
+            changed("set your fencing topology aside until this experiment is over")
+        if theirs != [NAME]:
+            key = stonith.key_file(first)
+            _configuration.forget(first, *theirs)
+            first.check_output(PRIMITIVE, NAME, key, host_map(lab))
+            until.runs(lab, NAME)
+            changed(f"replaced {', '.join(theirs)} by one device, {NAME}, for this experiment")
+
+
+def end(lab: Lab) -> str:
+    """Remove what the cells have added, and say what was still there."""
+    first = lab.node(1)
+    saved = first.run("cat %s", SAVED)
+    if not saved.ok:
+        return ""
+    # After the lie, the first node is no member.
+    member = next((node for node in lab if node.run("cibadmin --query").ok), first)
+    configuration = _configuration.read(member)
+    left = restore(configuration, saved.stdout)
+    if left or saved.stdout:
+        _configuration.write(member, configuration)
+        until.idle(member)
+    if any(lab.each(lambda node: node.answers and node.run("rm %s", LIAR).ok).values()):
+        left.append(LIAR)
+    first.run("rm %s", SAVED)
+    done = [f"removed {', '.join(left)}"] if left else []
+    if saved.stdout:
+        done.append("put your own fencing topology back")
+    return ", and ".join(done)
+
+
+def restore(configuration: pacemaker.Element, saved: str) -> list[str]:
+    """Take our devices and topology out, and the saved one in. Returns what was taken out."""
+    left = [name for name in OURS if name in _configuration.objects(configuration)]
+    _configuration.remove(configuration, left)
+    for topology in configuration.findall("fencing-topology"):
+        configuration.remove(topology)
+        left.append("the experiment's fencing topology")
+    if saved:
+        configuration.append(pacemaker.parse(saved, "fencing-topology"))
+    return left
