@@ -1,0 +1,57 @@
+"""The goal of chapter 07's test fence, and what halab takes out after its experiments."""
+
+import re
+from unittest.mock import Mock
+
+import pytest
+from lxml import etree
+
+from halab._checks.ch07_fencing import experiments, outcomes, stand_ins
+from halab._checks.common import partition
+from halab.cluster import fencing
+from halab.core.paths import NOTEBOOKS
+from halab.drills._experiment import Watch
+
+CHAPTER = (NOTEBOOKS / "07-fencing.ipynb").read_text()
+TOPOLOGY = '<fencing-topology><fencing-level id="fencing" devices="{}"/></fencing-topology>'
+FENCING = '<primitive id="Fencing"/>'
+CONFIGURATION = "<configuration><resources>{}</resources>{}</configuration>"
+
+
+def test_the_experiments_undo_the_tables_that_their_cells_load():
+    loaded = set(re.findall(r'"table (\w+ \w+) \{', CHAPTER))
+    assert loaded == {partition.TABLE, experiments.NO_DEVICE}
+
+
+def test_halab_knows_the_head_start_of_the_cell():
+    assert f"pcmk_delay_base pacemaker01:{experiments.HEAD_START}s" in CHAPTER
+
+
+@pytest.mark.parametrize(
+    ("run", "status", "reached", "words"),
+    [
+        (2, "success", True, "really restarted"),
+        (1, "success", False, "has run all the time"),
+        (None, "success", False, "stays off"),
+        (2, "failed", False, "not through the cluster"),
+    ],
+)
+def test_a_test_fence_needs_the_machine_and_the_history(monkeypatch, run, status, reached, words):
+    lab = Mock()
+    lab.node.return_value.configure_mock(name="third", state="running" if run else "shut off")
+    lab.hypervisor.pid.return_value = run
+    monkeypatch.setattr(fencing, "history", lambda *_: [Mock(target="third", status=status)])
+    verdict, sentence = outcomes.really_fenced(
+        Watch(lab, prepared=outcomes.Before({"third": 1}, 0))
+    )
+    assert verdict is reached
+    assert words in sentence
+
+
+@pytest.mark.parametrize("saved", ["", TOPOLOGY.format("Fencing")])
+@pytest.mark.parametrize("ours", stand_ins.OURS)
+def test_only_the_students_device_and_topology_remain(ours, saved):
+    left = CONFIGURATION.format(f'{FENCING}<primitive id="{ours}"/>', TOPOLOGY.format(ours))
+    configuration = etree.fromstring(left)
+    assert ours in stand_ins.restore(configuration, saved)
+    assert etree.tostring(configuration).decode() == CONFIGURATION.format(FENCING, saved)
