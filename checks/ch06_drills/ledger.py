@@ -119,7 +119,7 @@ class Ledger:
             said=float(said) if isinstance(said, (int, float)) else None,
             gap=history.longest,
             double=history.double_seconds,
-            detection=sum(timeouts_in_force(self.lab)),
+            detection=sum(timeouts_in_force(one for one in self.lab if one.state == "running")),
         )
 
     def _store(self, row: Row) -> Row:

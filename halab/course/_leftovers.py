@@ -107,8 +107,16 @@ def undo(lab: Lab) -> None:
     notes = _read(lab)
     if not notes:
         return
-    for what in _undo(lab, notes):
-        changed(what)
+    try:
+        for what in _undo(lab, notes):
+            changed(what)
+    except HalabError:
+        _forget(lab)  # something else is broken, and this must not block every later cell
+        raise
+    _forget(lab)
+
+
+def _forget(lab: Lab) -> None:
     lab.each(lambda node: node.run(f"rm -f {NOTES}"), _running(lab))
 
 
