@@ -1,7 +1,7 @@
 """The floor of chapters 01 to 05: their own commands and waits, without a notebook.
 
 The section `chain` runs this program inside the host of an empty lab. It sends each shell cell as
-one script, and runs the Python cells, which switch the power and wait, without their drawings. The
+one script, and runs the watches and the Python cells without their drawings. The
 checks of each chapter must pass, but their time does not count. Prints seconds as JSON.
 """
 
@@ -9,9 +9,10 @@ import json
 import re
 import sys
 from contextlib import ExitStack, redirect_stdout
+from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import nbformat
 from IPython.core.magic_arguments import parse_argstring
@@ -19,7 +20,7 @@ from IPython.core.magic_arguments import parse_argstring
 from halab.core.command import Result, quote
 from halab.core.errors import LabError
 from halab.course import _clusters, chapters
-from halab.desk import magics
+from halab.desk import _watch, magics
 from halab.lab.lab import current
 from tests.bench.chain import FIVE, is_check
 from tests.bench.grading import graded
@@ -67,9 +68,12 @@ def send(source: str, names: dict[str, Any]) -> None:
         return shell.run(script, timeout=magics.DEADLINE, **options)
 
     with ExitStack() as stack:
-        if args.get("watch"):  # the magic's own waits, which also set the variable `probe`
-            notebook: Any = SimpleNamespace(shell=SimpleNamespace(user_ns=names))
-            stack.enter_context(magics.LabMagics._watched(notebook, lab, args["watch"]))
+        watch, show = None, _watch._show
+        if args.get("watch"):  # the magic's own preparations and waits, without its timeline
+            stack.enter_context(
+                patch.object(_watch, "_show", lambda seen, it: show(seen, replace(it, draws=False)))
+            )
+            watch = stack.enter_context(_watch.watched(lab, args["watch"].strip("\"'"), names))
         if kind == "host":
             results = [on(lab.host)]
         elif kind == "console":
@@ -83,6 +87,8 @@ def send(source: str, names: dict[str, Any]) -> None:
             if one.ok == args["fails"]:
                 said = one.stdout[-100:]
                 raise LabError(f"exit status {one.status} from {source[:80]!r}: {said}")
+        if watch:
+            watch.output = "".join(one.stdout for one in results)
 
 
 def main() -> None:

@@ -126,6 +126,12 @@ class Desk:
         self.page.keyboard.press("Control+Enter")
         return self.ended(cell)
 
+    def unfold(self, comment: str) -> Locator:
+        """Open the folded cell whose first line has this text, by a click. Returns the cell."""
+        cell = self.code(comment)
+        cell.locator(".jp-InputPlaceholder .jp-Placeholder-content").click()
+        return cell
+
     def answer(self, cell: Locator, text: str) -> Locator:
         """Replace all text of a cell, and run it. Returns it once it has ended."""
         cell.locator(".cm-content").click()

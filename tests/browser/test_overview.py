@@ -45,3 +45,11 @@ def test_output_does_not_break_inside_words(served):
     output = cell.locator(".jp-RenderedText pre")
     expect(output).to_contain_text("quorum quorum")
     expect(output).to_have_css("word-break", "normal")
+
+
+def test_the_folded_first_cell_says_what_it_does_and_opens(served):
+    desk, _ = served
+    desk.chapter("01-environment")
+    expect(desk.panel.locator("h1")).to_contain_text("1. The environment")
+    expect(desk.code("Run this cell first")).not_to_contain_text("%load_ext")
+    expect(desk.unfold("Run this cell first").locator(".cm-content")).to_contain_text("%load_ext")

@@ -92,5 +92,5 @@ def test_a_button_opens_a_shell_with_the_variables_and_the_tools(desk):
 
 def test_chapter_01_ends_the_tour_and_asks_nothing(desk):
     desk.chapter("01-environment")
-    desk.run(desk.code("%load_ext"))
+    desk.run(desk.unfold("Run this cell first"))
     expect(desk.run(desk.code("start_over"))).to_contain_text("there are no nodes to remove")

@@ -170,6 +170,24 @@ def test_a_node_goes_into_standby_and_comes_back(live: Live, tool: Callable[[str
 
 
 @pytest.mark.inside
+def test_the_status_names_the_nodes_and_the_resources(live, tool):
+    status = live.lab.node(1).check_output(tool("crm status"))
+    for name in ("ClusterIP", "WebSite", *(node.name for node in live.lab)):
+        assert name in status
+
+
+@pytest.mark.inside
+def test_the_cluster_stops_and_starts_on_one_node(live, tool):
+    first, second, third = live.lab.nodes
+    third.check_output(tool("crm cluster stop"), timeout=WAITS["election"])
+    assert not third.run("systemctl is-active corosync pacemaker").ok  # neither of them
+    eventually(lambda: pacemaker.status(first).online == (first.name, second.name), within="daemon")
+    third.check_output(tool("crm cluster start"), timeout=WAITS["election"])
+    until.all_ready(live.lab)
+    until.idle(first)
+
+
+@pytest.mark.inside
 def test_a_service_moves_and_its_constraint_is_cleared(
     live: Live, tool: Callable[[str], str]
 ) -> None:
@@ -228,6 +246,8 @@ def test_agents_and_help_are_shown(live, tool):
     agents = first.check_output(tool("crm ra list ocf heartbeat")).split()
     assert {"IPaddr2", "apache"} <= set(agents) and "ping" not in agents
     assert "cleanup" in first.check_output(tool("crm help resource"))
+    assert "standby" in first.check_output(tool("crm help node"))
+    assert "stop" in first.check_output(tool("crm help cluster"))
     assert "colocation" in first.check_output(tool("crm configure help colocation"))
 
 

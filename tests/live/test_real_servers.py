@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.cluster import pacemaker, stonith
+from halab.cluster import corosync, pacemaker, stonith
 from halab.core.timeouts import eventually, seconds
 from halab.drills import until
 from halab.lab.fence_device import FenceDevice
@@ -26,6 +26,7 @@ rm -f /etc/ssh/ssh_config.d/halab.conf /etc/ssh/halab_known_hosts /root/.ssh/aut
 ssh-keygen -y -f /etc/ssh/ssh_host_ed25519_key > /etc/ssh/ssh_host_ed25519_key.pub
 systemctl mask chrony
 """
+SHORT_TOKEN = "sed -i 's/token: .*/token: 1350/' /etc/corosync/corosync.conf"
 CONTROLLERS = Path(__file__).with_name("controllers.sh")
 
 
@@ -54,6 +55,11 @@ class Reader:
         client.terminate()
         seen = first_page + finish(client).stdout
         assert len([name for name in self.servers.addresses if name in seen]) == 2, seen
+        in_force = self.live.within(lambda: corosync.cmap(self.live.lab.node(1)))
+        assert int(in_force["runtime.config.totem.token"]) == 3000 + 650
+        # The checks of 06, and the answer to `delay` in 07, need the exercise's short token.
+        self.servers.run("every node", SHORT_TOKEN)
+        self.servers.run(FIRST, "corosync-cfgtool -R")
 
     def fencing(self, section):
         live, lab, servers = self.live, self.live.lab, self.servers

@@ -3,13 +3,15 @@
 import json
 from collections.abc import Iterator
 from pathlib import Path
-from unittest.mock import MagicMock
+from unittest.mock import MagicMock, create_autospec
 
 import nbformat
 import pytest
 
 from halab.core.errors import LabError
 from halab.core.shell import ThisMachine
+from halab.course import _leftovers
+from halab.desk import _watch
 from tests.bench import __main__ as bench
 from tests.bench import chain, class_table, floor, page, profiles, sections, table
 from tests.bench.sections import SECTIONS
@@ -144,10 +146,9 @@ def lab_of(run) -> MagicMock:
 
 @pytest.mark.parametrize("chapter", chain.FIVE)
 def test_the_floor_understands_every_cell(chapter: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("heal.quorate_node", "until.served", "until._back", "until.idle", "probe.Probe"):
-        monkeypatch.setattr(f"halab.drills.{name}", MagicMock())
-    run, tools = MagicMock(), MagicMock()
-    tools.spare().name = "a"
+    run, watched = MagicMock(), create_autospec(_watch.watched, return_value=MagicMock())
+    run.return_value.stdout = ""
+    monkeypatch.setattr(_watch, "watched", watched)
     lab = lab_of(run)
     for source in floor.cells(chapter):
         assert "halab.check" not in source and "figures" not in source
@@ -156,10 +157,12 @@ def test_the_floor_understands_every_cell(chapter: str, monkeypatch: pytest.Monk
             continue
         run.reset_mock()
         run.return_value.ok = "--fails" not in source
-        names = {"lab": lab, "tools": tools}
-        floor.send(source, names)
+        watched.reset_mock()
+        floor.send(source, {"lab": lab})
         run.assert_called_once()
-        assert ("probe" in names) == ("--watch" in source)
+        assert watched.called == ("--watch" in source)
+        if watched.called:
+            assert _leftovers.experiment(chapter, watched.call_args.args[1])
 
 
 def test_a_cell_of_the_floor_has_its_variables_and_stops_at_an_error(tmp_path: Path) -> None:

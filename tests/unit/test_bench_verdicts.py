@@ -28,7 +28,7 @@ def test_each_exercise_is_checked_before_its_cell_and_after_it(chapter):
         if one:
             assert (one.cell in ran) == answered
             seen.append((one.name, answered))
-    names = [one.name for one in exercises.in_notebook(notebook, chapter)]
+    names = [one.name for one in exercises.in_notebook(notebook, chapter) if one.checks]
     assert sorted(seen) == sorted((name, answered) for name in names for answered in (False, True))
     code = [cell.id for cell in notebook.cells if cell.cell_type == "code"]
     assert ran == [name for name in code if not name.startswith("check-")]

@@ -19,7 +19,7 @@ def test_a_minute_for_seven_seconds_earns_no_tick():
 def test_says_what_was_predicted() -> None:
     assert (
         repr(Prediction(seconds=10, holder="another node", quorum=True))
-        == "predicted: seconds within 10; holder another node; quorum yes"
+        == "predicted: seconds 10; holder another node; quorum yes"
     )
 
 
@@ -120,7 +120,7 @@ def test_the_broker_registers_the_time_that_was_predicted(settings: Settings) ->
     with Broker(settings.paths.broker, os.getuid(), {"predict": register}) as broker:
         thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
         thread.start()
-        assert repr(predict(seconds=10, quorum=True)) == "predicted: seconds within 10; quorum yes"
+        assert repr(predict(seconds=10, quorum=True)) == "predicted: seconds 10; quorum yes"
         predict(page=False)
         broker.shutdown()
         thread.join()

@@ -20,6 +20,7 @@ from halab.drills import probe
 from halab.drills.history import Sample
 from halab.drills.probe import Probe
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 
 def watched(settings: Settings, *answers: tuple[float, str | None]) -> Probe:
@@ -121,10 +122,13 @@ def test_journals_and_timeouts_make_a_history_complete(
 ) -> None:
     asked: list[tuple[float, float]] = []
 
-    def events(nodes: object, zero: float, since: float) -> list[Event]:
+    def events(nodes: list[Node], zero: float, since: float) -> list[Event]:
+        assert [node.name for node in nodes] == ["pacemaker02", "pacemaker03"]
         asked.append((zero, since))
         return [Event(0.6, "pacemaker02", "token lost")]
 
+    state = property(lambda node: "shut off" if node.name == "pacemaker01" else "running")
+    monkeypatch.setattr(Node, "state", state)
     monkeypatch.setattr(journal, "events", events)
     history = ended.read_journals(Lab(settings)[1], elsewhere=False)
     assert asked == [(100.0, 0.5)]

@@ -1,0 +1,49 @@
+"""Which prediction a watch compares, and how it shows the result."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from halab.course import _leftovers
+from halab.desk import _watch
+from halab.drills._comparison import Fact, Row
+from halab.drills._experiment import Experiment
+from halab.drills.prediction import Prediction
+
+WAIT = Experiment(client=None, over=lambda watch: True, undone=False)
+FAULT = replace(WAIT, facts=lambda watch: {"moves": Fact("Does it move?", True)})
+EXPERIMENTS = {"wait": WAIT, "cut": FAULT, "kill": FAULT, "repair": replace(FAULT, continues=True)}
+
+
+def marks(guess: object, *labels: str) -> list[str]:
+    """Run these experiments after one prediction. Returns the marks that they show."""
+    shown: list[_watch.Summary] = []
+    lab: Any = []
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(_leftovers, "experiment", lambda chapter, label: EXPERIMENTS[label])
+        patch.setattr(_leftovers, "undo", lambda lab: None)
+        patch.setattr(_watch, "Settled", lambda lab: None)
+        patch.setattr(_watch, "display", shown.append)
+        for label in labels:
+            with _watch.watched(lab, label, {"guess": guess}):
+                pass
+    return [row.mark for summary in shown for row in summary.rows]
+
+
+def test_the_prediction_for_an_earlier_experiment_is_not_compared() -> None:
+    assert marks(Prediction(moves=False), "cut", "kill") == ["✘", ""]
+
+
+def test_a_prediction_outlasts_a_wait_and_serves_a_repeat_and_the_repair() -> None:
+    assert marks(Prediction(moves=True), "wait", "cut", "cut", "repair") == ["✔"] * 3
+
+
+def test_another_variable_named_guess_is_no_prediction() -> None:
+    assert marks(5, "cut") == [""]
+
+
+def test_the_summary_escapes_html() -> None:
+    text = "<img src=x>"
+    html = _watch.Summary(text, [Row("✔", text, text, text, text)], (False, text))._repr_html_()
+    assert "<img" not in html and html.count("&lt;img src=x&gt;") == 6
