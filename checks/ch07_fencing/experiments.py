@@ -148,6 +148,9 @@ def _end_the_pair(lab: Lab) -> str:
         two_node.join(lab)
         until.runs(lab, "WebSite")
         changed("restarted the cluster with all nodes, your corosync.conf, and no delay of ours")
+        # The loser's controller can crash if it is stopped while it still starts.
+        if removed := _remove_cores(lab):
+            changed(removed)
     return stand_ins.end(lab)
 
 

@@ -61,7 +61,7 @@ def end(lab: Lab) -> str:
     if any(lab.each(lambda node: node.answers and node.run("rm %s", LIAR).ok).values()):
         left.append(LIAR)
     first.run("rm %s", SAVED)
-    done = [f"removed {', '.join(left)}"] if left else []
+    done = [f"removed {' and '.join(left)}"] if left else []
     if saved.stdout:
         done.append("put your own fencing topology back")
     return ", and ".join(done)
