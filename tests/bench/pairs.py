@@ -16,7 +16,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from halab.core.paths import ROOT
-from halabctl.host.isolation import cgroups
+from halab.host import _cgroup_tree
 from tests.bench import table
 from tests.bench.classes import Watch
 from tests.bench.measuring import LAB, memory, processor_seconds, timed
@@ -64,7 +64,7 @@ def course(checkout: Path) -> Measured:
     try:
         halab(checkout, "up", "--empty")
         five = timed(lambda: halab(checkout, "run", "--to", "05"))
-        yield "lab after chapter 05, MiB", memory(cgroups.processes(LAB))
+        yield "lab after chapter 05, MiB", memory(_cgroup_tree.processes(LAB))
         check = ("check", "01", "02", "03", "04", "05")
         spent = median(work(lambda: halab(checkout, *check)) for _ in range(3))
         yield "checks of 01 to 05, processor s", spent

@@ -15,8 +15,8 @@ from halab.core.command import run_here
 from halab.core.errors import LabError
 from halab.core.paths import RUNS
 from halab.core.settings import load
+from halab.host import _cgroup_tree
 from halabctl.host.images.root_file_system import BASE, HEADS
-from halabctl.host.isolation import cgroups
 from tests.bench import chain as chain_run
 from tests.bench.chain import FIVE
 from tests.bench.measuring import DEADLINE, LAB, halab, inside, memory, processor_seconds, timed
@@ -68,7 +68,7 @@ def idle() -> Iterator[tuple[str, float]]:
     halab("up")
     idle_machine()  # the nodes answer before they have started everything
     yield "idle work", idle_machine()
-    yield "idle memory", memory(cgroups.processes(LAB))
+    yield "idle memory", memory(_cgroup_tree.processes(LAB))
 
 
 def idle_machine() -> float:
@@ -86,7 +86,7 @@ def chain() -> Iterator[tuple[str, float]]:
     whole = timed(lambda: halab("run", "--to", FIVE[-1]))
     yield "chain work", processor_seconds() - before
     yield "chain", whole
-    yield "chain memory", memory(cgroups.processes(LAB))
+    yield "chain memory", memory(_cgroup_tree.processes(LAB))
     notebooks = chain_run.figures(RUNS / "latest", FIVE)
     halab("down")
     halab("up", "--empty")

@@ -38,8 +38,7 @@ PRIVATE = "setpriv --pdeathsig KILL unshare --mount --net --pid --fork --kill-ch
 #: of three nodes.
 START = """
 ln -s fence_xvm /usr/sbin/fence_liar
-seconds=6 HOSTNAME=pacemaker02 VIP=192.168.100.100 NODES="pacemaker01 pacemaker02 pacemaker03"
-yours=Fencing
+HOSTNAME=pacemaker02 VIP=192.168.100.100 NODES="pacemaker01 pacemaker02 pacemaker03"
 map=$(for node in $NODES; do printf '%s:%s;' $node $node; done)
 cibadmin --empty > cib.xml
 for node in $NODES; do

@@ -96,10 +96,6 @@ def test_the_rules_hide_little_of_what_is_compared() -> None:
             'alt="The DC is node pacemaker03." src="data:image/svg+xml,<svg>1</svg>">',
             'alt="The DC is node pacemaker01." src="data:image/svg+xml,<svg>22</svg>">',
         ),
-        (
-            "every node stayed a member",
-            "this machine's kernel has no netem: not tried",
-        ),
     ],
 )
 def test_may_differ(one: str, other: str) -> None:

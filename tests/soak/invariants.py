@@ -8,8 +8,7 @@ import psutil
 
 from halab.core.files import mount_points
 from halab.core.timeouts import eventually
-from halab.host import _saved
-from halabctl.host.isolation import cgroups
+from halab.host import _cgroup_tree, _saved
 from tests.live.livelab import Live
 
 #: The beginnings of the names of temporary folders: ours, those of Python, those of mmdebstrap.
@@ -81,11 +80,11 @@ def traces(live: Live) -> set[str]:
     """What the machine has now of everything that a lab could leave behind, one text for each."""
     found = {f"interface {name}" for name in psutil.net_if_addrs()}
     found |= {f"mount {point}" for point in mount_points()}
-    found |= {f"cgroup {path}" for path in cgroups.folders(live.name) if path.exists()}
+    found |= {f"cgroup {path}" for path in _cgroup_tree.folders(live.name) if path.exists()}
     found |= {f"file {path}" for path in live.settings.state.glob(f"*{live.name}*")}
     for top in (Path("/tmp"), Path("/var/tmp")):
         found |= {f"file {path}" for path in top.iterdir() if path.name.startswith(TEMPORARY)}
-    inside = cgroups.processes(live.name)
+    inside = _cgroup_tree.processes(live.name)
     for process in psutil.process_iter():
         with suppress(psutil.Error):  # it has just ended
             if process.pid in inside or process.environ().get("HALAB_NAME") == live.name:

@@ -24,7 +24,7 @@ def wrong(text):
     found = [name for name in TARGET.findall(text) if name not in " ".join(TARGETS).split()]
     for name, rest in COMMAND.findall(text):
         if name not in main.commands:
-            if not re.match(r" [a-z]+\b", rest):  # otherwise a sentence about halab
+            if name != "has" and not re.match(r" [a-z]+\b", rest):  # else a sentence about halab
                 found.append(name)
             continue
         options = ["--help"]

@@ -24,7 +24,8 @@ NAMED = re.findall(
 ONLY_NAMED = (
     "crm ra list ocf PROVIDER",
     "crm help resource",
-    "crm resource restart RESOURCE",
+    "crm help node",
+    "crm help cluster",
     "crm configure help COMMAND",
     "crm cluster init",
     "crm cluster init qdevice --qnetd-hostname SERVER",
@@ -119,7 +120,7 @@ def test_the_pcs_commands_set_each_variable_that_is_not_the_labs(solved):
             for name in re.findall(r"\$\{?([a-z]\w*)", code):
                 own.append(name)
                 assert re.search(rf"(?m)^{name}=|for {name} in ", code), cell.id
-    assert "seconds" in own and ("map" in own) == solved
+    assert "group" in own and ("map" in own) == solved
 
 
 @pytest.mark.parametrize("solved", [False, True])
