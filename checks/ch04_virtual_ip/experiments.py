@@ -51,13 +51,14 @@ def _after_the_cut(watch: Watch) -> dict[str, Fact]:
 
 
 def _comes_back(watch: Watch) -> dict[str, Fact]:
-    why = "The favourite has 50 points, and the node that holds the address has its stickiness."
     back = watch.lab.holder() == watch.lab.nodes[0].name
+    why = f"The favourite's 50 points {'are' if back else 'are no longer'} the highest score."
     return {"comes_back": Fact("Does the address return?", back, why)} if whole(watch) else {}
 
 
 def _after_the_standby(watch: Watch) -> dict[str, Fact]:
     why = "Nobody has to notice a failure: one node removes the address, and another adds it."
+    why += " That can even fit between two of the client's tries."
     return {"seconds": outage(watch, why)}
 
 

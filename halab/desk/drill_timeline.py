@@ -108,7 +108,7 @@ def _draw(history: History, width: int) -> Figure:
         names = set(history.observations[-1].seen)
     nodes = sorted(names, reverse=True)
     terms = explain(history).parts if history.victim else {}
-    lanes = nodes + (["predicted", "measured"] if terms else [])
+    lanes = nodes + (["configured", "measured"] if terms else [])
     left = max(map(text_width, lanes), default=0) + 14
     inner = width - left - RIGHT
     end = max([history.end, *(at for at, _ in history.marks)]) or 1.0
