@@ -28,7 +28,7 @@ FREQUENCY = 99
 #: Row of the table -> the start of a program's name, or of Python's command line. The first counts.
 GROUPS = {
     "kernels of notebooks": r".*ipykernel",
-    "checks": r".*grading.(checker|service)",
+    "checks": r".*checker.(checker|service)",
     "halab's commands and daemons": r".* -m (halab|tests)",
     "`crm`": r"crm$",
     "corosync, pacemaker and their tools": r"corosync|pacemaker|crm|cibadmin|attrd|knet",
