@@ -166,7 +166,7 @@ def _take_back(node: Node, notes: list[Note]) -> Iterator[str]:
             _configuration.take_back(wanted, before, after)
     if names := _configuration.changed(present, wanted):
         _configuration.write(node, wanted)
-        yield f"taken back what the last experiment did to the configuration: {', '.join(names)}"
+        yield f"undone these changes of the last experiment or practice: {', '.join(names)}"
 
 
 def _put_units_back(lab: Lab, note: Note) -> Iterator[str]:

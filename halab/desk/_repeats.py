@@ -9,7 +9,7 @@ from halab.core.errors import CommandFailed
 #: How crm, pcs, virsh, ip and nft refuse a repeat.
 REFUSAL = re.compile(
     r"(?i)already (exist|active|running|in use|assigned)|does not exist|Found existing"
-    r"|domain is not running|File exists|Resource not found"
+    r"|domain is not running|File exists|Resource not found|Address not found|mv: cannot stat"
     r"|Error: (Could not process rule: )?No such file or directory"
 )
 SENTENCE = "if you have run this cell before, that is the reason, and you can go on"

@@ -21,6 +21,7 @@ from IPython.core.interactiveshell import ExecutionResult
 from halab.core._messages import sentence
 from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, Unreachable, with_closest
 from halab.course import chapters, questions
+from halab.desk import _repeats
 
 INTERRUPTED = "The cell was interrupted, by you or by its deadline. You can run it again."
 FORGOTTEN = (
@@ -76,6 +77,8 @@ def _name_cause(shell: Any, result: ExecutionResult) -> None:
     """After a wait in vain, or a failure of one of our cells, let the checks say what is wrong."""
     error = result.error_in_exec
     if not isinstance(error, EFFECTS) or not questions._interactive():
+        return
+    if error.fix == _repeats.SENTENCE:  # no answer is to blame for a repeat
         return
     from halab.course import checking, exercises  # slow to import
 

@@ -13,7 +13,8 @@ class AddressProbe(Probe):
     """Knocks at the address. A refused connection proves that a node has it, as a ping would."""
 
     def __init__(self, lab: Lab, **options: Any) -> None:
-        super().__init__(lab, **options)
+        # A kernel replies at once. A longer timeout would hide a handover, which only delays.
+        super().__init__(lab, timeout=0.1, **options)
         self.history.answer = "reply"
         self._lab = lab
 

@@ -74,7 +74,7 @@ def test_a_history_with_journals_has_terms_timeouts_and_what_the_survivors_say(
 ) -> None:
     picture = figures.timeline(journals(history))
     found = words(picture.wide)
-    assert {"measured", "predicted", "detection 1.0 s", "token lost", "new membership"} <= found
+    assert {"measured", "configured", "detection 1.0 s", "token lost", "new membership"} <= found
     assert "transition" not in found
     assert repr(picture).endswith(
         "From the fault to the page: detection 1.0 s, consensus 0.6 s; "
