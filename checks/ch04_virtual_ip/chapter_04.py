@@ -27,7 +27,7 @@ def missing(lab: Lab) -> dict[str, Sight]:
 def start_over(lab: Lab) -> None:
     """Remove the address, its constraints, and the defaults of resources."""
     ask_first(lab, IN_CIB + "ClusterIP")
-    _leftovers.undo(lab)
+    _leftovers.undo(lab, any_chapter=True)
     first = lab.nodes[0]
     # Each tool has its own name for a set of defaults.
     defaults = pacemaker.cib(first).iterfind("configuration/rsc_defaults/*/nvpair")

@@ -33,7 +33,7 @@ RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
 def start_over(lab: Lab) -> None:
     """Remove the resources of this chapter, with their constraints."""
     ask_first(lab, IN_CIB + "WebSite")
-    _leftovers.undo(lab)
+    _leftovers.undo(lab, any_chapter=True)
     _part_overlapping(lab)
     _configuration.forget(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")

@@ -46,7 +46,7 @@ def missing(lab: Lab) -> dict[str, object]:
 def start_over(lab: Lab) -> None:
     """Set the token of chapter 02, and make the cluster healthy."""
     ask_first(lab, IN_CIB + "migration-threshold")
-    _leftovers.undo(lab)
+    _leftovers.undo(lab, any_chapter=True)
     lab.each(lambda node: node.run("rm -f %s", FILE))
     token_timeout.set_token(lab, lab.settings.token)
     faults.heal(lab)

@@ -58,7 +58,7 @@ def missing(lab: Lab) -> dict[str, object]:
 def start_over(lab: Lab) -> None:
     """Switch fencing off, and remove the devices, the key and the delay at boot."""
     ask_first(lab, "test -x /usr/sbin/fence_xvm")
-    _leftovers.undo(lab)
+    _leftovers.undo(lab, any_chapter=True)
     disable(lab)
 
 

@@ -23,7 +23,9 @@ def begin(lab: Lab, label: str) -> None:
     """Leave one device and no topology. The `undo` of this label's experiment must call `end`."""
     first = lab.node(1)
     if first.run("test -e %s", SAVED).ok:
-        return
+        # An undo that failed has left the file, but dropped its note.
+        with _leftovers.noted(lab, "07-fencing", label, Experiment()):
+            return
     theirs = [name for name in stonith.devices(first) if name not in OURS]
     if not theirs:
         raise StudentError(

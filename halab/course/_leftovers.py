@@ -17,6 +17,7 @@ from halab.cluster import _configuration, pacemaker
 from halab.core import _course
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually
+from halab.course import exercises
 from halab.drills import node_repair
 from halab.drills._experiment import Experiment, until_at_rest
 from halab.lab.lab import Lab
@@ -92,12 +93,16 @@ def end_experiments(lab: Lab) -> None:
 
     Raises DeadlinePassed if the cluster does not recover.
     """
-    undo(lab)
+    undo(lab, any_chapter=True)
     print("No experiment is left in your cluster.")
 
 
-def undo(lab: Lab) -> None:
-    """The same, but silent if nothing was left."""
+def undo(lab: Lab, *, any_chapter: bool = False) -> None:
+    """The same, but silent if nothing was left.
+
+    Without `any_chapter`, it acts only if the kernel's chapter has left a note. In another chapter,
+    the student may have stopped or removed a node on purpose.
+    """
     # Without a node, the notes are out of reach. No exercise is graded on this state.
     if all(node.state == "shut off" for node in lab):
         lab.each(node_repair.bring_up)
@@ -105,7 +110,8 @@ def undo(lab: Lab) -> None:
     for node in _running(lab)[:1]:  # a kernel that died in that moment has left it
         node.run(f"grep -qs halab-experiment {pacemaker.SAVED} && {RELEASE}")
     notes = _read(lab)
-    if not notes:
+    chapter = "" if any_chapter else exercises._kernel.chapter
+    if not any(chapter in ("", note.chapter) for note in notes):
         return
     try:
         for what in _undo(lab, notes):

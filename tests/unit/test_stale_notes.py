@@ -1,0 +1,52 @@
+"""The notes by which halab undoes experiments: one that is left over, and one that is lost."""
+
+from unittest.mock import MagicMock, Mock
+
+import pytest
+
+from halab._checks.ch07_fencing import stand_ins
+from halab._checks.common.trouble import Trouble
+from halab.course import _leftovers, exercises
+from halab.desk import _watch
+
+
+@pytest.fixture
+def lab():
+    made = MagicMock()
+    made.__iter__.return_value = [Mock(state="running")]
+    return made
+
+
+@pytest.fixture
+def undone(monkeypatch):
+    """Stands for the repairs, in a lab with a note of chapter 07."""
+    monkeypatch.setattr(_leftovers, "_read", lambda _: [Mock(chapter="07-fencing")])
+    monkeypatch.setattr(_leftovers, "_undo", repairs := Mock(return_value=[]))
+    return repairs
+
+
+@pytest.mark.parametrize(("chapter", "acts"), [("07-fencing", True), ("13-membership", False)])
+def test_a_diagnosis_undoes_only_its_own_chapter(monkeypatch, lab, undone, chapter, acts):
+    monkeypatch.setattr(exercises._kernel, "chapter", chapter)
+    Trouble("unfenced", lambda _: {}, Mock(), Mock()).start(lab)
+    assert undone.called is acts
+
+
+def test_a_watch_starts_no_daemon_for_a_student_who_builds_anew(monkeypatch, lab, undone):
+    monkeypatch.setattr(exercises._kernel, "chapter", "02-corosync")
+    with _watch.watched(lab, "typos", {}):
+        assert not undone.called
+
+
+def test_the_cell_that_tidies_undoes_any_chapter(monkeypatch, lab, undone):
+    monkeypatch.setattr(exercises._kernel, "chapter", "05-apache")
+    _leftovers.end_experiments(lab)
+    assert undone.called
+
+
+def test_the_pair_gets_its_note_although_a_failed_undo_has_left_the_file(monkeypatch, lab):
+    monkeypatch.setattr(_leftovers, "noted", noted := MagicMock())
+    lab.node(1).run.return_value.ok = True
+    stand_ins.begin(lab, "one of two")
+    assert noted.call_args.args[1:3] == ("07-fencing", "one of two")
+    lab.node(1).put.assert_not_called()
