@@ -117,7 +117,12 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
         for what in _undo(lab, notes):
             changed(what)
     except HalabError:
-        _forget(lab)  # something else is broken, and this must not block every later cell
+        # Something else is broken, which must not block every later cell. But the notes may have
+        # the only copy of a student's object, so they go only after that is back.
+        for member in _healthy(lab)[:1]:
+            for what in _take_back(member, notes):
+                changed(what)
+            _forget(lab)
         raise
     _forget(lab)
 

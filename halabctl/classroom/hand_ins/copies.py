@@ -26,7 +26,7 @@ from halab.core.errors import StudentError
 from halab.course import chapters
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import decoding
-from halabctl.editions import split_answers
+from halabctl.editions import earlier_cells, split_answers
 from halabctl.editions.cell_matching import (
     CHECK,
     SHARE,
@@ -86,6 +86,7 @@ def copy_of(data: bytes) -> Copy:
     own, added = _matched(handed_in.cells, release.cells)
     made = deepcopy(release)
     if _is_other_edition(handed_in, release):
+        earlier_cells.put_back(handed_in, chapter, variant.node_name)
         made.cells = _own_code(handed_in, made.cells)
         stamp = Stamp.on(handed_in)
         asked = [cell for cell in release.cells if stamp and cell.id in stamp.cells]

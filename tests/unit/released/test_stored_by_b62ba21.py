@@ -98,3 +98,11 @@ def test_old_given_cells_are_no_work_of_the_student(work, chapter, lost):
         cell.source = old.metadata.halab.stamp.stubs.get(cell.id, cell.source)
     seen = see(saved(old, lost))
     assert (seen.answered, seen.begun, seen.shortcuts) == (0, False, ())
+
+
+@pytest.mark.parametrize("name", ["04-03", "05-46", "06-83", "07-79"])
+def test_a_deleted_cell_that_we_have_rewritten_comes_back_as_it_was(work, name):
+    old = read(work, chapters.named(name[:2]))
+    whole = code(old)
+    old.cells = [cell for cell in old.cells if cell.id != name]
+    assert copies.copy_of(saved(old))._code == whole != code(old)
