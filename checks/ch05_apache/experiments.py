@@ -1,8 +1,10 @@
 """The experiments of chapter 05."""
 
+import re
+
 from halab.access.http import ask
-from halab.cluster import pacemaker
-from halab.course._leftovers import changed
+from halab.cluster import _configuration, pacemaker
+from halab.course._leftovers import changed, noted
 from halab.drills import until
 from halab.drills._comparison import Fact
 from halab.drills._experiment import Experiment, Watch, idle, moved, whole
@@ -35,12 +37,33 @@ def _moves(lab: Lab) -> list[str]:
     return [name for name in ids if name.startswith("cli-")]
 
 
+def _loosen(lab: Lab) -> None:
+    """Lower a stickiness that ties with a move. Both resources' values add up to INFINITY."""
+    first = lab.nodes[0]
+    configuration = _configuration.read(first)
+    pairs = configuration.iterfind(".//nvpair[@name='resource-stickiness']")
+    huge = [one for one in pairs if re.fullmatch(r"(?i)\+?(infinity|\d{6,})", one.get("value", ""))]
+    if not huge:
+        return
+    with noted(lab, "05-apache", "stickiness", Experiment()):  # so it comes back afterwards
+        for pair in huge:
+            pair.set("value", "1000")
+        _configuration.write(first, configuration)
+    changed("lowered your stickiness to 1000 for this experiment, or it could tie with a move")
+
+
+def _before_your_move(lab: Lab) -> None:
+    serving_on(2)(lab)
+    _loosen(lab)
+
+
 def _before_the_move(lab: Lab) -> None:
     """The cell writes this constraint anew, so the exercise `clear` still has to remove it."""
     if lab.nodes[0].answers and "cli-prefer-WebSite" in _moves(lab):
         lab.nodes[0].run("crm_resource --clear --resource WebSite")
         changed("cleared the constraint of the last move")
     serving_on(1)(lab)
+    _loosen(lab)
 
 
 def _after_the_move(watch: Watch) -> dict[str, Fact]:
@@ -84,7 +107,7 @@ EXPERIMENTS = {
     "apart": Experiment(_started, client=None, over=idle, facts=_apart, undone=False),
     "move by hand": Experiment(_before_the_move, over=moved, facts=_after_the_move, undone=False),
     "your move": Experiment(
-        serving_on(2), over=moved, goal=_moved_cleanly, draws=False, units=("apache2",)
+        _before_your_move, over=moved, goal=_moved_cleanly, draws=False, units=("apache2",)
     ),
     "power cut": Experiment(
         serving_on(3), over=moved, facts=lambda watch: {"seconds": outage_after_loss(watch)}
