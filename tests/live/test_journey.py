@@ -195,7 +195,8 @@ def test_sshd_logs_accepted_and_refused_logins_and_pam_adds_nothing(live):
         return node.check_output(read)
 
     text = live.within(logged)
-    assert "Accepted publickey" in text and "pam_" not in text
+    # crm runs sudo for some of its commands, and that logs into the unit of the login.
+    assert "Accepted publickey" in text and not re.search(r"pam_(?!unix\(sudo:)", text)
 
 
 @pytest.mark.quick

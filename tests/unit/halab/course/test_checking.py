@@ -137,7 +137,9 @@ def test_an_exercise_shows_no_points_of_the_checks_it_needs(monkeypatch, points)
     assert GRADE(ONE, replace(exercises.find("hosts"), checks=(f"{ONE}/names",))).score == score
 
 
-@pytest.mark.parametrize("name", [one.name for one in exercises.known().values() if one.optional])
+@pytest.mark.parametrize(
+    "name", [one.name for one in exercises.known().values() if one.optional and one.checks]
+)
 def test_of_the_optional_exercises_only_incidents_show_points(monkeypatch, name):
     exercise = exercises.find(name)
     checks = [

@@ -12,6 +12,7 @@ from halab.drills import ledger
 from halab.drills.ledger import Ledger, Row
 from halab.drills.prediction import Prediction
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
 PROBE = SimpleNamespace(history=SimpleNamespace(longest=5.512, double_seconds=0.0))
 
@@ -21,6 +22,7 @@ def lab(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Lab:
     settings.paths.progress.mkdir(parents=True)
     monkeypatch.setattr(corosync, "cmap", lambda node: {})
     monkeypatch.setattr(corosync, "timeouts", lambda cmap: (1650, 1980))
+    monkeypatch.setattr(Node, "state", "running")
     return Lab(settings)
 
 
