@@ -221,6 +221,7 @@ def test_a_drill_has_a_probe_with_its_history(lab, history, monkeypatch):
 
 
 def test_an_explained_probe_keeps_its_terms_for_the_timeline(lab, history, monkeypatch):
+    monkeypatch.setattr("halab.Node.state", "running")
     monkeypatch.setattr("halab.drills.probe.journal.events", lambda *_: [])
     monkeypatch.setattr("halab.drills.probe.timeouts_in_force", lambda lab: (1.0, 1.2))
     monkeypatch.setattr("halab.drills.probe.Probe._request", lambda self: None)
