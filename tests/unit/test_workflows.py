@@ -13,6 +13,7 @@ import yaml
 
 from halabctl.cli.main import main
 from tests.source import MAKEFILE
+from tools import book
 
 ROOT = Path(__file__).parents[2]
 STEPS = [
@@ -23,6 +24,7 @@ STEPS = [
 ]
 SCRIPTS = [pytest.param(step["run"], id=name) for name, step in STEPS if "run" in step]
 TARGETS = set(re.findall(r"^([a-z-]+):", MAKEFILE, re.M))
+BOOK = yaml.safe_load((ROOT / ".github" / "workflows" / "book.yml").read_text())
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
@@ -44,7 +46,12 @@ def test_a_script_calls_known_targets_commands_and_options(script: str) -> None:
 
 
 def test_no_action_runs_on_node_20() -> None:
-    first_on_node_24 = {"actions/checkout": 5, "actions/upload-artifact": 6}
+    first_on_node_24 = {
+        "actions/checkout": 5,
+        "actions/deploy-pages": 5,
+        "actions/upload-artifact": 6,
+        "actions/upload-pages-artifact": 5,
+    }
     for action in {step["uses"] for _, step in STEPS if "uses" in step}:
         name, version = action.split("@v")
         assert int(version) >= first_on_node_24[name], action
@@ -54,6 +61,25 @@ def test_only_the_checkout_of_the_course_gets_the_token_and_does_not_keep_it() -
     (step,) = [step for _, step in STEPS if "secrets." in str(step)]
     assert "inputs.workbook" in step["with"]["repository"]
     assert step["with"]["persist-credentials"] is False
+
+
+def test_the_book_with_its_solutions_is_published_only_by_hand() -> None:
+    assert list(BOOK[True]) == ["workflow_dispatch"]  # YAML reads the key `on` as true
+
+
+def test_the_job_that_may_publish_the_book_runs_none_of_our_code() -> None:
+    build, publish = BOOK["jobs"]["build"], BOOK["jobs"]["publish"]
+    assert BOOK["permissions"] == {}
+    assert build["permissions"] == {"contents": "read"}
+    assert publish["permissions"] == {"pages": "write", "id-token": "write"}
+    assert [step["uses"].partition("@")[0] for step in publish["steps"]] == ["actions/deploy-pages"]
+
+
+def test_the_workflow_uploads_the_folder_that_make_book_writes() -> None:
+    *_, make, upload = BOOK["jobs"]["build"]["steps"]
+    assert make["run"] == "make book"
+    assert book.ROOT / upload["with"]["path"] == book.SITE / "html"
+    assert BOOK["jobs"]["publish"]["needs"] == "build"
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder away")
