@@ -20,7 +20,7 @@ include_patterns = [
     "docs/*.md",
     "notebooks/*.ipynb",
     "notebooks/*.md",
-    "tests/mutants/MATRIX.md",
+    "tests/bench/RESULT.md",
     "tests/soak/RESULT.md",
     "tests/upstream/RESULT.md",
     "tests/vm/RESULT.md",
@@ -60,5 +60,6 @@ def setup(app: Sphinx) -> dict[str, bool]:
         "part-one": partial(book.contents, app, optional=False),
         "part-two": partial(book.contents, app, optional=True),
         "failover": partial(book.failover, app),
+        "commands": reference.commands_in_book,
     }
-    return book.extend(app, parts | reference._PARTS)
+    return book.extend(app, reference._PARTS | parts)

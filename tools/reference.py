@@ -1,8 +1,9 @@
-"""The generated reference pages of the book: commands, settings, exit codes, crm and pcs.
+"""The generated reference pages of the book: commands, settings and exit codes.
 
     python -m tools.reference
 
 This writes each part into the page of its name in docs/, so that the repository shows it, too.
+Only the book repeats the whole `--help` of each command.
 """
 
 import re
@@ -18,7 +19,6 @@ from halab.core.inventory import Machine
 from halab.core.paths import ROOT
 from halab.core.settings import Settings
 from halabctl.cli.main import main as _halab
-from halabctl.editions import pcs
 
 #: What each exit code means.
 MEANINGS = {
@@ -36,6 +36,20 @@ KINDS = {
     "ipv4network": "a network",
     "path": "a path",
 }
+
+
+def overview(group: click.Group) -> str:
+    """Return a table with an example of each command of `group`, and its help's first sentence."""
+    rows = []
+    for name, command in sorted(group.commands.items()):
+        about, _, example = cleandoc(command.help or "").partition("Example:")
+        rows.append([f"`{example.strip() or f'halab {name}'}`", about.partition("\n\n")[0]])
+    return _table(["example", "what the command does"], rows)
+
+
+def commands_in_book() -> str:
+    """Return the overview, followed by the whole help, because a reader may have no halab."""
+    return f"{overview(_halab)}\n\n{commands(_halab)}"
 
 
 def commands(group: click.Group) -> str:
@@ -132,16 +146,6 @@ def errors(error: type[HalabError] = HalabError) -> Iterator[type[HalabError]]:
             yield from errors(kind)
 
 
-def crm_and_pcs() -> str:
-    """Return a table of the chapters' crm commands and the pcs commands that do the same."""
-    rows = []
-    for pair in pcs.pairs():
-        twin = f"`{' '.join(pair.pcs.split())}`" if pair.pcs else "none"
-        # Few pairs have a note. A column for the notes would be almost empty.
-        rows.append([f"`{pair.crm}`", f"{twin}<br>{pair.note}" if pair.note else twin])
-    return _table(["crm", "pcs"], rows)
-
-
 def _table(header: list[str], rows: Iterable[list[str]]) -> str:
     """A Markdown table."""
     return "\n".join([_row(header), "|---" * len(header) + "|", *map(_row, rows)])
@@ -158,10 +162,9 @@ def _row(cells: list[str]) -> str:
 
 #: The name of a page in docs/ -> what makes its generated part.
 _PARTS: dict[str, Callable[[], str]] = {
-    "commands": partial(commands, _halab),
+    "commands": partial(overview, _halab),
     "settings": settings,
     "exit-codes": exit_codes,
-    "crm-and-pcs": crm_and_pcs,
 }
 
 

@@ -29,6 +29,11 @@ RESOLUTION = 0.2
 TERMS = ("detection", "consensus", "decision", "fencing", "recovery")
 #: The faults that give the address to a second node by hand: fencing cannot prevent that.
 BY_HAND = ("address-added",)
+#: The condition that matters most for the table; it stands right above it.
+TOKEN = """\
+**The drills use the course's token timeout of 1000 ms,** a third of corosync's default.
+With the default, a power cut costs about ten seconds, as
+[chapter 06](../notebooks/06-drills.ipynb) measures."""
 
 #: (fault, with fencing) -> its measurements
 Groups = dict[tuple[str, bool], list[Measurement]]
@@ -48,7 +53,7 @@ def p90(values: Sequence[float]) -> float:
 
 
 def surplus(one: Measurement) -> float:
-    """By how many seconds the gap exceeded token + consensus in force, fencing and recovery."""
+    """By how many seconds the gap exceeded token + consensus, fencing and recovery."""
     detection = one.predicted or 0
     fencing = one.terms.fencing or 0
     recovery = one.terms.recovery or 0
@@ -183,7 +188,7 @@ def page(measured: Sequence[Measurement], about: dict) -> str:
         observations=sum(one.looks for one in measured),
         pause=f"{longest_pause:.1f}",
         unknown=sum(one.unknown for one in measured),
-        table=table(measured),
+        table=f"{TOKEN}\n\n{table(measured)}",
         parts=parts(measured),
         slack=f"{SLACK:g}",
         resolution=f"{RESOLUTION:g}",

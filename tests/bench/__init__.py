@@ -8,7 +8,7 @@ measuring.py    seconds, processor seconds, memory
 floor.py        the commands and waits of chapters 01 to 05, without a notebook
 chain.py        the times in the notebooks of a run
 grading.py      the times of verdicts
-table.py, page.py    the result, as docs/speed.md shows it
+table.py, page.py    the result, as docs/speed.md and RESULT.md show it
 
 It also measures how long the check of each exercise takes: verdicts.py is the command, waiting.py
 runs one chapter, and verdict_table.py has the result.

@@ -69,7 +69,7 @@ def _column(run: Run, first: Run) -> dict[str, object]:
         "hand-ins": run.students,
         "hand-ins per hour": number(run.rate),
         "speed-up": number(run.rate / first.rate),
-        "share of the ceiling": f"{100 * run.rate / ceiling:.0f} %",
+        "share of the CPU limit": f"{100 * run.rate / ceiling:.0f} %",
         "processor time per hand-in": f"{run.work / run.students:.0f} s",
         "memory per lab": f"{run.memory} MiB",
         "processes per lab": run.processes,

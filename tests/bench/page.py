@@ -1,6 +1,6 @@
-"""The committed result, and the page of the book that shows it.
+"""The committed results, and the two pages of the book that show them.
 
-python -m tests.bench.page      # write the page again, from RESULT.json
+python -m tests.bench.page      # write the pages again, from RESULT.json
 """
 
 import json
@@ -16,20 +16,24 @@ RESULT = Path(__file__).with_name("RESULT.json")
 PROFILE = RESULT.with_name("PROFILE.json")
 FLOOR = RESULT.with_name("FLOOR.json")
 PAGE = ROOT / "docs" / "speed.md"
+#: The page for contributors.
+DETAILS = RESULT.with_suffix(".md")
 TEXT = """# Speed and memory
 
 {answers}
 
 These times are for three containers as nodes on {cores} cores, with our solutions and without any
 reading or typing. The first run also installs software and builds the image of the nodes, which
-adds a few minutes. The sections below give the method and the date of each figure. For the length
-of a failover itself, see [the measured faults](measured.md).
+adds a few minutes. For the length of a failover itself, see [the measured faults](measured.md).
+
+To repeat the measurements, run `make bench` and `make bench-class` as root on an idle machine.
+[Where the time goes](../tests/bench/RESULT.md) has the options and a profile.
 
 ## Commands and memory
 
 {result}
 
-- Resets start from kept disks. [Without these](start.md#go-to-any-chapter), a reset takes longer.
+- Resets start from [snapshots](reset.md#go-to-any-chapter), so the first one takes longer.
 - *One fails*: the virtual IP has a wrong prefix. The time begins when the cluster is idle.
 - *Processor time* is the sum over all cores of the machine.
 - *Memory* counts a page only once if several processes share it (PSS).
@@ -56,7 +60,7 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 {classes}
 
-- The *ceiling* is the number of hand-ins per hour if no core were ever idle. We calculate it, and
+- The *CPU limit* is the number of hand-ins per hour if no core were ever idle. We calculate it, and
   the *speed-up*, from the first column.
 - *An empty task* is the time to submit a task that does nothing, and to get its result.
 - *Lost a member* counts hand-ins in which corosync lost a member more often than intended.
@@ -66,18 +70,22 @@ One lab already keeps about one core busy, so two cores cannot give a speed-up o
 A class with mistakes takes longer, because halab builds a new cluster after a chapter with lost
 points. By default, halab runs up to two labs per core. The table ends at three labs on two cores,
 so it does not show how many labs it takes until corosync loses members.
+"""
+DETAILS_TEXT = """# Where the time goes
+
+[Speed and memory](../../docs/speed.md) has the figures for users.
 
 ## What the notebooks add
 
-The *floor* of chapters 01 to 05 is the time of their own commands and waits without Jupyter. One
+The *baseline* of chapters 01 to 05 is the time of their own commands and waits without Jupyter. One
 program sends each shell cell over an open SSH connection, or to the console or the lab host if the
 cell says so. It draws nothing, and keeps no notes for a second try of an exercise. It runs the
-Python cells too, so the floor includes halab's code for power, faults and polling. Neither side
+Python cells too, so the baseline includes halab's code for power, faults and polling. Neither side
 counts the checks, or the time that `halab run` spends between two notebooks.
 
 {floor}
 
-## Where the time goes
+## Profile
 
 `make bench-profile` samples all cores with `perf` while one command runs. *Chapters* are 01 to 05;
 *all pass* and *one fails* are `halab check 04`.
@@ -99,11 +107,11 @@ Some waits cannot be shorter:
 
 ## Measure it yourself
 
-Run these commands as root on an otherwise idle machine. All but the last two update this page.
+Run these commands as root on an otherwise idle machine. All but the last two update both pages.
 
-    make bench                                       # commands, floor and chapters
+    make bench                                       # commands, baseline and chapters
     make bench IMAGE=1                               # also the image
-    .venv/bin/python -m tests.bench chain --record   # only the floor
+    .venv/bin/python -m tests.bench chain --record   # only the baseline
     .venv/bin/python -m tests.bench.verdicts 03 13 --record   # only these chapters
     make bench-class                                 # four hand-ins
     .venv/bin/python -m tests.bench.classes --students 60 --labs 3
@@ -114,22 +122,25 @@ Run these commands as root on an otherwise idle machine. All but the last two up
 
 
 def text(result: dict[str, Any]) -> str:
-    """The page for a result, as `tests.bench` records it."""
+    """The users' page for a result, as `tests.bench` records it."""
     runs, classes = verdict_table.load(), class_table.load()
-    profile = json.loads(PROFILE.read_text())
-    floor = "The floor has not been measured yet."
-    if FLOOR.exists():
-        recorded = json.loads(FLOOR.read_text())
-        floor = with_rounds(table.floor(recorded["figures"]), recorded, FLOOR)
     return TEXT.format(
         answers=answers(result["figures"], runs, classes),
         cores=result["about"]["cores"],
         result=with_rounds(table.markdown(result["figures"]), result, RESULT),
         chapters=dated(verdict_table.markdown(runs), *(run.about for run in runs.values())),
         classes=dated(class_table.markdown(classes), *(run.about for run in classes)),
-        floor=floor,
-        profiles=dated(profiles(profile), profile["about"]),
     )
+
+
+def details() -> str:
+    """The contributors' page: the notebooks beside their baseline, and the profile."""
+    profile = json.loads(PROFILE.read_text())
+    floor = "The baseline has not been measured yet."
+    if FLOOR.exists():
+        recorded = json.loads(FLOOR.read_text())
+        floor = with_rounds(table.floor(recorded["figures"]), recorded, FLOOR)
+    return DETAILS_TEXT.format(floor=floor, profiles=dated(profiles(profile), profile["about"]))
 
 
 def answers(
@@ -187,8 +198,9 @@ def profiles(recorded: dict[str, Any]) -> str:
 
 
 def rewrite() -> None:
-    """Write the page from the recorded results."""
+    """Write both pages from the recorded results."""
     PAGE.write_text(text(json.loads(RESULT.read_text())))
+    DETAILS.write_text(details())
 
 
 if __name__ == "__main__":

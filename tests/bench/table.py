@@ -45,7 +45,7 @@ def markdown(figures: Figures) -> str:
 
 def floor(figures: Figures) -> str:
     """A table of the notebooks beside their floor."""
-    lines = [["chapter", "notebook without checks", "floor", "ratio", "checks"]]
+    lines = [["chapter", "notebook without checks", "baseline", "ratio", "checks"]]
     for part in (name.split()[1] for name in figures if name.startswith("floor ")):
         names = [f"{what} {part}" for what in ("notebook", "floor", "final check")]
         notebook, plain, checks = (usual(figures, name) for name in names)

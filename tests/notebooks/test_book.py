@@ -133,7 +133,7 @@ def test_generated_parts_replace_their_marks(pages: dict[str, Page]) -> None:
     assert "halab reset 03-pacemaker" in pages["docs/commands.html"].words
     assert "timeout_scale" in pages["docs/settings.html"].words
     assert "HostKeyRefused" in pages["docs/exit-codes.html"].words
-    assert "pcs node unstandby" in pages["docs/crm-and-pcs.html"].words
+    assert "--pass-points" in pages["docs/commands.html"].words
     assert not [name for name, page in pages.items() if "generated:" in page.path.read_text()]
     assert not [name for name, page in pages.items() if "make book lists" in page.words]
 
@@ -147,11 +147,11 @@ def test_tabs_for_pcs_stand_right_above_the_cell_that_they_replace(pages: dict[s
         assert re.search(r'</div>\s*</div>\s*<div class="cell ', tab.split("cell_input")[0])
 
 
-def test_the_book_has_the_pages_about_starting_and_about_mutants(
+def test_the_book_has_the_page_about_starting_but_not_the_matrix_of_mutants(
     pages: dict[str, Page],
 ) -> None:
-    assert "make run" in pages["docs/start.html"].words
-    assert "a-second-holder" in pages["tests/mutants/MATRIX.html"].words
+    assert "make lab" in pages["docs/start.html"].words
+    assert "tests/mutants/MATRIX.html" not in pages
 
 
 def test_no_chapter_shows_the_markers_of_a_solution(pages: dict[str, Page]) -> None:
@@ -292,7 +292,7 @@ def test_a_run_that_is_not_there_is_refused(tmp_path: Path) -> None:
 def test_a_warning_is_an_error(tmp_path: Path) -> None:
     root = tmp_path / "repository"
     # Without these, other links would lead nowhere, too.
-    linked = ("halab/grading", "tests/mutants", "tests/soak", "tests/upstream", "tests/vm")
+    linked = ("halab/grading", "tests/bench", "tests/soak", "tests/upstream", "tests/vm")
     for folder in ("docs", "notebooks", *linked):
         shutil.copytree(
             book.ROOT / folder, root / folder, ignore=shutil.ignore_patterns("__pycache__")

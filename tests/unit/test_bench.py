@@ -78,7 +78,7 @@ def test_the_other_sections_go_on_and_the_result_names_the_failure(
     monkeypatch.setattr("os.geteuid", lambda: 0)
     monkeypatch.setattr(bench, "end_lab", lambda: None)
     monkeypatch.setattr(bench, "SECTIONS", {"labs": fails, "up": works})
-    for name in ("RESULT", "PAGE", "FLOOR"):
+    for name in ("RESULT", "PAGE", "DETAILS", "FLOOR"):
         monkeypatch.setattr(page, name, tmp_path / name)
     monkeypatch.setattr("sys.argv", ["bench", "--repeat", "2", "--record"])
     assert bench.main() == 3
@@ -86,7 +86,7 @@ def test_the_other_sections_go_on_and_the_result_names_the_failure(
     assert result["failures"] == {"labs": ["LabError: no node answers"] * 2}
     assert result["figures"]["up 1 x 3"] == [2.0, 2.0]
     assert "| `halab up`, 3 nodes | 2.0 s |" in capsys.readouterr().out
-    assert "The floor has not been measured" in page.PAGE.read_text()
+    assert "The baseline has not been measured" in page.DETAILS.read_text()
 
 
 # -- the sections, without a lab -------------------------------------------------------------------
@@ -186,7 +186,7 @@ def test_recording_only_the_floor_keeps_the_other_figures(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     before = page.RESULT.read_text()
-    for name in ("RESULT", "PAGE", "FLOOR"):
+    for name in ("RESULT", "PAGE", "DETAILS", "FLOOR"):
         monkeypatch.setattr(page, name, tmp_path / name)
     page.RESULT.write_text(before)
     times = {"notebook all": 30, "floor all": 20, "final check all": 4}
@@ -197,7 +197,7 @@ def test_recording_only_the_floor_keeps_the_other_figures(
     monkeypatch.setattr("sys.argv", ["bench", "chain", "--record"])
     assert bench.main() == 0
     assert page.RESULT.read_text() == before
-    assert "| all | 30 s | 20 s | 1.50 | 4.0 s |" in page.PAGE.read_text()
+    assert "| all | 30 s | 20 s | 1.50 | 4.0 s |" in page.DETAILS.read_text()
 
 
 # -- the table -------------------------------------------------------------------------------------
@@ -234,6 +234,7 @@ def test_a_run_without_figures_has_a_page_too() -> None:
 
 def test_the_committed_page_shows_the_committed_result() -> None:
     assert page.PAGE.read_text() == page.text(json.loads(page.RESULT.read_text()))
+    assert page.DETAILS.read_text() == page.details()
 
 
 def test_a_profile_knows_python_by_its_command_line_and_ignores_idle_cores() -> None:
@@ -254,4 +255,4 @@ def test_the_first_class_gives_the_ceiling_and_the_speed_up() -> None:
     alone = class_table.load()[0].model_copy(update=facts)
     shown = class_table.markdown([alone, alone.model_copy(update={"seconds": 100, "work": 190})])
     assert "| speed-up | 1.0 | 2.0 |" in shown
-    assert "| share of the ceiling | 40 % | 80 % |" in shown
+    assert "| share of the CPU limit | 40 % | 80 % |" in shown

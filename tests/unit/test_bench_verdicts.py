@@ -53,6 +53,7 @@ def test_a_chapter_that_fails_or_is_left_out_keeps_its_figures(monkeypatch, tmp_
 
     monkeypatch.setattr(verdict_table, "RESULT", tmp_path / "VERDICTS.json")
     monkeypatch.setattr(page, "PAGE", tmp_path / "PAGE")
+    monkeypatch.setattr(page, "DETAILS", tmp_path / "DETAILS")
     old = Run(about=ABOUT, waits=RUN.waits[:1])
     for chapter in ("05-apache", "04-virtual-ip", "03-pacemaker"):
         verdict_table.record(chapter, old)
