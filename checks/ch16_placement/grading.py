@@ -117,6 +117,8 @@ def _verdict(name: str, rows: list[Row], *, is_tie: bool) -> Mismatch:
     mismatch = Mismatch(wrong.should, wrong.happens)._explain(lambda: found)
     mismatch._evidence = (
         Evidence(title="The events, in their order:", table=table),
-        Evidence(title=f"On the first node, this shows the scores{names}:", lines=commands),
+        Evidence(
+            title=f"On the node of the puzzle's cell, this shows the scores{names}:", lines=commands
+        ),
     )
     return mismatch

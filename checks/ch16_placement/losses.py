@@ -144,6 +144,12 @@ def _noted(cib: Element, settled: Outcome, notes: list[str]) -> Outcome:
             notes.append(f"{text}: {', '.join(sorted(names))}.")
     if settled.cib.get("have-quorum") not in ("1", "true"):
         notes.append("The cluster has no quorum even before a loss.")
+    fencing = cib.xpath("configuration/crm_config//nvpair[@name='stonith-enabled']/@value")
+    if {str(value).lower() for value in fencing} & {"false", "off", "no", "n", "0"}:
+        notes.append(
+            "Fencing is off, so the cluster takes a lost node for dead. If that node still runs, "
+            "what moves would then run twice."
+        )
     if cib.find(".//date_expression") is not None:
         when = "the time that the file names" if cib.get("execution-date") else "this moment"
         notes.append(f"Its rules by time were evaluated for {when}, in UTC.")

@@ -122,7 +122,7 @@ def compare(step: Step, outcome: Outcome, resources: list[str]) -> list[tuple[bo
     for name in step.calm:
         stops = " and ".join(sorted(node for one, node in outcome.stopped if one == name))
         should = f"{name} is not disturbed"
-        rows.append((not stops, should, f"{name} stops on {stops}" if stops else should))
+        rows.append((not stops, should, f"{name} is interrupted on {stops}" if stops else should))
     return rows + _orders(step, outcome.transition)
 
 

@@ -11,7 +11,7 @@ from halab.core.errors import LabError, StudentError
 from halab.core.shell import Shell
 
 #: Carries a transition out in the file itself, so the next event finds its result.
-SIMULATE = "crm_simulate -SX -x $CIB_file"
+SIMULATE = "crm_simulate --simulate --in-place --xml-file $CIB_file"
 BORDER = "<!-- next document -->"
 #: A CIB has passwords, so all copies lie in one private folder, and a crash leaves no core file.
 #: crm_mon reports the result, because the XML of crm_simulate 3.0.0 ends after an injected event.

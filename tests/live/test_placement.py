@@ -119,6 +119,16 @@ def test_what_if_shows_each_effect_and_neither_shows_nor_leaves_a_password(live,
     assert live.within(lambda: live.lab[1].run(search).stdout) == ""
 
 
+@pytest.mark.parametrize("value", ["true", "false"])
+def test_what_if_says_when_fencing_is_off(live, value):
+    cib = PUZZLES["ripple"].cib()
+    (options,) = cib.findall("configuration/crm_config")
+    options[:] = [etree.Element("cluster_property_set", id="a")]
+    etree.SubElement(options[0], "nvpair", id="b", name="stonith-enabled", value=value)
+    found = live.within(lambda: losses.losses(live.lab[1], cib))
+    assert ("Fencing is off" in repr(found)) == (value == "false")
+
+
 def test_the_commands_for_real_servers_show_the_move(live):
     said = ""
     for step in Section("16").steps():
