@@ -149,4 +149,6 @@ def follow_ups(step: Step) -> list[Step]:
         places = (find(chapter, name) for chapter in chapters.names() if chapter >= step.chapter)
         if named := next(filter(None, places), None):
             found.append(named)
+    # Nobody has to do an optional exercise, so asking for one would never end.
+    found = [one for one in found if one.is_required or not one.exercise]
     return sorted(set(found), key=lambda one: (one.chapter, one.number))

@@ -31,7 +31,8 @@ def where_to_go_on(lab: Lab, mark: Bookmark) -> str:
         return "Your cluster has the work of this chapter. Its last cell shows your points."
     text = "You have begun this chapter, and your work is still there."
     if step.number < mark.number:
-        text += " But your nodes have booted since, which has ended what your next step needs."
+        text += " But you stopped in the middle of an experiment, and your nodes have booted since."
+        text += " That has ended what the next cells look at, such as a fault or a running program."
         text += f" **Go on with {step.link}**, which brings it back."
     else:
         text += f" **Go on with {step.link}.**"

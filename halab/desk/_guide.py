@@ -14,7 +14,7 @@ from typing import Any
 from IPython.core.error import InputRejected
 from IPython.core.interactiveshell import ExecutionInfo, ExecutionResult
 
-from halab.core.errors import HalabError, UsageError
+from halab.core.errors import HalabError, StudentError, UsageError
 from halab.course import (
     _asking,
     _bookmark,
@@ -51,6 +51,8 @@ class Guide:
         self.refused = False
         #: The old bookmark, while the cell runs with which the cluster enters its chapter.
         self.before: Bookmark | None = None
+        #: What was due before the running cell.
+        self.was_due: list[tuple[str, str]] | None = None
         #: The last cell that changed the cluster was a step back, so a failure may be its fault.
         self.correcting = False
         #: The running cell only shows something, and the cluster has changed since its turn.
@@ -75,7 +77,7 @@ class Guide:
     def announce(self, info: ExecutionInfo) -> None:
         """IPython's event `pre_run_cell`."""
         self.source = (info.raw_cell or "") if questions._interactive() else ""
-        self.step, self.before, self.outdated = None, None, False
+        self.step, self.before, self.was_due, self.outdated = None, None, None, False
 
     def visit(self, code: ast.AST) -> ast.AST:
         """Prepare the cell, and leave its code as it is. Raises NotRun."""
@@ -110,6 +112,7 @@ class Guide:
             self.correcting = bool(ahead) or mark.has_passed(step)
             due = [(one.chapter, one.cell) for one in follow_ups]
             if step != mark.next_step(paths):
+                self.was_due = mark.due
                 mark.due = due + [one for one in mark.due if one not in due]
             # We write it now, because the kernel may not see this cell's end.
             _bookmark.write(paths, mark if ahead else self._arrive(step, mark))
@@ -184,11 +187,19 @@ class Guide:
             elif step:
                 if self.before and not isinstance(result.error_in_exec, KeyboardInterrupt):
                     _bookmark.write(self.lab.settings.paths, self.before)
+                elif type(result.error_in_exec) is StudentError and not step.exercise:
+                    self._withdraw_follow_ups()
                 _directions.show(self.lab, _variables.origin(step, result.error_in_exec))
             elif _outline.CONNECTS.search(result.info.raw_cell or ""):
                 self.refused = not result.success
                 if result.success:
                     self._greet(exercises._kernel.chapter)
+
+    def _withdraw_follow_ups(self) -> None:
+        """halab has refused a given cell on this cluster, so there is nothing to complete."""
+        if self.was_due is not None:
+            paths = self.lab.settings.paths
+            _bookmark.write(paths, _bookmark.read(paths).model_copy(update={"due": self.was_due}))
 
     def _greet(self, chapter: str) -> None:
         lab = self.lab

@@ -42,12 +42,32 @@ function watch(notebook) {
   look();
 }
 
+/* In a notebook that has just opened, the cells above still grow, and push the linked one out of sight.
+   So follow it for some seconds, until the reader does anything. */
+function keepInView(notebook, index) {
+  const done = new AbortController(), stop = () => done.abort();
+  for (const kind of ["wheel", "keydown", "pointerdown"]) document.addEventListener(kind, stop, { capture: true, signal: done.signal });
+  const follow = async left => {
+    const cell = notebook.widgets[index];
+    if (!left || done.signal.aborted || notebook.isDisposed || cell !== notebook.activeCell) return stop();
+    const view = notebook.node.getBoundingClientRect(), { top, height } = cell.node.getBoundingClientRect();
+    if (notebook.isVisible && (!height || top < view.top - 20 || top > view.top + view.height / 2)) {
+      await notebook.scrollToItem(index, "start").catch(() => null);
+    }
+    setTimeout(follow, 200, left - 1);
+  };
+  setTimeout(follow, 200, 50);
+}
+
 /* A link to a cell only scrolls there, so Shift+Enter would run another cell, out of sight. */
 function selectLinkedCells(_, { content: notebook }) {
   const scroll = notebook.setFragment.bind(notebook);
   notebook.setFragment = fragment => {
     const index = notebook.widgets.findIndex(cell => fragment === `#cell-id=${cell.model.id}`);
-    if (index >= 0) notebook.activeCellIndex = index;
+    if (index >= 0) {
+      notebook.activeCellIndex = index;
+      keepInView(notebook, index);
+    }
     return scroll(fragment);
   };
 }

@@ -188,7 +188,7 @@ def test_no_follow_up_wipes_a_database():
     def after(cell):
         return [one.cell for one in _outline.follow_ups(_outline.find("12-database", cell))]
 
-    assert after("12-09") == [] and after("12-28") == ["12-31", "12-33"]
+    assert after("12-09") == [] and after("12-28") == ["12-power-back", "12-31", "12-33"]
 
 
 def test_a_corrected_gap_is_predicted_again_before_its_power_cut(student):
@@ -198,3 +198,19 @@ def test_a_corrected_gap_is_predicted_again_before_its_power_cut(student):
     assert "Now run the prediction" in student.told
     student.runs("06-27")
     assert "Now run the cell `virsh destroy" in student.told
+
+
+def test_a_diagnosis_that_halab_refuses_to_start_needs_no_end(student):
+    student.is_at("07-fencing", "07-41")
+    student.opens("07-fencing")
+    student.runs("07-d1", "from halab.core.errors import StudentError; raise StudentError('no')")
+    assert "Now run" not in student.opens("07-fencing")
+
+
+def test_a_repeated_diagnosis_asks_only_for_its_end(student):
+    student.is_at("07-fencing", "07-41")
+    student.opens("07-fencing")
+    student.runs("07-d1")
+    assert "tools.trouble.end" in student.told and "unfenced" not in student.told
+    student.runs("07-d4")
+    assert "Now run" not in student.opens("07-fencing")
