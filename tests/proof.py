@@ -23,7 +23,7 @@ from tools import inputs
 ROUNDS = 3
 CLAIM = """\
 "ok" means that a result was good on the commit that it names, and that no later change asks for a
-rerun. It does not mean that it ran on today's code. docs/testing.md has the rules."""
+rerun. It does not mean that it ran on today's code. CONTRIBUTING.md has the rules."""
 
 
 @dataclass(frozen=True)
