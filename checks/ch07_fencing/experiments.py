@@ -167,6 +167,7 @@ EXPERIMENTS = {
     "your fence": _unwatched(
         _on(1), over=_returned, facts=outcomes.fenced_by_hand, goal=outcomes.really_fenced
     ),
+    "since when": Look(),
     "corosync killed": _crash(_on(1), facts=outcomes.killed),
     "corosync paused": _crash(_on(2), facts=outcomes.hung, draws=False),
     # It shares the prediction of the pause.

@@ -1,22 +1,29 @@
 """What chapter 12 does around its cells, so that these need no guards."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+from threading import Event
 
 from halab.cluster import pacemaker
+from halab.core.timeouts import eventually
 from halab.course import questions
 from halab.course._leftovers import changed
-from halab.drills._comparison import Fact, compared
-from halab.drills._experiment import until_at_rest
-from halab.drills.prediction import Prediction
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Watch, until_at_rest
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
-from ..common.experiments import once
+from ..common.experiments import Look, delete_rules, once, power_on
+from ..common.lab_views import address
+from . import failover, power_failure
+from .database import PRIMARY, outsiders, until_primary, until_whole
+from .writer import Writer
 
-if TYPE_CHECKING:
-    from .chapter_12 import Rows
-
+#: The table with which a cell cuts the replication.
+TABLE = "netdev halab_fault_replication"
 STARTED = "pg_lsclusters | grep online || crm_resource --resource DbClone --locate"
 #: pg_rewind first lets a crashed primary recover, which the server refuses with this file.
 #: A copied or rewound folder has a backup_label, and needs its signal.
@@ -26,8 +33,6 @@ EARLY_SIGNAL = """cd /var/lib/postgresql/17/main && ! pgrep -x postgres && ! ls 
 
 def before_try(lab: Lab, exercise: str) -> None:
     """Take back what would make the tool refuse a right answer."""
-    from .chapter_12 import outsiders, until_whole  # it imports this module
-
     if exercise == "rewind":
         for node in outsiders(lab):
             if node.answers and node.run(EARLY_SIGNAL).ok:
@@ -46,24 +51,73 @@ def before_try(lab: Lab, exercise: str) -> None:
             changed(f"made {first.name} the primary again, where this exercise begins")
 
 
-def compare(guess: Prediction, rows: Rows) -> object:
-    """Show the prediction about the first crash beside what the client saw."""
-    from halab.desk._watch import Summary  # a check needs no IPython
+def _before_a_crash(lab: Lab) -> Node:
+    if what := delete_rules(lab):
+        changed(what)
+    server = until_primary(lab)
+    failover.bring_back_standbys(server)
+    return server
 
-    facts = {
-        "lost": Fact(
-            "Is an acknowledged row missing?",
-            rows.lost > 0,
-            "A failover keeps only the rows that had reached a standby.",
-        ),
+
+def _time_of_the_cut(lab: Lab, ended: Event) -> float:
+    """When the cell's table is there, on the monotonic clock."""
+    listing = f"nft list table {TABLE}"
+    eventually(lambda: ended.is_set() or lab.host.run(listing).ok, within="boot", every=0.05)
+    return time.monotonic()
+
+
+@contextmanager
+def _writing(title: str, watch: Watch) -> Iterator[None]:
+    """Let a client write through the crash that the cell causes."""
+    lab, ended = watch.lab, Event()
+    assert isinstance(watch.prepared, Node)
+    watch.variables["PRIMARY"] = watch.prepared.name
+    with Writer(address(lab, PRIMARY)) as client, ThreadPoolExecutor(1) as pool:
+        latency = failover.usual_latency(client)
+        cut = pool.submit(_time_of_the_cut, lab, ended)
+        try:
+            yield
+        finally:
+            off = time.monotonic()
+            ended.set()
+            if what := delete_rules(lab):  # the cell has not reached its last line
+                changed(what)
+        failover.await_heir(client, off)
+    rows = failover.fates(client, cut.result(), off, latency)
+    watch.measured = watch.names.setdefault("drills", {})[title] = rows
+
+
+def _rows(watch: Watch) -> dict[str, Fact]:
+    rows = watch.measured
+    lost = "A failover keeps only the rows that had reached a standby."
+    gap = "The cluster must notice the loss, fence the node, promote a standby, and move the "
+    return {
+        "lost": Fact("Is an acknowledged row missing?", rows.lost > 0, lost),
         "seconds": Fact(
-            "How long can the client not write?",
-            rows.gap if rows.heir else None,
-            "The cluster must notice the loss, fence the node, promote a standby, "
-            "and move the address.",
+            "How long can the client not write?", rows.gap if rows.heir else None, f"{gap}address."
         ),
     }
-    return Summary("", [compared(fact, guess.said.get(name)) for name, fact in facts.items()], None)
 
 
-EXPERIMENTS = {"first start": once(STARTED, "the server runs, or belongs to the cluster now", 1)}
+def _confirmed_rows(watch: Watch) -> dict[str, Fact]:
+    question = "Are rows acknowledged while the replication is cut?"
+    why = "A synchronous commit waits for a standby."
+    writes = Fact(question, watch.measured.acknowledged_alone > 0, why)
+    return {"lost": _rows(watch)["lost"], "writes": writes}
+
+
+@contextmanager
+def _booting(watch: Watch) -> Iterator[None]:
+    yield
+    watch.lab.each(Node.wait_for_ssh)
+
+
+# None leaves a note for `halab.course._leftovers`: a crashed primary must not simply rejoin.
+_crash = partial(Look, _before_a_crash, picture=lambda watch: failover.draw(watch.names["drills"]))
+EXPERIMENTS = {
+    "first start": once(STARTED, "the server runs, or belongs to the cluster now", 1),
+    "asynchronous": _crash(during=partial(_writing, "asynchronous"), facts=_rows),
+    "power back": power_on("OLD_PRIMARY", lambda node: None),
+    "synchronous": _crash(during=partial(_writing, "synchronous"), facts=_confirmed_rows),
+    "blackout": Look(power_failure.announce, during=_booting),
+}

@@ -1,18 +1,21 @@
 """The experiments of chapter 13.
 
-None leaves a note for `halab.course._leftovers`, which would bring a retired node back.
+Only the last leaves a note for `halab.course._leftovers`. An earlier one would bring a retired
+node back.
 """
 
 from halab.cluster import corosync, pacemaker
 from halab.core.timeouts import eventually
 from halab.course._leftovers import changed
 from halab.drills._comparison import Fact
-from halab.drills._experiment import Watch
+from halab.drills._experiment import Experiment, Watch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
+from ..common import partition
 from ..common.crash_test import happens
 from ..common.experiments import Look, bring_service_to, delete_rules, once
+from .membership import members, missing, until_whole
 
 
 def links(node: Node) -> int:
@@ -61,6 +64,43 @@ def _votes(watch: Watch) -> dict[str, Fact]:
     return {"votes": Fact("How many votes does it need?", corosync.needed(watch.lab[1]), why)}
 
 
+def _before_the_split(lab: Lab) -> list[int | None]:
+    until_whole(lab)
+    bring_service_to(lab[3])
+    # Link 1 has the next port (corosync.conf(5), mcastport).
+    partition.expect(lab[3], ("5405", "5406"), others=[lab[1].name])
+    return _machines(lab)
+
+
+def _machines(lab: Lab) -> list[int | None]:
+    return [lab.hypervisor.pid(node.name) for node in members(lab)]
+
+
+def _one_survives(watch: Watch) -> bool:
+    """One member was fenced, and the other one serves."""
+    assert isinstance(watch.prepared, list)
+    machines = zip(members(watch.lab), watch.prepared, _machines(watch.lab), strict=True)
+    left = [node.name for node, before, now in machines if before == now]
+    if left != [watch.server]:
+        return False
+    watch.lab.close()
+    return True
+
+
+def _after_the_split(watch: Watch) -> dict[str, Fact]:
+    most = max(len(seen.holders) for seen in watch.history.observations)
+    winner = "Only the side with the device's vote has quorum, and the tie breaker chooses it."
+    fences = "The winner starts the site only after it has fenced the other member."
+    return {
+        "survivor": Fact("Which node serves afterwards?", watch.server or "none", winner),
+        "holders": Fact("How many nodes hold the address at most?", most, fences),
+    }
+
+
+def _rejoined(watch: Watch) -> bool:
+    return not missing(watch.lab) and pacemaker.idle(watch.lab[1])
+
+
 EXPERIMENTS = {
     "second address": once(
         "grep eth0:1 /etc/network/interfaces && ifup eth0:1", "each node has that address already"
@@ -69,5 +109,8 @@ EXPERIMENTS = {
     "link 0 is back": Look(over=lambda watch: links(watch.lab[1]) > 1, patience=30),
     "both links": Look(_reconnect),
     "votes": Look(facts=_votes),
-    "on the last node": Look(lambda lab: bring_service_to(lab[3])),
+    "split": Experiment(
+        _before_the_split, over=_one_survives, facts=_after_the_split, undo=partition.undo
+    ),
+    "reconnect": Look(partition.before_repair, over=_rejoined, continues=True, patience=60),
 }

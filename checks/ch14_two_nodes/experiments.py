@@ -1,12 +1,101 @@
 """The experiments of chapter 14."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+
 from halab.cluster import stonith
 from halab.drills._comparison import Fact
 from halab.drills._experiment import Experiment, Watch, moved
 from halab.lab.lab import Lab
 
-from ..common import pair
-from ..common.experiments import bring_service_to, once, outage
+from ..common import pair, partition
+from ..common.experiments import Look, bring_service_to, has_power, once, outage
+from . import fence_race, power
+
+Facts = dict[str, Fact]
+
+# -- a cold start with one node --------------------------------------------------------------------
+
+
+def _both_on(lab: Lab) -> None:
+    power.power_back(lab)
+    power.require_empty_nodes(lab)
+
+
+@contextmanager
+def _alone(watch: Watch) -> Iterator[None]:
+    yield
+    watch.measured = power.boots_alone(watch.lab[1])
+
+
+def _waits(watch: Watch) -> Facts:
+    quorum = "`wait_for_all` holds quorum back until it has seen the other node."
+    serves = watch.lab.holder() is not None
+    return {
+        "quorum": Fact("Does it get quorum?", watch.measured, quorum),
+        "page": Fact("Does it start the site?", serves, "Without quorum, a node starts nothing."),
+    }
+
+
+@contextmanager
+def _both_back(watch: Watch) -> Iterator[None]:
+    yield
+    power.power_back(watch.lab)
+    pair.until_whole(watch.lab)
+
+
+# -- the race --------------------------------------------------------------------------------------
+
+
+def _before_a_race(lab: Lab) -> None:
+    _both_on(lab)
+    pair.serving(lab)
+    partition.expect(lab[2], others=[lab[1].name])
+
+
+@contextmanager
+def _racing(watch: Watch) -> Iterator[None]:
+    assert watch.probe
+    machines = fence_race.machines_of(watch.lab)
+    server = watch.lab[watch.home]
+    yield
+    fence_race.await_winner(server, machines, watch.probe)
+    watch.measured = fence_race.restarted(machines)
+
+
+def _survives(watch: Watch, why: str) -> Fact:
+    fenced = [node.name for node in watch.measured]
+    return Fact("Does the serving node survive?", watch.home not in fenced, why)
+
+
+def _lost_race(watch: Watch) -> Facts:
+    quorate = any(map(fence_race.has_quorum_after_its_boot, watch.measured))
+    why = "After its boot, `wait_for_all` applies again."
+    return {
+        "server_survives": _survives(watch, "The request that reaches the device first wins."),
+        "loser_quorate": Fact("Does the loser get quorum?", quorate, why),
+    }
+
+
+def _won_race(watch: Watch) -> Facts:
+    why = "A site that stays on its node needs no new start."
+    return {
+        "server_survives": _survives(watch, "The node that has to wait loses its power first."),
+        "gap": Fact("Do the clients notice a gap?", watch.history.longest > 1, why),
+    }
+
+
+@contextmanager
+def _mended(watch: Watch) -> Iterator[None]:
+    for node in pair.members(watch.lab):
+        fence_race.until_started(node)
+    partition.before_repair(watch.lab)
+    yield
+    fence_race.bring_back(watch.lab)
+
+
+# -- the price of the head start -------------------------------------------------------------------
 
 
 def _on_the_second(lab: Lab) -> None:
@@ -14,13 +103,21 @@ def _on_the_second(lab: Lab) -> None:
     bring_service_to(lab[2])
 
 
-def _price(watch: Watch) -> dict[str, Fact]:
+def _price(watch: Watch) -> Facts:
     why = "The survivor waits for token and consensus, then for your delay, and then it fences."
     return {"seconds": outage(watch, why)}
 
 
+_race = partial(
+    Experiment, _before_a_race, during=_racing, over=lambda watch: True, undo=partition.undo
+)
 EXPERIMENTS = {
     "section system": once(f"grep allow_knet {pair.FILE}", "the file has that section already", 1),
     "key": once(f"test -s {stonith.KEY}", "both nodes have their key already", 2),
-    "power cut": Experiment(_on_the_second, over=moved, facts=_price, undone=False),
+    "power failure": Look(_both_on, during=_alone, facts=_waits, undone=True),
+    "power back": Look(during=_both_back, done=has_power(2), continues=True),
+    "race": _race(facts=_lost_race),
+    "race with a head start": _race(facts=_won_race),
+    "reconnect": Look(during=_mended, continues=True),
+    "power cut": Experiment(_on_the_second, over=moved, facts=_price),
 }

@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from statistics import fmean
 
 from halab.cluster import corosync, fencing, pacemaker, stonith
@@ -29,6 +30,8 @@ REQUESTS = "udp dport 1229"
 REPEATS = 2
 #: Seconds within which the page must be back after the death of the serving node.
 LONGEST_OUTAGE = 40
+#: The states of a controller that has started: it waits for a DC, or has one.
+STARTED = re.compile("S_PENDING|S_NOT_DC|S_IDLE")
 #: A released name.
 Races = Verdicts
 
@@ -54,30 +57,43 @@ def race(lab: Lab, handicap: bool = True) -> Race:
     """
     server = pair.serving(lab)
     spare = pair.other(server)
-    machines = {node: lab.hypervisor.pid(node.name) for node in (server, spare)}
-
-    def fenced() -> list[Node]:
-        return [node for node, pid in machines.items() if lab.hypervisor.pid(node.name) != pid]
-
     ways = ([server.name], [spare.name]), ([spare.name], [server.name])
     _steps.say(f"cutting the link while {server.name} serves")
+    machines = machines_of(lab)
     with lab.network.dropping(*ways):
         with Probe(lab, every=0.1, holders=True) as probe:
             probe.mark("link cut")
-            cut = time.monotonic()
-            if handicap:
-                _hold_requests(server, fenced)
-            happens(fenced, "failover", every=OFTEN)
-            for node in fenced():
-                probe.mark(f"{node.name} fenced")
-                story.after(cut, f"{node.name} is fenced")
-            lab.close()
-            happens(lambda: pair.page(lab), "resource", every=OFTEN)
-        quorate = any(_has_quorum_after_its_boot(node) for node in fenced())
-    losers = [node.name for node in fenced()]
+            await_winner(server, machines, probe, handicap)
+        quorate = any(map(has_quorum_after_its_boot, restarted(machines)))
+    losers = [node.name for node in restarted(machines)]
     _steps.say("the link is back; waiting for both members")
-    _bring_back(lab)
+    bring_back(lab)
     return Race(server.name, losers, quorate, _of_members(lab, probe.history))
+
+
+def machines_of(lab: Lab) -> dict[Node, int | None]:
+    """A value for each member that changes when its machine restarts."""
+    return {node: lab.hypervisor.pid(node.name) for node in pair.members(lab)}
+
+
+def restarted(machines: dict[Node, int | None]) -> list[Node]:
+    """The members that have lost their power since `machines_of`."""
+    return [node for node, pid in machines.items() if node.lab.hypervisor.pid(node.name) != pid]
+
+
+def await_winner(
+    server: Node, machines: dict[Node, int | None], probe: Probe, handicap: bool = True
+) -> None:
+    """Follow the race from the cut until the page is back."""
+    lab, cut, fenced = server.lab, time.monotonic(), partial(restarted, machines)
+    if handicap:
+        _hold_requests(server, fenced)
+    happens(fenced, "failover", every=OFTEN)
+    for node in fenced():
+        probe.mark(f"{node.name} fenced")
+        story.after(cut, f"{node.name} is fenced")
+    lab.close()
+    happens(lambda: pair.page(lab), "resource", every=OFTEN)
 
 
 def _of_members(lab: Lab, history: History) -> History:
@@ -97,9 +113,14 @@ def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
         stays(lambda: time.monotonic() < end and not fenced(), samples=100, every=0.1)
 
 
-def _has_quorum_after_its_boot(node: Node) -> bool:
+def has_quorum_after_its_boot(node: Node) -> bool:
     """With quorum, it would fence the other node as soon as it has elected itself."""
     _steps.say(f"{node.name} boots, and the link is still cut")
+    return until_started(node) and not stays(lambda: not corosync.quorate(node))
+
+
+def until_started(node: Node) -> bool:
+    """Wait until a fenced node runs the cluster again. Returns whether its corosync answers."""
     # fence_virtd must see the machine off before it starts it. If we were faster, it would report
     # a failure 15 s later, and the winner would fence again (fence-virt, server/virt.c).
     happens(lambda: node.lab.hypervisor.pid(node.name), "daemon", every=OFTEN)
@@ -107,8 +128,8 @@ def _has_quorum_after_its_boot(node: Node) -> bool:
     if not happens(lambda: corosync.quorate(node) is not None, "boot", every=OFTEN):
         return False
     # A controller that still starts would miss the DC's offer, and wait for dc-deadtime.
-    happens(lambda: "S_PENDING" in node.run(CONTROLLER).stdout, "daemon", every=OFTEN)
-    return not stays(lambda: not corosync.quorate(node))
+    happens(lambda: STARTED.search(node.run(CONTROLLER).stdout), "daemon", every=OFTEN)
+    return True
 
 
 def _power_on(node: Node) -> None:
@@ -118,7 +139,8 @@ def _power_on(node: Node) -> None:
         node.wait_for_ssh()
 
 
-def _bring_back(lab: Lab) -> None:
+def bring_back(lab: Lab) -> None:
+    """Give both members their power, and the time to join."""
     for node in pair.members(lab):
         _power_on(node)
     happens(lambda: pair.is_whole(lab), "election", every=OFTEN)
@@ -149,7 +171,7 @@ def _death(server: Node) -> tuple[History, float]:
         server.close()
         happens(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=OFTEN)
     _steps.say(f"waiting for {server.name}")
-    _bring_back(lab)
+    bring_back(lab)
     return _of_members(lab, probe.history), fmean(loads)
 
 

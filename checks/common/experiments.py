@@ -1,7 +1,7 @@
 """What the chapters' experiments share (`halab.drills._experiment`)."""
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 
 from halab.core.errors import DeadlinePassed, StudentError
@@ -97,6 +97,33 @@ def once(test: str, reason: str, count: int | None = None) -> Experiment:
         return reason if all(answers.values()) else ""
 
     return Look(done=done, continues=True)
+
+
+def has_power(number: int) -> Callable[[Lab], str]:
+    """A `done` for a cell that starts this node: the fence device may have been faster."""
+    return lambda lab: "" if lab[number].state == "shut off" else f"{lab[number].name} is on"
+
+
+def without_power(lab: Lab) -> Node | None:
+    """The first node that is switched off."""
+    return next((node for node in lab if node.state == "shut off"), None)
+
+
+def power_on(variable: str, then: Callable[[Node], object]) -> Experiment:
+    """For the cell `virsh start $VARIABLE`. `then` waits for the effect of that node's boot."""
+
+    @contextmanager
+    def during(watch: Watch) -> Iterator[None]:
+        node = without_power(watch.lab) or watch.lab[1]
+        watch.variables[variable] = node.name
+        yield
+        node.wait_for_ssh()
+        then(node)
+
+    def done(lab: Lab) -> str:
+        return "" if without_power(lab) else "all nodes have power"
+
+    return Look(during=during, done=done, continues=True)
 
 
 def remove_cores(lab: Lab) -> str:

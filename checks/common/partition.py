@@ -17,6 +17,7 @@ ends its `prepare` with `expect(node)`, and has `undo=undo`. The second has `pre
 """
 
 import re
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack, suppress
 from threading import Event, Thread
 
@@ -35,14 +36,18 @@ POLL = 0.2
 _followers: list[tuple[Thread, Event]] = []
 
 
-def expect(node: Node) -> None:
-    """Make the next cell's table cut this node off in every lab, and also after its reboot."""
+def expect(node: Node, ports: Collection[str] = (PORT,), others: Sequence[str] = ()) -> None:
+    """Make the next cell's table cut this node off in every lab, and also after its reboot.
+
+    `ports` are those that the table names. `others` are the other members, by default all nodes.
+    """
     _end_followers()
-    reason = _out_of_reach(node)
+    reason = _out_of_reach(node, ports)
     if reason:
         print(f"{reason}, so halab also drops the packets on the bridge while this table exists.")
     ended = Event()
-    thread = Thread(target=_follow, args=(node, bool(reason), ended), daemon=True)
+    peers = list(others) or [one.name for one in node.lab if one.name != node.name]
+    thread = Thread(target=_follow, args=(node, peers if reason else [], ended), daemon=True)
     _followers.append((thread, ended))
     thread.start()
 
@@ -62,24 +67,26 @@ def undo(lab: Lab) -> str:
     return "deleted the firewall rules of the partition" if was_there else ""
 
 
-def _out_of_reach(node: Node) -> str:
+def _out_of_reach(node: Node, ports: Collection[str] = (PORT,)) -> str:
     """Why the cell's rules would miss packets of corosync; empty if they catch all."""
     if node.lab.settings.bridge_type == "openvswitch":
         return "Open vSwitch can take a packet before nft sees it"
     sockets = node.run("ss --udp --listening --numeric --processes").stdout
-    if set(re.findall(r':(\d+) .*"corosync"', sockets)) != {PORT}:
-        return f"Your corosync uses another port than {PORT}"
+    if set(re.findall(r':(\d+) .*"corosync"', sockets)) != set(ports):
+        return f"Your corosync uses another port than {' and '.join(ports)}"
     return ""
 
 
-def _follow(node: Node, on_bridge: bool, ended: Event) -> None:
-    """Wait for the table, and keep the node cut off until somebody deletes it."""
+def _follow(node: Node, others: list[str], ended: Event) -> None:
+    """Wait for the table, and keep the node cut off until somebody deletes it.
+
+    The bridge also drops the packets between the node and `others`.
+    """
     lab, host = node.lab, node.lab.host
     with suppress(HalabError), ExitStack() as stack:  # the cell has failed, or the lab has ended
         eventually(lambda: ended.is_set() or _rules(host), within="daemon", every=POLL)
         rules, hooked = _rules(host), _cable(node)
-        if rules and on_bridge:
-            others = [one.name for one in lab if one.name != node.name]
+        if rules and others:
             stack.enter_context(lab.network.dropping(([node.name], others), (others, [node.name])))
         # A node that restarts gets a new cable, and older kernels remove a chain with its
         # interface. As one transaction, this cannot bring back a table that was just deleted.

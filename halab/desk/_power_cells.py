@@ -28,11 +28,12 @@ def run(lab: Lab, cell: str, shell: Callable[[str], str]) -> str:
         return shell(cell)
     if not lab.settings.capabilities.libvirt_uri:
         return _without_libvirt(lab, cell, shell)
+    before = {node: lab.hypervisor.pid(node.name) for node in lab}
     try:
         return shell(cell)
     finally:
-        for node in lab:
-            if node.name in cell:
+        for node, pid in before.items():
+            if lab.hypervisor.pid(node.name) != pid:
                 node.close()  # or its next command would first wait for the dead connection
 
 

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -63,7 +63,7 @@ def watched(lab: Lab, label: str, names: dict[str, Any]) -> Iterator[Watch]:
     one = _leftovers.experiment(chapter, label) or _own(chapter)
     if not one.continues:
         _leftovers.undo(lab)
-    watch = Watch(lab, prepared=one.prepare(lab) if one.prepare else None)
+    watch = Watch(lab, prepared=one.prepare(lab) if one.prepare else None, names=names)
     watch.guess = _guess(names, label, one)
     with ExitStack() as stack:
         if one.undone:
@@ -72,8 +72,11 @@ def watched(lab: Lab, label: str, names: dict[str, Any]) -> Iterator[Watch]:
             client = one.client(lab, holders=lab.settings.capabilities.sees_inside)
             names["probe"] = watch.probe = stack.enter_context(client)
             _begin(watch, client, label)
-        watch.began = time.monotonic()
-        yield watch
+        with one.during(watch) if one.during else nullcontext():
+            for name, value in watch.variables.items():
+                print(f"In this cell, ${name} is {value}.")
+            watch.began = time.monotonic()
+            yield watch
         _wait(watch, one)
     if watch.probe:
         names.setdefault("outages", Outages())[label] = watch.history.longest
@@ -142,6 +145,8 @@ def _show(watch: Watch, one: Experiment) -> None:
         goal = one.goal(watch) if one.goal else None
     except HalabError as error:  # the cell may have ended the cluster
         print(f"We could not look at the result: {error.one_line}")
+    if goal and not goal[0]:
+        rows = []  # the prediction was about another command than the one that has run
     if watch.probe or rows or goal:
         summary = Summary(headline(watch.history) if watch.probe else "", rows, goal)
         display(summary, metadata=_as_metadata(watch.history) if watch.probe else None)
@@ -149,3 +154,5 @@ def _show(watch: Watch, one: Experiment) -> None:
         from halab.desk import figures  # matplotlib is slow to import
 
         display(figures.timeline(watch.explained()))
+    if one.picture:
+        display(one.picture(watch))

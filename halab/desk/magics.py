@@ -19,7 +19,7 @@ $BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
 import re
 import shlex
 from argparse import Namespace
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from pathlib import Path
 
@@ -116,7 +116,9 @@ class LabMagics(Magics):
             done = _run("host", lab.host.run, "exec bash -c %s", script(lab, text))
             return _show_all(lab, {"host": done}, args.fails, text, named=False)
 
-        self._execute(lab, args, cell, lab.host.run, lambda: _power_cells.run(lab, cell, shell))
+        self._execute(
+            lab, args, cell, lab.host.run, lambda text: _power_cells.run(lab, text, shell)
+        )
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -142,9 +144,8 @@ class LabMagics(Magics):
         if _is_done(node, args):
             return
 
-        text = _node_cells.on_shadow(args.shadow, cell) if args.shadow else cell
-
-        def commands() -> str:
+        def commands(text: str) -> str:
+            text = _node_cells.on_shadow(args.shadow, text) if args.shadow else text
             return _show_all(lab, _run_on(lab, (node,), text), args.fails, cell, named=False)
 
         self._execute(lab, args, cell, node.run, commands)
@@ -166,8 +167,8 @@ class LabMagics(Magics):
             self._write(lab, args, chosen, cell)
             return
 
-        def commands() -> str:
-            return _show_all(lab, _run_on(lab, chosen, cell), args.fails, cell, named=True)
+        def commands(text: str) -> str:
+            return _show_all(lab, _run_on(lab, chosen, text), args.fails, cell, named=True)
 
         self._execute(
             lab, args, cell, lambda undo: lab.each(lambda n: n.run(undo), chosen), commands
@@ -219,7 +220,7 @@ class LabMagics(Magics):
         args: Namespace,
         cell: str,
         undo: Callable[[str], object],
-        commands: Callable[[], str],
+        commands: Callable[[str], str],
     ) -> None:
         """Run a cell's commands as the try of its exercise, and under its watch."""
         attempt = self._try(lab, args, undo)
@@ -230,9 +231,9 @@ class LabMagics(Magics):
         try:
             with attempt, _repeats.of_answer(cell) if args.exercise else nullcontext():
                 if args.watch:
-                    self._watched(lab, args.watch, commands)
+                    self._watched(lab, args.watch, cell, commands)
                 else:
-                    commands()
+                    commands(cell)
         except HalabError as error:
             if isinstance(error, CommandFailed) and _guide.is_outdated(self.shell):
                 print(_directions.OUTDATED)
@@ -241,7 +242,7 @@ class LabMagics(Magics):
                 raise
             print(f"This exercise gives no points, so we go on: {error.one_line}")
 
-    def _watched(self, lab: Lab, label: str, commands: Callable[[], str]) -> None:
+    def _watched(self, lab: Lab, label: str, cell: str, commands: Callable[[str], str]) -> None:
         from halab.desk._watch import is_done, watched  # slow to import
 
         assert self.shell
@@ -249,7 +250,7 @@ class LabMagics(Magics):
         if is_done(lab, label):
             return
         with watched(lab, label, self.shell.user_ns) as watch:
-            watch.output = commands()
+            watch.output = commands(_assignments(watch.variables) + cell)
 
     def _try(
         self, lab: Lab, args: Namespace, run: Callable[[str], object]
@@ -338,10 +339,11 @@ def _unchecked(chapter: str) -> list[str]:
 
 def variables(lab: Lab) -> str:
     """Return shell text that sets the variables of a cell."""
-    text = ""
-    for name, value in lab.settings.names.items():
-        text += f"{name}={shlex.quote(str(value))}; "
-    return text
+    return _assignments(lab.settings.names)
+
+
+def _assignments(values: Mapping[str, object]) -> str:
+    return "".join(f"{name}={shlex.quote(str(value))}; " for name, value in values.items())
 
 
 def script(lab: Lab, cell: str) -> str:

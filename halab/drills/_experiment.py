@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
+from typing import Any
 
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.clock import ClockStepped
@@ -37,6 +38,9 @@ class Watch:
         prepared: what the experiment's `prepare` returned.
         output: what the cell printed.
         began: when the cell began, on the monotonic clock.
+        variables: further variables for the cell's shell. They name a node that we cannot choose.
+        measured: what the experiment's `during` has found.
+        names: the notebook's variables.
     """
 
     lab: Lab
@@ -46,6 +50,9 @@ class Watch:
     prepared: object = None
     output: str = ""
     began: float = field(default_factory=time.monotonic)
+    variables: dict[str, str] = field(default_factory=dict)
+    measured: Any = None
+    names: dict[str, Any] = field(default_factory=dict)
 
     @property
     def elapsed(self) -> float:
@@ -131,6 +138,7 @@ class Experiment:
     Attributes:
         prepare: brings the cluster into the state that the cell assumes, and says what it changed.
         client: makes the client that watches; None for a cell that only needs a wait.
+        during: surrounds the cell's commands, for a measurement that needs another client.
         over: whether the expected effect has come. A HalabError counts as "not yet". Without the
             effect, the watch ends when the cluster has settled, or at its deadline.
         facts: the names of a prediction's questions -> what happened, and why.
@@ -138,6 +146,7 @@ class Experiment:
         continues: the cell goes on from the experiment before it, for example as its repair. So
             halab does not undo that one first, and compares with the same prediction.
         draws: show the timeline.
+        picture: draws what `during` has measured.
         undone: halab undoes the cell if the student does not (`halab.course._leftovers`). False
             where the repair is a graded exercise, and where the change is meant to stay.
         undo: undoes what halab cannot know about, and returns what it has done, if anything.
@@ -149,11 +158,13 @@ class Experiment:
 
     prepare: Callable[[Lab], object] | None = None
     client: Callable[..., Probe] | None = Probe
+    during: Callable[[Watch], AbstractContextManager[None]] | None = None
     over: Callable[[Watch], object] = recovered
     facts: Callable[[Watch], dict[str, Fact]] | None = None
     goal: Callable[[Watch], tuple[bool, str]] | None = None
     continues: bool = False
     draws: bool = True
+    picture: Callable[[Watch], object] | None = None
     undone: bool = True
     undo: Callable[[Lab], str] | None = None
     units: tuple[str, ...] = ()

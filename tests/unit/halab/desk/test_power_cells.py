@@ -27,9 +27,10 @@ def test_a_cell_on_the_machine_itself_gets_the_socket_too(settings):
 
 
 def test_the_connection_to_a_switched_node_is_closed(settings, monkeypatch):
-    closed = []
+    closed, pids = [], {"pacemaker01": 7, "pacemaker02": 8}
     monkeypatch.setattr(Node, "close", lambda node: closed.append(node.name))
-    _power_cells.run(Lab(settings), "virsh destroy pacemaker02", str)
+    monkeypatch.setattr(Lab, "hypervisor", Mock(pid=pids.get))
+    _power_cells.run(Lab(settings), "virsh destroy $HOLDER", lambda _: str(pids.pop("pacemaker02")))
     assert closed == ["pacemaker02"]
 
 

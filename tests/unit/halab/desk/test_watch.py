@@ -1,5 +1,6 @@
 """Which prediction a watch compares, and how it shows the result."""
 
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -14,6 +15,8 @@ from halab.drills.prediction import Prediction
 WAIT = Experiment(client=None, over=lambda watch: True, undone=False)
 FAULT = replace(WAIT, facts=lambda watch: {"moves": Fact("Does it move?", True)})
 EXPERIMENTS = {"wait": WAIT, "cut": FAULT, "kill": FAULT, "repair": replace(FAULT, continues=True)}
+EXPERIMENTS["done"] = replace(FAULT, goal=lambda watch: (True, "Well done."))
+EXPERIMENTS["missed"] = replace(FAULT, goal=lambda watch: (False, "Try again."))
 
 
 def marks(guess: object, *labels: str) -> list[str]:
@@ -47,3 +50,21 @@ def test_the_summary_escapes_html() -> None:
     text = "<img src=x>"
     html = _watch.Summary(text, [Row("✔", text, text, text, text)], (False, text))._repr_html_()
     assert "<img" not in html and html.count("&lt;img src=x&gt;") == 6
+
+
+def test_a_practice_that_misses_its_goal_gets_no_ticks() -> None:
+    assert marks(Prediction(moves=True), "done") == ["✔"]
+    assert marks(Prediction(moves=True), "missed") == []
+
+
+def test_an_own_measurement_names_its_node_and_feeds_the_comparison(monkeypatch, capsys) -> None:
+    @contextmanager
+    def during(watch):
+        watch.variables["HOLDER"] = "pacemaker02"
+        yield
+        watch.measured = True
+
+    own = replace(WAIT, during=during, facts=lambda watch: {"moves": Fact("?", watch.measured)})
+    monkeypatch.setitem(EXPERIMENTS, "own", own)
+    assert marks(Prediction(moves=True), "own") == ["✔"]
+    assert "$HOLDER is pacemaker02" in capsys.readouterr().out

@@ -1,0 +1,152 @@
+"""The back ends behind the load balancer, and the drills that stop them."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from threading import Event
+
+from halab.access.http import ask, listens
+from halab.cluster import pacemaker
+from halab.core import _steps
+from halab.core.errors import StudentError
+from halab.core.timeouts import eventually, seconds
+from halab.desk.colours import BAD
+from halab.desk.picture import Picture
+from halab.drills import until
+from halab.drills.history import History
+from halab.drills.probe import Probe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import lanes
+from ..common.crash_test import OFTEN, happens
+from ..common.drill_steps import forget_failures
+from ..common.second_run import require_measured
+
+#: Seconds: a client waits so long for a page; a restart keeps a back end away so long, which is
+#: enough for a `DOWN` with `inter 2s fall 3`.
+PATIENCE, AWAY = 2, 6
+#: Seconds that a cell waits for the effect of an answer.
+SOON = 30
+
+
+def servers(lab: Lab) -> set[str | None]:
+    """Who answers a few requests in a row; None stands for a request without a page."""
+    return {ask(f"http://{lab.virtual_ip}/", PATIENCE) for _ in range(3 * len(lab.nodes))}
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """The nodes that get no requests at the virtual IP."""
+    seen = servers(lab)
+    return {node.name: "gets no requests" for node in lab if node.name not in seen}
+
+
+def until_balanced(lab: Lab) -> None:
+    """Wait until every node gets requests."""
+    what = "every node gets requests"
+    eventually(lambda: missing(lab), lambda idle: not idle, within=SOON, every=0.3, what=what)
+
+
+def until_everywhere(lab: Lab, resource: str) -> None:
+    """Wait until the cluster runs a resource on every node."""
+    first = lab.nodes[0]
+    eventually(
+        lambda: pacemaker.status(first).resources.get(resource, ()),
+        lambda places: len(places) == len(lab.nodes),
+        within=SOON,
+        retry=(StudentError,),
+        what=f"{resource} runs on every node",
+    )
+    until.idle(first)
+
+
+@contextmanager
+def banned(clone: str, node: Node, *, wait: bool = True) -> Iterator[None]:
+    """Let the cluster stop a clone on one node during the block."""
+    command = "crm_resource --%s --resource %s --node %s"
+    if wait:
+        command += " && crm_resource --wait --timeout 30s"
+    try:
+        node.run(command, "ban", clone, node.name)
+        yield
+    finally:
+        node.run(command, "clear", clone, node.name)
+
+
+@dataclass(frozen=True)
+class Requests:
+    """(seconds, whether it got a page) for each request of a drill."""
+
+    sent: list[tuple[float, bool]]
+
+    def __repr__(self) -> str:
+        return f"{self.failed or 'none'} of {len(self.sent)} requests failed"
+
+    @property
+    def failed(self) -> int:
+        return sum(not good for _, good in self.sent)
+
+    @classmethod
+    def of(cls, history: History) -> "Requests":
+        return cls([(one.sent - history.fault_at, bool(one.node)) for one in history.samples])
+
+    def lane(self, title: str) -> lanes.Lane:
+        return lanes.Lane(title, [(at, "a page" if ok else "failed") for at, ok in self.sent])
+
+
+def restart_each(
+    lab: Lab, away: float = AWAY, then: Callable[[], object] | None = None
+) -> Requests:
+    """Stop each back end for `away` seconds, while a client sends requests.
+
+    `then` runs after each return. Raises StudentError if the cluster does not stop a back end.
+    """
+    until_balanced(lab)
+    with Probe(lab, timeout=PATIENCE) as probe:
+        probe.mark("first stop")
+        for node in lab:
+            _steps.say(f"{node.name} restarts Apache, while a client sends requests")
+            with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
+                if not happens(partial(_is_closed, node), "resource", every=OFTEN):
+                    expected = f"after a ban, the cluster stops Apache on {node.name}"
+                    raise StudentError(expected, "it still runs", "crm_mon -1")
+                Event().wait(seconds(away))  # the length of the fault; it scales as PATIENCE does
+            happens(partial(_serves_again, probe, node), "resource", every=OFTEN)
+            if then:
+                then()
+    happens(lambda: pacemaker.idle(lab.nodes[0]), "resource", every=OFTEN)
+    return Requests.of(probe.history)
+
+
+def _is_closed(node: Node) -> bool:
+    return not listens(node.address, 8080)
+
+
+def _serves_again(probe: Probe, node: Node) -> bool:
+    return any(one.node == node.name for one in probe.history.samples[-6:])
+
+
+def crash_one(lab: Lab) -> Requests:
+    """Let a back end accept requests, and die before it answers them."""
+    victim = lab.nodes[-1]
+    until_balanced(lab)
+    with Probe(lab, timeout=PATIENCE) as probe:
+        _steps.say(f"killing Apache on {victim.name} in the middle of its requests")
+        probe.mark("Apache hangs, then dies")
+        victim.check_output("killall -STOP apache2; sleep 0.4; killall -KILL apache2")
+    _steps.say("waiting for the cluster to restart that Apache")
+    # A probe finds the death at once, and the monitor only after its interval.
+    victim.run("crm_resource --refresh --resource WebClone --node %s", victim.name)
+    happens(lambda: not missing(lab), every=OFTEN)
+    forget_failures(victim)
+    return Requests.of(probe.history)
+
+
+def draw_requests(drills: dict[str, Requests]) -> Picture:
+    """Draw one lane of requests for each drill."""
+    require_measured(drills, "the requests during the restarts")
+    titles = {f"{name}: {seen!r}": seen for name, seen in drills.items()}
+    drawn = [seen.lane(title) for title, seen in titles.items()]
+    sentence = f"Each back end restarts once. Requests {'; '.join(titles)}."
+    return lanes.picture(sentence, drawn, {"a page": lanes.WELL, "failed": BAD}, "the first stop")

@@ -1,0 +1,152 @@
+"""The experiments of chapter 11."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from halab.core.timeouts import WAITS
+from halab.desk.picture import Picture
+from halab.drills._comparison import Fact
+from halab.drills._experiment import Experiment, Watch
+from halab.drills.probe import Probe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import partition
+from ..common.crash_test import happens
+from ..common.experiments import Look, delete_rules, once, power_on
+from . import two_addresses
+from .back_ends import PATIENCE, Requests, draw_requests, until_balanced
+from .two_addresses import both_on_one_node, until_whole, vrrp_holder
+
+Facts = dict[str, Fact]
+
+# -- back ends that restart ------------------------------------------------------------------------
+
+
+@contextmanager
+def _under_load(title: str, watch: Watch) -> Iterator[None]:
+    with Probe(watch.lab, timeout=PATIENCE) as probe:
+        probe.mark("first stop")
+        yield
+    watch.measured = watch.names.setdefault("drills", {})[title] = Requests.of(probe.history)
+
+
+def _failed(watch: Watch) -> Facts:
+    why = "HAProxy uses a stopped back end until its health checks have failed."
+    return {"fails": Fact("Does any request fail?", watch.measured.failed > 0, why)}
+
+
+def _all_restarts(watch: Watch) -> Picture:
+    return draw_requests(watch.names["drills"])
+
+
+_restarts = partial(Look, until_balanced, picture=_all_restarts, undone=True)
+
+# -- two addresses ---------------------------------------------------------------------------------
+
+
+@contextmanager
+def _at_both(watch: Watch) -> Iterator[dict[str, Probe]]:
+    assert isinstance(watch.prepared, Node)
+    watch.variables["HOLDER"] = watch.prepared.name
+    with two_addresses.watched(watch.lab) as probes:
+        yield probes
+    watch.measured = {name: probe.history for name, probe in probes.items()}
+
+
+def _until_moved(watch: Watch) -> None:
+    gone = (None, watch.variables["HOLDER"])
+    happens(lambda: watch.lab.holder() not in gone, WAITS["failover"])
+
+
+@contextmanager
+def _race(watch: Watch) -> Iterator[None]:
+    with _at_both(watch) as probes:
+        yield
+        watch.lab.close()
+        _until_moved(watch)
+        happens(lambda: all(probe.now for probe in probes.values()), "resource", every=0.1)
+
+
+@contextmanager
+def _unheard(watch: Watch) -> Iterator[None]:
+    with _at_both(watch):
+        yield
+        _until_moved(watch)
+    watch.lab.close()
+
+
+@contextmanager
+def _no_vrrp(watch: Watch) -> Iterator[None]:
+    with _at_both(watch) as probes:
+        yield
+        seen = probes["keepalived"].history.observations
+        happens(lambda: len(seen[-1].holders) == 1, "fact")
+
+
+def _cut_off(lab: Lab) -> Node:
+    holder = both_on_one_node(lab)
+    partition.expect(holder)
+    return holder
+
+
+def _first(watch: Watch) -> Facts:
+    gaps = two_addresses.gaps(watch.measured)
+    why = "Keepalived only misses three packets, but pacemaker also fences."
+    return {"first": Fact("Which address is back first?", min(gaps, key=gaps.__getitem__), why)}
+
+
+def _holders(watch: Watch) -> Facts:
+    most = two_addresses.most_holders(watch.measured)
+    whys = {
+        "pacemaker": "It starts the address elsewhere only when the old holder is off.",
+        "keepalived": "Each side elects a holder when it hears none.",
+    }
+    return {
+        name: Fact(f"How many nodes hold {name}'s address at most?", most[name], why)
+        for name, why in whys.items()
+    }
+
+
+def _drawn(fault: str, watch: Watch) -> Picture:
+    return two_addresses.draw_holders(watch.measured, fault)
+
+
+@contextmanager
+def _reconnected(watch: Watch) -> Iterator[None]:
+    yield
+    until_whole(watch.lab)
+
+
+EXPERIMENTS: dict[str, Experiment] = {
+    "not at boot": once(
+        "crm_resource --resource Proxy --locate", "the cluster runs HAProxy now", 1
+    ),
+    "restarts": _restarts(during=partial(_under_load, "with health checks"), facts=_failed),
+    "restarts with retries": _restarts(during=partial(_under_load, "with retries elsewhere")),
+    "power cut": Look(
+        both_on_one_node,
+        during=_race,
+        facts=_first,
+        picture=lambda watch: two_addresses.draw_race(watch.measured),
+        undone=True,
+    ),
+    "power back": power_on("HOLDER", lambda node: until_whole(node.lab)),
+    "partition": Look(
+        _cut_off,
+        during=_unheard,
+        facts=_holders,
+        picture=partial(_drawn, "the partition"),
+        undone=True,
+        undo=partition.undo,
+    ),
+    "reconnect": Look(partition.before_repair, during=_reconnected, continues=True),
+    "no VRRP": Look(
+        vrrp_holder,
+        during=_no_vrrp,
+        picture=partial(_drawn, "VRRP was cut"),
+        undone=True,
+        undo=delete_rules,
+    ),
+}

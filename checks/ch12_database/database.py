@@ -1,0 +1,188 @@
+"""The state of the database, and how we copy, recover and start its servers."""
+
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+
+from halab.core import _steps
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import WAITS, eventually
+from halab.course._leftovers import changed
+from halab.drills import until
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.crash_test import happens
+from ..common.lab_views import address
+from . import logins
+from .writer import query
+
+#: The last number of the primary's address.
+PRIMARY = 201
+BIN, DATA = "/usr/lib/postgresql/17/bin", "/var/lib/postgresql/17/main"
+CONFIG = "/etc/postgresql/17/main"
+PG_CTL = f"runuser -u postgres -- {BIN}/pg_ctl -D {CONFIG} -l /tmp/postgresql.log"
+#: The agent reports a crashed server as failed. A start recovers its data, and a stop is clean.
+RECOVER = f"""cd /; systemctl -q is-active pacemaker ||
+{{ {PG_CTL} status || {PG_CTL} start && {PG_CTL} stop; }}"""
+#: Stops a server that has started at boot, or is about to.
+_STOP = f"cd /; systemctl stop 'postgresql*'; ! {PG_CTL} status || {PG_CTL} stop"
+#: Takes a connection string, and whether the node keeps what `alter system` has set there.
+#: The old data goes only when the copy is whole. The copy of an interrupted cell may still run.
+COPY = f"""set -e; cd /; exec 9> /run/halab-copy.lock; flock 9
+systemctl stop pacemaker; rm -rf {DATA}.new
+runuser -u postgres -- pg_basebackup --no-password -d %s -D {DATA}.new --checkpoint fast
+if %s; then cp -p {DATA}/postgresql.auto.conf {DATA}.new/ || true; fi
+runuser -u postgres -- touch {DATA}.new/standby.signal
+rm -rf {DATA}; mv {DATA}.new {DATA}
+systemctl start pacemaker"""
+#: Takes the name of a node whose server is stopped, so that a plain copy of its files is whole.
+#: The standby keeps its settings and slots, and all its data if the copy fails.
+COPY_STOPPED = f"""set -e -o pipefail; rm -rf {DATA}.new; mkdir {DATA}.new
+ssh -n %s tar -C {DATA} --exclude ./pg_replslot -c . | tar -C {DATA}.new -x
+cp -a {DATA}/postgresql.auto.conf {DATA}/standby.signal {DATA}/pg_replslot {DATA}.new/
+rm -rf {DATA}; mv {DATA}.new {DATA}"""
+#: Seconds for a command that copies, recovers or starts a server.
+SLOW = WAITS["boot"] + WAITS["resource"]
+
+
+def streaming(lab: Lab) -> list[str]:
+    """The standbys that follow the primary, as the primary says. Raises StudentError."""
+    sql = "select application_name from pg_stat_replication where state = 'streaming' order by 1"
+    return [row[0] for row in query(address(lab, PRIMARY), sql)]
+
+
+def missing(lab: Lab) -> dict[str, object]:
+    """What the database lacks; empty if all other nodes follow the primary."""
+    try:
+        names, server = streaming(lab), primary(lab)
+    except StudentError as error:
+        return {"the primary": error.seen}
+    silent = [node.name for node in lab if node.name not in (*names, server.name)]
+    return dict.fromkeys(silent, "does not stream")
+
+
+def flaw_of(setting: str, standbys: list[str]) -> str:
+    """What is wrong with a value of synchronous_standby_names; empty if nothing.
+
+    Its forms are `NAME, …` and `[ANY | FIRST] COUNT (NAME, …)`.
+    """
+    counted = re.fullmatch(r"(?is)\s*(?:any|first)?\s*(\d+)\s*\((.*)\)\s*", setting)
+    count, listed = (int(counted[1]), counted[2]) if counted else (1, setting)
+    names = {name.strip().strip('"').lower() for name in listed.split(",")} - {""}
+    able = [name for name in standbys if name in names or "*" in names]
+    if not names:
+        return "it names no synchronous standby"
+    if not able:
+        return "it names none of the other nodes"
+    return "" if count < len(able) else "the loss of one standby could stop all writes"
+
+
+def primary(lab: Lab) -> Node:
+    """The node that answers at the primary's address. Raises StudentError."""
+    name = query(address(lab, PRIMARY), "show cluster_name")[0][0]
+    if name not in [node.name for node in lab]:
+        raise StudentError("each server has its node's name", f"its cluster_name is '{name}'")
+    return lab.node(name)
+
+
+def until_primary(lab: Lab) -> Node:
+    """Wait for a primary: an interrupted drill may leave a failover behind. Raises StudentError."""
+    happens(lambda: primary(lab), "failover")
+    return primary(lab)
+
+
+def until_whole(lab: Lab) -> None:
+    """Wait until all standbys stream, and the agent would promote each of them."""
+    _steps.say("waiting until all standbys stream from a primary")
+    what = "a primary, and all other nodes stream from it"
+    eventually(lambda: missing(lab), lambda seen: not seen, within="election", every=0.5, what=what)
+    server = primary(lab)
+    score = "crm_attribute --node %s --promotion Db --lifetime forever --query --quiet"
+
+    def scores() -> dict[str, str]:
+        return {node.name: server.run(score, node.name).stdout.strip() for node in lab}
+
+    eventually(
+        scores,
+        lambda seen: all(value.isdigit() and int(value) > 1 for value in seen.values()),
+        within="resource",
+        every=0.5,
+        what="the agent gives every node a score for promotion",
+    )
+    until.idle(server)
+
+
+def outsiders(lab: Lab) -> list[Node]:
+    """The nodes on which pacemaker does not run."""
+    return [node for node in lab if not in_cluster(node)]
+
+
+def left_out(lab: Lab) -> Node:
+    """The old primary, or else the first standby that does not stream. Raises StudentError."""
+    lacks = missing(lab)
+    # Right after a failover, the healthy standby does not stream yet either.
+    for node in [*outsiders(lab), *lab]:
+        if node.name in lacks:
+            return node
+    raise StudentError("an old primary that stays out", lacks or "none", "run the drill above")
+
+
+def rejoin(node: Node) -> None:
+    """Give a standby that does not stream a copy of the primary's data, and let it join."""
+    if node.state == "shut off":
+        with suppress(HalabError):  # the fence device may start it at this moment
+            node.start()
+        changed(f"switched {node.name} on")
+    node.wait_for_ssh()
+    if node.name in missing(node.lab):
+        copy_primary(node, keep_settings=False)
+    until_whole(node.lab)
+
+
+def copy_primary(node: Node, *, keep_settings: bool) -> None:
+    """Replace a node's data. It logs in as it does for streaming: maybe no other user may copy."""
+    own = node.run(f"{logins.AS_POSTGRES} {BIN}/postgres -D {CONFIG} -C primary_conninfo").stdout
+    options, there = logins.parse_conninfo(own.strip()), address(node.lab, PRIMARY)
+    names = logins.hosts(node, options)
+    name = names.get(there) or names.get(str(primary(node.lab).address), there)
+    login = logins.conninfo(logins.redirected(options, name, there))
+    _steps.say(f"giving {node.name} a new copy of the data, and letting it join")
+    node.check_output(COPY, login, "true" if keep_settings else "false", timeout=SLOW)
+
+
+def cold_start(lab: Lab) -> None:
+    """Start the cluster after all nodes have lost their power."""
+    _steps.say("letting each server recover")
+    lab.each(lambda node: node.run(RECOVER, timeout=SLOW))
+    _steps.say("starting the cluster")
+    lab.each(lambda node: node.check_output("systemctl start pacemaker", timeout=SLOW))
+    until_whole(lab)
+
+
+def booted(lab: Lab) -> None:
+    """Start the cluster from kept disks, with the primary's data on all nodes.
+
+    The disks were copied one after the other, while the servers ran. So a standby's disk may have
+    WAL that the primary's lacks, and such a standby would never stream again.
+    """
+    standbys = tuple(node for node in lab if node.run(f"test -e {DATA}/standby.signal").ok)
+    others = [node for node in lab if node not in standbys]
+    # The disks may be a hand-in's: with two primaries, or with servers that start at boot.
+    if len(others) == 1 and not eager(lab.nodes):
+        (server,) = others
+        _steps.say(f"giving the standbys the data of {server.name}")
+        lab.each(lambda node: node.check_output(_STOP, timeout=SLOW))
+        server.check_output(RECOVER, timeout=SLOW)
+        lab.each(lambda node: node.run(COPY_STOPPED, server.name, timeout=SLOW), standbys)
+    cold_start(lab)
+
+
+def in_cluster(node: Node) -> bool:
+    """Whether pacemaker runs on the node."""
+    return node.answers and node.run("systemctl --quiet is-active pacemaker").ok
+
+
+def eager(nodes: Iterable[Node]) -> list[str]:
+    """The names of those that start pacemaker at boot."""
+    return [node.name for node in nodes if node.run("systemctl is-enabled pacemaker").ok]

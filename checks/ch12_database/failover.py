@@ -1,0 +1,179 @@
+"""The crash of the primary while a client writes, and what becomes of the rows."""
+
+import time
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass
+from math import inf
+from statistics import median
+from threading import Event
+
+from halab.core import _steps
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import WAITS
+from halab.desk.colours import BAD, OFF, PALE
+from halab.desk.picture import Picture
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import lanes
+from ..common.crash_test import happens
+from ..common.drill_steps import dropped, forget_failures
+from ..common.lab_views import address
+from ..common.second_run import require_measured
+from .database import PRIMARY, copy_primary, missing, outsiders, primary, rejoin, until_whole
+from .writer import PATIENCE, Write, Writer, query
+
+SLOTS = "select slot_name from pg_replication_slots where slot_type = 'physical' and not temporary"
+#: Seconds for which the standbys get nothing before the power cut.
+BEHIND = 2
+#: Seconds in which the client must be able to write again.
+LIMIT = WAITS["failover"]
+#: What the drill expects before it breaks anything.
+WRITES_AT_FIRST = "the primary acknowledges rows before the fault"
+COLOURS = {
+    "acknowledged": lanes.WELL,
+    "acknowledged, and lost": BAD,
+    "unknown": OFF,
+    "not written": PALE,
+}
+
+
+@dataclass(frozen=True)
+class Rows:
+    """What became of a client's rows. Times are in seconds since the power cut.
+
+    `events` has the fate of each row (see `fates`). `gap` is the longest time without an
+    acknowledgement, `latency` that of a usual write before the fault. `heir` is the server that
+    acknowledged afterwards; without one, nothing is known about lost rows.
+    """
+
+    events: list[tuple[float, str]]
+    acknowledged_alone: int
+    gap: float
+    latency: float
+    heir: str
+
+    @property
+    def lost(self) -> int:
+        return sum(fate == "acknowledged, and lost" for _, fate in self.events)
+
+    def __repr__(self) -> str:
+        if not self.heir:
+            return "no new primary acknowledged a row"
+        count = Counter(fate for _, fate in self.events)
+        told = count["acknowledged"] + self.lost
+        return f"{self.lost or 'none'} of {told} acknowledged rows lost"
+
+
+def crash(victim: Node, patience: str | float = PATIENCE) -> Rows:
+    """Let the standbys fall behind, and cut the primary's power, while a client writes.
+
+    The client waits for each answer as long as `patience`. Raises StudentError if it cannot write.
+    """
+    bring_back_standbys(victim)
+    return _crash(victim, patience)
+
+
+def bring_back_standbys(server: Node) -> None:
+    """With a node still out after an earlier drill, the next crash would cost the quorum."""
+    for node in outsiders(server.lab):
+        if node.name != server.name:
+            print(f"{node.name} is still out of the cluster, so it first gets a new copy.")
+            rejoin(node)
+    with suppress(HalabError):  # a node may have only just joined
+        until_whole(server.lab)
+
+
+def usual_latency(client: Writer) -> float:
+    """Let the client write for a while, and return its median time. Raises StudentError."""
+    before = _acknowledged(client, 75, since=0, within="resource")
+    if not before:
+        raise StudentError(WRITES_AT_FIRST, "it does not")
+    return median(one.took for one in before)
+
+
+def await_heir(client: Writer, off: float) -> None:
+    """Wait until a new primary takes rows. `off` is the time of the power cut."""
+    _steps.tell(_steps.Step("now", "waiting for the fencing, and for a promotion"))
+    if later := _acknowledged(client, 50, since=off, within="failover"):
+        _steps.say(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
+
+
+def _crash(victim: Node, patience: str | float) -> Rows:
+    lab = victim.lab
+    replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
+    _steps.say(f"a client writes rows to {victim.name}")
+    with Writer(address(lab, PRIMARY), patience) as client:
+        latency = usual_latency(client)
+        try:
+            _steps.say("cutting the replication")
+            with dropped(victim, replication):
+                cut = time.monotonic()
+                Event().wait(BEHIND)
+                _steps.say(f"cutting the power of {victim.name}")
+                victim.power_off()
+            off = time.monotonic()
+            await_heir(client, off)
+        finally:
+            with suppress(HalabError):  # the fence device may start it at this moment
+                victim.start()
+    _steps.say(f"waiting for the boot of {victim.name}")
+    victim.wait_for_ssh()
+    return fates(client, cut, off, latency)
+
+
+def _acknowledged(client: Writer, count: int, *, since: float, within: str) -> list[Write]:
+    """Wait for so many acknowledgements, and return those that came."""
+    # The cluster is idle while a standby reconnects, so an idle cluster is no reason to give up.
+    happens(lambda: len(client.acknowledged(since=since)) >= count, within, patience=inf)
+    return client.acknowledged(since=since)
+
+
+def fates(client: Writer, cut: float, off: float, latency: float) -> Rows:
+    """Compare what the client was told with what the new primary has."""
+    later = client.acknowledged(since=off)
+    stored = client.stored() if later else None
+    events: list[tuple[float, str]] = []
+    for one in client.writes:
+        lost = one.told == "acknowledged" and stored is not None and one.number not in stored
+        events.append((one.at - off, "acknowledged, and lost" if lost else one.told))
+    last = max(one.at for one in client.acknowledged() if one.at < off)
+    return Rows(
+        events=events,
+        acknowledged_alone=len(client.acknowledged(since=cut)) - len(later),
+        gap=(later or client.writes[-1:])[0].at - last,
+        latency=latency,
+        heir=later[0].server if later else "",
+    )
+
+
+def crash_and_rejoin(lab: Lab) -> Rows:
+    """The drill of the checks. It leaves the cluster as whole as it can."""
+    with suppress(HalabError):
+        until_whole(lab)
+    old = primary(lab)
+    slots = query(old.address, SLOTS)
+    rows = _crash(old, patience="fact")  # on a busy machine, every write may take a second
+    with suppress(HalabError):
+        if old.name in missing(lab):
+            copy_primary(old, keep_settings=True)  # the next grading must find what this one found
+        until_whole(lab)
+        for (slot,) in slots:  # a copy has none (pg_basebackup omits pg_replslot)
+            if [slot] not in query(old.address, SLOTS):
+                query(old.address, f"select pg_create_physical_replication_slot('{slot}')")
+        forget_failures(old)
+    return rows
+
+
+def draw(drills: dict[str, Rows]) -> Picture:
+    """Draw one lane of rows for each drill."""
+    require_measured(drills, "the rows during the crash")
+    drawn, facts = [], []
+    for name, rows in drills.items():
+        # Other pictures draw "failed" in red. Here such a row is harmless: the client knows of it.
+        events = [(at, "not written" if fate == "failed" else fate) for at, fate in rows.events]
+        drawn.append(lanes.Lane(f"{name}: {rows!r}", events))
+        facts.append(f"{name}: {rows!r}, no write for {rows.gap:.1f} s")
+        print(f"{name}: before the fault, a write took {1000 * rows.latency:.1f} ms (median)")
+    return lanes.picture(f"The primary dies. {'; '.join(facts)}.", drawn, COLOURS, "the power cut")

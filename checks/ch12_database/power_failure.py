@@ -1,0 +1,95 @@
+"""The power failure of all nodes, before the exercise of the cold start."""
+
+from contextlib import suppress
+from math import inf
+
+from halab.cluster import pacemaker
+from halab.core import _steps
+from halab.core.errors import HalabError, StudentError
+from halab.drills import until
+from halab.grading.expect import describe
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.crash_test import happens
+from .database import cold_start, eager, in_cluster, missing, until_whole
+
+#: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
+BLACKOUT = "/var/lib/halab-blackout"
+
+
+def blackout(lab: Lab) -> None:
+    """Cut the power of all nodes, and let them boot. Raises StudentError if that would do harm."""
+    announce(lab)
+    _power_cycle(lab)
+    print("All nodes have lost their power, and have booted again.")
+
+
+def announce(lab: Lab) -> None:
+    """Note that the power is about to fail. Raises StudentError if that would do harm."""
+    running = [node for node in lab if node.answers]
+    if names := eager(running):
+        seen = f"{', '.join(names)} would"
+        raise StudentError("no node joins at boot", seen, 'do the exercise "stay-out"')
+    if any(map(in_cluster, running)) and (lacks := missing(lab)):
+        fix = "`tools.end_blackout(lab)` after a power failure; else let the old primary rejoin"
+        raise StudentError("a primary with all its standbys", describe(lacks), fix)
+    if running:
+        _shorten_election(running[0])
+    for node in running:
+        node.check_output("touch %s && sync %s", BLACKOUT, BLACKOUT)
+
+
+def _shorten_election(node: Node) -> None:
+    """Chapter 07 accepts any long dc-deadtime, but a cold start waits for all of it."""
+    option = "crm_attribute --type crm_config --name dc-deadtime"
+    value = node.run(f"{option} --query --quiet").stdout.strip()
+    if value and pacemaker.milliseconds(value) > 30_000:
+        node.check_output(f"{option} --update 20s")
+        until.idle(node)
+        print(f"Your dc-deadtime of {value} would delay the cold start, so we have set 20s.")
+
+
+def _in_blackout(lab: Lab) -> bool:
+    return any(node.answers and node.run("test -e %s", BLACKOUT).ok for node in lab)
+
+
+def _power_cycle(lab: Lab) -> None:
+    _steps.say("cutting the power of all nodes")
+    lab.each(lambda node: node.power_off())  # all at once: an interrupt must leave no survivor
+    lab.close()
+    for node in lab:
+        with suppress(HalabError):  # the fence device may start it at this moment
+            node.start()
+    lab.each(lambda node: node.wait_for_ssh())
+
+
+def _comes_up(lab: Lab) -> bool:
+    """Wait for the database, if pacemaker runs on all nodes or is about to."""
+    if not happens(lambda: all(map(in_cluster, lab)), "daemon", patience=inf):
+        return False
+    _steps.say("waiting for the election of a DC, and for the promotion")
+    return happens(lambda: not missing(lab), "election", patience=inf)
+
+
+def give_it_time(lab: Lab) -> None:
+    """Wait for a cluster that the student has started. The exercise's checks report a failure."""
+    if _in_blackout(lab) and _comes_up(lab):
+        with suppress(HalabError):
+            until_whole(lab)
+
+
+def end_blackout(lab: Lab) -> None:
+    """Start the cluster if the student has not, so that the exercise costs no points."""
+    if not _in_blackout(lab):  # `blackout` may have refused to harm this cluster
+        print("There is no power failure of ours to end.")
+        return
+    if _comes_up(lab):
+        until_whole(lab)
+        print("Your database runs.")
+    else:
+        if not all(node.answers for node in lab) or any(map(in_cluster, lab)):
+            _power_cycle(lab)  # an orderly stop would fail at a crashed server
+        cold_start(lab)
+        print("We have started your database.")
+    lab.each(lambda node: node.check_output("rm -f %s", BLACKOUT))

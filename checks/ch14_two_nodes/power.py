@@ -1,0 +1,84 @@
+"""The empty nodes that the chapter needs, and the power failure after which only one returns."""
+
+from contextlib import suppress
+
+from halab.cluster import corosync, pacemaker
+from halab.core import _steps
+from halab.core.errors import HalabError, StudentError
+from halab.core.timeouts import WAITS
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import boot_delay, pair
+from ..common.crash_test import happens
+from ..common.pair import members
+
+#: Is on the members once this chapter has begun on empty nodes.
+MARK = "/var/lib/halab-two-nodes"
+#: Succeeds on a node of this chapter's cluster, also if the student has mistyped its name.
+OURS = f"""grep -qs cluster_uuid {pair.FILE} && {{ grep -q 'cluster_name: pair$' {pair.FILE} ||
+test -e {MARK} -a $(grep -c ring0_addr {pair.FILE}) -le 2; }}"""
+#: Succeeds on a node without a corosync.conf, or with the example that Debian installs.
+EMPTY = f"test ! -e {pair.FILE} || grep -q 'cluster_name: debian$' {pair.FILE}"
+#: Is on the first node from the power failure until the second node gets its power back.
+ALONE = "/var/lib/halab-alone"
+
+
+def require_empty_nodes(lab: Lab) -> None:
+    """Raise StudentError if a node has the cluster of another chapter."""
+    running = [node for node in lab if node.state == "running"]  # the chapter switches some off
+    if used := [node.name for node in running if not (node.run(EMPTY).ok or node.run(OURS).ok)]:
+        raise StudentError(
+            "nodes without the cluster of another chapter",
+            f"there is one on {', '.join(used)}",
+            'halab.reset("14-two-nodes") in a cell; it keeps your cluster for `halab restore`',
+        )
+    lab.each(
+        lambda node: node.check_output("touch %s", MARK),
+        tuple(node for node in members(lab) if node in running),
+    )
+
+
+def power_failure(lab: Lab) -> bool:
+    """Cut the power of both members, and give it back to the first. Returns whether it has quorum.
+
+    It returns once that node has elected itself, so the result is final.
+    """
+    power_back(lab)
+    require_empty_nodes(lab)
+    return cold_start(lab)
+
+
+def cold_start(lab: Lab) -> bool:
+    """The same, in whatever state the members are."""
+    first, _ = members(lab)
+    _steps.say("cutting the power of both nodes")
+    lab.each(lambda node: node.power_off(), members(lab))
+    lab.close()
+    _steps.say(f"booting only {first.name}")
+    first.start()
+    return boots_alone(first)
+
+
+def boots_alone(first: Node) -> bool:
+    """Wait until the first node has elected itself, and return whether it has quorum."""
+    first.wait_for_ssh()
+    first.put("", ALONE)
+    _steps.say(f"waiting until {first.name} has elected itself")
+    if not happens(lambda: pacemaker.status(first).dc, "election", patience=90):
+        raise StudentError(
+            f"{first.name} starts the cluster at boot",
+            "its pacemaker does not answer",
+            "switch the other node on, and go back to the exercise `start`",
+        )
+    return bool(corosync.quorate(first))
+
+
+def power_back(lab: Lab) -> None:
+    """Power on both members, and wait until both answer."""
+    for node in members(lab):
+        node.start()
+        node.wait_for_ssh()
+        with suppress(HalabError):  # pcsd is ready later than pacemaker
+            node.run(boot_delay.BOOTED, timeout=WAITS["boot"])
+    lab[1].check_output("rm -f %s", ALONE)
