@@ -158,6 +158,10 @@ def _killed_already(lab: Lab) -> str:
     return f"corosync on {node.name} is dead already" if is_dead else ""
 
 
+def _still_off(lab: Lab) -> str:
+    return f"{lab[3].name} is still off" if lab[3].state == "shut off" else ""
+
+
 EXPERIMENTS = {
     "what if": Look(serving_on(1), facts=outcomes.plan),
     "stranger": Look(_define_stranger, facts=outcomes.stranger_refused),
@@ -167,7 +171,7 @@ EXPERIMENTS = {
     "your fence": _unwatched(
         _on(1), over=_returned, facts=outcomes.fenced_by_hand, goal=outcomes.really_fenced
     ),
-    "since when": Look(),
+    "since when": _step(done=_still_off),
     "corosync killed": _crash(_on(1), facts=outcomes.killed),
     "corosync paused": _crash(_on(2), facts=outcomes.hung, draws=False),
     # It shares the prediction of the pause.

@@ -1,4 +1,4 @@
-"""What chapter 11 does behind its cells, and the drills of its checks."""
+"""What the cells and checks of chapter 11 call, and its diagnosis."""
 
 from halab.lab.lab import Lab
 
@@ -18,7 +18,7 @@ from .back_ends import (
     until_balanced,
     until_everywhere,
 )
-from .experiments import EXPERIMENTS
+from .experiments import EXPERIMENTS, before_try
 from .two_addresses import (
     VRRP,
     Both,
@@ -44,6 +44,7 @@ __all__ = [
     "Requests",
     "addresses",
     "banned",
+    "before_try",
     "both_on_one_node",
     "crash_one",
     "draw_holders",

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from halab.core.timeouts import WAITS
+from halab.course import _leftovers
 from halab.desk.picture import Picture
 from halab.drills._comparison import Fact
 from halab.drills._experiment import Experiment, Watch
@@ -21,6 +22,12 @@ from .two_addresses import both_on_one_node, until_whole, vrrp_holder
 
 Facts = dict[str, Fact]
 
+
+def before_try(lab: Lab, exercise: str) -> None:
+    """What an interrupted experiment has left must not turn a right answer red."""
+    _leftovers.undo(lab)
+
+
 # -- back ends that restart ------------------------------------------------------------------------
 
 
@@ -29,6 +36,7 @@ def _under_load(title: str, watch: Watch) -> Iterator[None]:
     with Probe(watch.lab, timeout=PATIENCE) as probe:
         probe.mark("first stop")
         yield
+        until_balanced(watch.lab)
     watch.measured = watch.names.setdefault("drills", {})[title] = Requests.of(probe.history)
 
 

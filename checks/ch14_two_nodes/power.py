@@ -69,7 +69,7 @@ def boots_alone(first: Node) -> bool:
         raise StudentError(
             f"{first.name} starts the cluster at boot",
             "its pacemaker does not answer",
-            "switch the other node on, and go back to the exercise `start`",
+            f"run `virsh start {first.lab[2].name}`, and go back to the exercise `start`",
         )
     return bool(corosync.quorate(first))
 

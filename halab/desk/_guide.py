@@ -187,7 +187,7 @@ class Guide:
             elif step:
                 if self.before and not isinstance(result.error_in_exec, KeyboardInterrupt):
                     _bookmark.write(self.lab.settings.paths, self.before)
-                elif type(result.error_in_exec) is StudentError and not step.exercise:
+                elif _was_refused(step, result.error_in_exec):
                     self._withdraw_follow_ups()
                 _directions.show(self.lab, _variables.origin(step, result.error_in_exec))
             elif _outline.CONNECTS.search(result.info.raw_cell or ""):
@@ -251,6 +251,11 @@ def _running(source: str) -> Step | None:
         exercise = exercises.find(option[1], own)
         return _outline.find(exercise.chapter, exercise.cell)
     return None
+
+
+def _was_refused(step: Step, error: BaseException | None) -> bool:
+    """True if a helper of ours has refused the cluster. Commands may fail after half their work."""
+    return type(error) is StudentError and not step.exercise and not step.source.startswith("%%")
 
 
 def _has_full_points(chapter: str) -> bool:

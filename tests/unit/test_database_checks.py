@@ -36,7 +36,8 @@ def test_a_server_that_asks_for_a_password_is_a_finding(method, data, monkeypatc
 
 
 def test_a_primary_with_another_name_is_the_students_mistake(settings, monkeypatch):
-    monkeypatch.setattr(checks.chapter_12, "query", lambda *_: [["17/main"]])
+    database = _course.code(CHECKS / "ch12_database/database.py")
+    monkeypatch.setattr(database, "query", lambda *_: [["17/main"]])
     with pytest.raises(StudentError, match="its cluster_name is '17/main'"):
         checks.chapter_12.primary(Lab(settings))
 

@@ -17,6 +17,10 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 chapter = _course.code(CHECKS / "ch12_database/chapter_12.py")
+database, failover, power_failure = (
+    _course.code(CHECKS / f"ch12_database/{name}.py")
+    for name in ("database", "failover", "power_failure")
+)
 
 
 def nodes(out=()):
@@ -32,12 +36,12 @@ def nodes(out=()):
 
 @pytest.mark.parametrize("old", "bc")
 def test_a_standby_that_has_not_reconnected_yet_is_not_the_old_primary(old, monkeypatch):
-    monkeypatch.setattr(chapter, "missing", lambda _: dict.fromkeys("bc", "does not stream"))
+    monkeypatch.setattr(database, "missing", lambda _: dict.fromkeys("bc", "does not stream"))
     assert chapter.left_out(nodes(out=old)).name == old
 
 
 def test_without_a_drill_no_node_is_left_out(monkeypatch):
-    monkeypatch.setattr(chapter, "missing", lambda _: {})
+    monkeypatch.setattr(database, "missing", lambda _: {})
     assert chapter.outsiders(nodes()) == []
     with pytest.raises(StudentError, match="an old primary that stays out"):
         chapter.left_out(nodes())
@@ -45,9 +49,9 @@ def test_without_a_drill_no_node_is_left_out(monkeypatch):
 
 def test_a_second_crash_first_brings_back_the_victim_of_the_first(monkeypatch):
     steps = []
-    monkeypatch.setattr(chapter, "rejoin", lambda node: steps.append(f"rejoin {node.name}"))
-    monkeypatch.setattr(chapter, "_crash", lambda node, _: steps.append(f"crash {node.name}"))
-    monkeypatch.setattr(chapter, "until_whole", lambda _: steps.append("wait"))
+    monkeypatch.setattr(failover, "rejoin", lambda node: steps.append(f"rejoin {node.name}"))
+    monkeypatch.setattr(failover, "_crash", lambda node, _: steps.append(f"crash {node.name}"))
+    monkeypatch.setattr(failover, "until_whole", lambda _: steps.append("wait"))
     chapter.crash(nodes(out="c")[0])
     assert steps == ["rejoin c", "wait", "crash a"]
 
@@ -60,7 +64,7 @@ def test_a_drill_waits_for_the_failover_that_an_interrupted_one_has_begun(monkey
             return name
         raise StudentError("PostgreSQL answers", "no answer")
 
-    monkeypatch.setattr(chapter, "primary", primary)
+    monkeypatch.setattr(database, "primary", primary)
     assert chapter.until_primary(nodes()) == "b"
 
 
@@ -96,14 +100,14 @@ class Disks(list):
 @pytest.fixture
 def steps(monkeypatch):
     done = []
-    monkeypatch.setattr(chapter, "_power_cycle", lambda _: done.append("power"))
-    monkeypatch.setattr(chapter, "cold_start", lambda _: done.append("start"))
-    monkeypatch.setattr(chapter, "_comes_up", lambda _: done.append("wait"))
+    monkeypatch.setattr(power_failure, "_power_cycle", lambda _: done.append("power"))
+    monkeypatch.setattr(power_failure, "cold_start", lambda _: done.append("start"))
+    monkeypatch.setattr(power_failure, "_comes_up", lambda _: done.append("wait"))
     return done
 
 
 def test_a_refused_blackout_is_not_ended_with_a_power_cut(steps, monkeypatch):
-    monkeypatch.setattr(chapter, "missing", lambda _: {"c": "does not stream"})
+    monkeypatch.setattr(power_failure, "missing", lambda _: {"c": "does not stream"})
     lab = Disks()
     with pytest.raises(StudentError, match="a primary with all its standbys"):
         chapter.blackout(lab)
@@ -129,14 +133,14 @@ def test_an_interrupted_blackout_leaves_no_node_running():
     before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):
-            chapter._power_cycle(lab)
+            power_failure._power_cycle(lab)
     finally:
         signal.signal(signal.SIGUSR1, before)
     eventually(lambda: off == set("abc"), within=5)
 
 
 def test_a_blackout_is_ended_once(steps, monkeypatch):
-    monkeypatch.setattr(chapter, "missing", lambda _: {})
+    monkeypatch.setattr(power_failure, "missing", lambda _: {})
     lab = Disks()
     chapter.blackout(lab)
     chapter.end_blackout(lab)
@@ -154,7 +158,7 @@ def test_a_standby_keeps_its_data_until_its_server_has_stopped(settings, monkeyp
         return Result(node.name, command, 0 if is_standby or stops else 1, "", "")
 
     monkeypatch.setattr(Node, "run", run)
-    monkeypatch.setattr(chapter, "cold_start", lambda lab: None)
+    monkeypatch.setattr(database, "cold_start", lambda lab: None)
     copy, stuck = ("pacemaker03", chapter.COPY_STOPPED), ["pacemaker03"]
     with pytest.raises(StudentError):
         chapter.booted(Lab(settings))
@@ -166,7 +170,9 @@ def test_a_standby_keeps_its_data_until_its_server_has_stopped(settings, monkeyp
 
 @pytest.mark.parametrize(("deadtime", "changes"), [("", 0), ("30s", 0), ("2min", 1)])
 def test_only_a_long_election_is_shortened_for_the_cold_start(monkeypatch, deadtime, changes):
-    monkeypatch.setattr(chapter.until, "idle", lambda node: None)
+    monkeypatch.setattr(power_failure.until, "idle", lambda node: None)
     typed, answer = [], SimpleNamespace(stdout=deadtime)
-    chapter._shorten_election(SimpleNamespace(run=lambda _: answer, check_output=typed.append))
+    power_failure._shorten_election(
+        SimpleNamespace(run=lambda _: answer, check_output=typed.append)
+    )
     assert len(typed) == changes

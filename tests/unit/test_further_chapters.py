@@ -13,9 +13,14 @@ from halab.core.paths import CHECKS
 from halab.core.settings import Settings
 from halab.course import chapters
 
-lanes, writer, database = (
+lanes, writer, database, failover = (
     _course.code(CHECKS / f"{name}.py")
-    for name in ("common/lanes", "ch12_database/writer", "ch12_database/chapter_12")
+    for name in (
+        "common/lanes",
+        "ch12_database/writer",
+        "ch12_database/database",
+        "ch12_database/failover",
+    )
 )
 FURTHER = ["10-operations", "11-load-balancing", "12-database", "13-membership"]
 
@@ -29,14 +34,14 @@ def client(stored, *writes):
 
 def test_only_an_acknowledged_row_can_be_lost():
     told = "acknowledged acknowledged unknown unknown failed acknowledged".split()
-    rows = database._fates(client({0, 3, 5}, *enumerate(told)), cut=0.5, off=3.5, latency=0)
+    rows = failover.fates(client({0, 3, 5}, *enumerate(told)), cut=0.5, off=3.5, latency=0)
     assert [fate for _, fate in rows.events] == [told[0], "acknowledged, and lost", *told[2:]]
     assert (rows.lost, rows.acknowledged_alone, rows.gap, rows.heir) == (1, 1, 4, "b")
     assert repr(rows) == "1 of 3 acknowledged rows lost"
 
 
 def test_without_a_new_primary_there_is_no_heir():
-    rows = database._fates(client(None, (0, "acknowledged"), (9, "failed")), 1, 2, 0)
+    rows = failover.fates(client(None, (0, "acknowledged"), (9, "failed")), 1, 2, 0)
     assert (rows.heir, rows.gap) == ("", 9)
 
 

@@ -76,3 +76,11 @@ def test_pacemaker_stops_on_one_node_after_the_other(settings, commands, monkeyp
     monkeypatch.setattr(tools, "missing", lambda lab: {})
     tools.start_over(Lab(settings))
     assert commands[:3] == [("systemctl stop pacemaker", True)] * 3
+
+
+def test_a_pacemaker_that_halab_ends_leaves_no_core_file(tmp_path):
+    (tmp_path / "systemctl").write_text(f'#!/bin/sh\n[ "$1" != kill ] || touch {tmp_path}/core.7\n')
+    (tmp_path / "systemctl").chmod(0o755)
+    command = halab.tools("03").END_PACEMAKER.replace("/var/lib/pacemaker/cores", str(tmp_path))
+    subprocess.run(command, shell=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=True)
+    assert not list(tmp_path.glob("core*"))
