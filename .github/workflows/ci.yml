@@ -1,4 +1,4 @@
-# Lint and unit tests, and beside them all tests on real clusters. Both run in a container of Debian.
+# Lint and unit tests, and beside them all tests on real clusters. Each job runs in a container of Debian.
 name: CI
 
 on:
@@ -27,6 +27,14 @@ jobs:
   live:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    # One after the other, the parts would take hours. tests/parts.py lists them.
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, chapters, lessons, incidents, term, grades, faults, kept, branches, machine, browser, labs]
+    env:
+      REQUIRE_LABS: 1
+      PART: ${{ matrix.part }}
     container:
       image: debian:13
       # A lab makes namespaces, mounts and control groups.
@@ -39,6 +47,7 @@ jobs:
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v5
-      - run: make test test-lengthy test-live
-        env:
-          REQUIRE_LABS: 1
+      - run: make test test-lengthy
+        if: matrix.part == 'quick'
+      - run: make test-part
+        if: matrix.part != 'quick'

@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from halabctl.cli.main import main
+from tests import parts
 from tests.source import MAKEFILE
 from tools import book
 
@@ -43,6 +44,12 @@ def test_a_script_calls_known_targets_commands_and_options(script: str) -> None:
         known = {option for one in command.params for option in one.opts}
         options = re.findall(r" (--\w[\w-]*)", rest.split(" -- ")[0])
         assert set(options) <= known, click.Context(command).get_usage()
+
+
+def test_github_runs_each_part_that_needs_no_docker() -> None:
+    job = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())["jobs"]["live"]
+    wanted = [name for name, modules in parts.parts().items() if "install/" not in modules[0]]
+    assert job["strategy"]["matrix"]["part"] == ["quick", *wanted]
 
 
 def test_no_action_runs_on_node_20() -> None:
