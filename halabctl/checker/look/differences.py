@@ -6,12 +6,20 @@ from difflib import SequenceMatcher
 
 from halab.cluster import corosync
 from halab.grading._finding import listed
-from halab.grading._parts import Evidence
+from halab.grading._parts import Evidence, Parts
 from halab.lab.node import Node
 from halabctl.checker.look.services import SERVICES
 from halabctl.checker.look.survey import File, Survey
 
 COROSYNC = "/etc/corosync/corosync.conf"
+
+
+def relevant(surveys: dict[Node, Survey], parts: Parts) -> list[Evidence]:
+    """The files that differ. If the verdict names some of them, the others would only distract."""
+    found = list(between_nodes(surveys, parts.right))
+    paths = {path.rstrip(".") for path in re.findall(r"/[\w./-]+", parts.sentence)}
+    named = [one for one in found if one.title.split()[0] in paths]
+    return named or found
 
 
 def between_nodes(surveys: dict[Node, Survey], right: Collection[str]) -> Iterator[Evidence]:

@@ -82,7 +82,7 @@ def findings(
     yield from _of_each(surveys, last_words.operations)
     yield from _filters(lab, services, rules, parts.sentence)
     yield from _of_each(surveys, _routes)
-    yield from differences.between_nodes(surveys, parts.right)
+    yield from differences.relevant(surveys, parts)
     yield from _of_each(surveys, last_words.complaints)
     yield from _of_each(surveys, differences.from_daemons)
 

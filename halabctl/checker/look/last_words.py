@@ -24,6 +24,7 @@ ERROR = re.compile(
 HARMLESS = re.compile(
     r"\(size 5\)|too short|SCHED_RR|RLIMIT|[sS]et priority|mlockall|knet_handle_new|socket buffer"
     r"|Broken pipe|Calculated transition|A processor failed|receive the leave message"
+    r"|missing a recovery key|open cgroups tasks file"
 )
 
 

@@ -22,13 +22,14 @@ def shown(settings, monkeypatch):
     """The evidence of a captured case, after `change(node, survey)` for each node."""
     lab = Lab(settings)
 
-    def show(case, change=lambda *_: None, right=()):
+    def show(case, change=lambda *_: None, right=(), sentence=""):
         answers = json.loads((CAPTURED / "surveys.json").read_text())[case]
         surveys = {node: Survey(**answers[node.name]) for node in lab}
         for node, survey in surveys.items():
             change(node, survey)
         monkeypatch.setattr(gather, "_ask", lambda *_: (surveys, {}))
-        return "\n".join(map(str, gather.evidence(lab, list(SERVICES), Parts(right=right))))
+        parts = Parts(right=right, sentence=sentence)
+        return "\n".join(map(str, gather.evidence(lab, list(SERVICES), parts)))
 
     return show
 
@@ -64,6 +65,24 @@ def test_what_differs_by_design_is_left_out(shown):
 def test_the_node_that_works_is_the_model_even_in_a_minority(shown):
     text = shown("healthy", with_file(lambda n: "bad" if n.number > 1 else "good"), ["pacemaker01"])
     assert "- good\n  | + bad" in text
+
+
+def test_a_file_that_the_verdict_names_hides_only_the_other_differences(shown):
+    change = with_file(lambda n: "bad" if n.number > 1 else "good")
+    text = shown("root", change, sentence="The mistake is in /etc/a.")
+    assert "good" in text and "client denied" in text and "+ DocumentRoot" not in text
+    assert "+ DocumentRoot" in shown("root", change, sentence="/etc/hosts may be wrong.")
+
+
+def test_what_corosync_logs_at_each_start_is_no_complaint(shown):
+    def started(_, survey):
+        survey.said["unit corosync"] = (
+            f"active\n{survey.now:.1f} corosync[7]: [MAIN  ] Can't open cgroups tasks file for "
+            f"writing\n{survey.now:.1f} corosync[7]: [WD    ] resource load_15min missing a "
+            "recovery key."
+        )
+
+    assert shown("healthy", started) == ""
 
 
 def test_an_error_of_an_earlier_attempt_is_left_out(shown):
