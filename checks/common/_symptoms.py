@@ -54,7 +54,7 @@ def starting(node: Node) -> set[str]:
 def down(node: Node) -> Finding | None:
     """The node has no power, or one of the cluster's services does not run there."""
     if node.state != "running":
-        hint = f'power it on with `lab.node("{node.name}").start()`, and check again'
+        hint = f"power it on with `virsh start {node.name}` on the host, and check again"
         return Finding(f"{node.name} is {node.state}.", hint if node.state == "shut off" else "")
     for unit in ("corosync", "pacemaker"):
         state = node.run("systemctl is-active %s", unit).stdout.strip()

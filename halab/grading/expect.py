@@ -243,7 +243,9 @@ def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | N
         if isinstance(answer, Unobserved) and answer.expected == f"{name} is powered on":
             mismatch._sentence = f"{name} is {answer.seen}."
             if answer.seen == "shut off":
-                mismatch.hint = f'power it on with `lab.node("{name}").start()`, and check again'
+                mismatch.hint = (
+                    f"power it on with `virsh start {name}` on the host, and check again"
+                )
             return
     for node in lab.nodes:
         if node.name in wrong and not isinstance(wrong[node.name], StudentError):
