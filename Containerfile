@@ -6,7 +6,7 @@
 FROM debian:13 AS packages
 WORKDIR /source
 COPY halabctl/machine/install-packages.sh halabctl/machine/programs.txt ./
-RUN sh install-packages.sh $(awk '$1 == "setup" { print $2 }' programs.txt)
+RUN sh install-packages.sh $(awk '$1 == "setup" || $1 == "compiler" { print $2 }' programs.txt)
 COPY requirements.lock ./
 RUN sed --in-place '/^# group: book/,${/^setuptools==/,/[^\\]$/!d}' requirements.lock \
     && python3 -m venv /opt/halab \

@@ -3,8 +3,9 @@
     .venv/bin/python install/python_packages.py GROUP
 
 Each group contains the groups above it in requirements.lock. uv installs them, with the user's
-settings for pip. If uv fails, pip does the work. Both build only with the lock's setuptools. Needs
-nothing but pip and the standard library.
+settings for pip. If uv fails, pip does the work. Both build only with the lock's setuptools. The
+group student takes Debian's build of libvirt-python, and so needs no compiler. Needs nothing but
+pip and the standard library.
 """
 
 import ast
@@ -15,6 +16,7 @@ import runpy
 import socket
 import subprocess
 import sys
+import sysconfig
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
@@ -25,6 +27,8 @@ LOCK = ROOT / "requirements.lock"
 #: Says which group is installed, and from which files.
 STAMP = Path(sys.prefix, ".lock")
 PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
+#: Where Debian installs python3-libvirt.
+DEBIAN = Path("/usr/lib/python3/dist-packages")
 #: Setting of pip -> the variable of uv that means the same, and what separates its values.
 #: Variables, because the address of an index may contain a password.
 VARIABLES = {
@@ -91,6 +95,27 @@ def proxy_of_apt(settings: dict[str, str]) -> dict[str, str]:
     return {}
 
 
+def link_libvirt(venv: Path, site: Path) -> bool:
+    """Let a venv import Debian's libvirt-python, and nothing else of Debian. False without it.
+
+    The links come last in `sys.path`, so a larger group can still install the lock's version.
+    """
+    if not list(DEBIAN.glob(f"libvirtmod{sysconfig.get_config_var('EXT_SUFFIX')}")):
+        return False
+    links = venv / "debian"
+    links.mkdir(exist_ok=True)
+    for path in [*DEBIAN.glob("libvirt*.py"), *DEBIAN.glob("libvirtmod*.so")]:
+        (links / path.name).unlink(missing_ok=True)
+        (links / path.name).symlink_to(path)
+    (site / "debian-libvirt.pth").write_text(f"{os.path.relpath(links, site)}\n")
+    return True
+
+
+def without_libvirt(requirements: str) -> str:
+    """These lines of the lock, without libvirt-python and its hashes."""
+    return re.sub(r"(?m)^libvirt-python==.*\n(?: .*\n)*", "", requirements)
+
+
 def install(locked: dict[str, str], group: str, folder: Path) -> None:
     """Install a group and the project. `folder` is for temporary files."""
 
@@ -147,6 +172,8 @@ def main(asked: str) -> int:
     if stamp == f"{group} {digest}":
         return 0
     print(f"setup: installing the Python packages of the group {group} into .venv", flush=True)
+    if group == "student" and link_libvirt(Path(sys.prefix), Path(sysconfig.get_path("purelib"))):
+        locked[group] = without_libvirt(locked[group])
     try:
         # On the same file system, uv links the files of its cache instead of copying them.
         with TemporaryDirectory(prefix=".setup-", dir=sys.prefix) as folder:

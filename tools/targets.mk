@@ -1,6 +1,6 @@
 ##@ Write generated files
 
-lock: setup-student ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
+lock: setup ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
 	$(PY) install/lock.py $(OPTIONS)
 
 record: setup ## run chapters 01 to 07 and the tour in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)

@@ -25,7 +25,7 @@ case $1 in
                 sudo -E sh -c 'dpkg --configure --pending; apt-get -qy install --fix-broken' >&2
             fi
             # The setup leaves a core idle. If this build fails, halab repeats it and says why.
-            setsid sudo -E python3 -B -m install.guest.image < /dev/null > /tmp/image.log 2>&1 &
+            setsid sudo -E python3 -B -m install.image < /dev/null > /tmp/image.log 2>&1 &
             PYTHON_GROUP=student sh install/setup >&2 < /dev/null
             tail --follow --lines=1 --pid=$! /tmp/image.log >&2
             sync

@@ -22,7 +22,7 @@ mkdir -p /etc/ssh
 touch /etc/ssh/ssh_host_rsa_key
 wait $! || apt-get -q update --error-on=any
 apt-get -qy install --fix-broken --no-install-recommends openssh-server rsync sudo tini \
-    gpg mmdebstrap mount python3-pydantic-settings # for image.py
+    gpg mmdebstrap mount python3-pydantic-settings # for install/image.py
 
 # The user has the same ids as outside, and so owns the shared folders.
 uid=$(stat --format=%u /mnt/given) gid=$(stat --format=%g /mnt/given)

@@ -19,6 +19,7 @@ from pathlib import Path
 from pydantic import BaseModel
 
 from halab.core import _course
+from halab.core.command import run_here
 from halab.core.errors import ImageError, MachineLacks
 from halab.core.files import remove_tree
 from halab.core.paths import NOTEBOOKS
@@ -214,6 +215,7 @@ class Image:
             else:
                 self._bootstrap(work, held, line)
                 self._finish(work)
+            run_here("sync", "--file-system", str(work), timeout=600).check(ImageError)
             remove_tree(self.folder)
             work.rename(self.folder)
 
@@ -224,6 +226,7 @@ class Image:
         script.write_text(self.script)
         argv = [
             "--variant=minbase",
+            "--dpkgopt=force-unsafe-io",  # we write the whole image to the disk once, at the end
             f"--include={','.join(BASE)}",
             "--customize-hook=copy-in %s /tmp" % script,
             '--customize-hook=chroot "$1" sh /tmp/customize',
@@ -237,6 +240,7 @@ class Image:
         (rootfs / "halab-repo").rename(work / "repo")
         (work / "customize").unlink()
         (rootfs / "tmp" / "customize").unlink(missing_ok=True)
+        (rootfs / "etc/dpkg/dpkg.cfg.d/99mmdebstrap").unlink(missing_ok=True)  # from --dpkgopt
         write_policy(rootfs)
         packages = dict(parse_packages((work / "repo" / "Packages").read_text()))
         about = {"release": self.settings.release, "digest": self.digest, "packages": packages}

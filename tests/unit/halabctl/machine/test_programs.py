@@ -277,15 +277,28 @@ def test_setup_installs_the_listed_packages(project: Path, setting: dict, needed
     argv = ["sh", str(project / "install" / "setup"), "chromium"]
     done = subprocess.run(argv, env=env, check=False, capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
-    wanted = {"setup", "always", "nodes", *needed_by.split()}
+    wanted = {"setup", "compiler", "always", "nodes", *needed_by.split()}
     listed = [row.name for row in programs.packages() if row.needed_by in wanted]
-    first = [row.name for row in programs.packages() if row.needed_by == "setup"]
+    first = [row.name for row in programs.packages() if row.needed_by in ("setup", "compiler")]
     rest = [name for name in listed if name not in first]
     assert asked.read_text().split() == [*first, "chromium", *rest]
 
 
+@pytest.mark.parametrize(
+    ("stamp", "compiles"), [("", False), ("student 1", False), ("all 1", True)]
+)
+def test_a_student_needs_a_compiler_only_to_renew_a_larger_group(project, stamp, compiles):
+    asked = project / "asked"
+    if stamp:
+        (project / ".venv/.lock").write_text(stamp)
+    env = {"PATH": f"{project}/bin:{os.environ['PATH']}", "ASKED": str(asked)}
+    argv = ["sh", str(project / "install" / "setup")]
+    subprocess.run(argv, env=env | {"PYTHON_GROUP": "student"}, check=True, capture_output=True)
+    assert ("gcc" in asked.read_text().split()) == compiles
+
+
 def test_every_row_names_a_known_need() -> None:
-    known = {"setup", "system", *doctor.NEEDED_BY}
+    known = {"setup", "compiler", "system", *doctor.NEEDED_BY}
     assert {row.needed_by for row in programs.packages()} == known
     assert {row.needed_by for row in programs.packages() if row.programs} == set(doctor.NEEDED_BY)
 
