@@ -28,6 +28,8 @@ def has_standby(lab: Lab) -> bool:
 
 def online_again(watch: Watch) -> tuple[bool, str]:
     """The goal of `online`."""
+    if standby := pacemaker.status(watch.lab.node(1)).standby:
+        return False, f"The cluster still lists {', '.join(standby)} as in standby."
     if not whole(watch):
         return False, "Not every node can run resources yet. `crm status` shows which one."
     if not watch.prepared:
