@@ -175,6 +175,7 @@ def _right_machine(lab: Lab) -> bool:
         _configuration.write(first, now)
     elif broken:  # an older halab has caused the fault
         first.check_output(f"{MAP} --parameter-value %s", "set", host_map(lab))
+    first.run("rm -f %s", _BEFORE)
     first.check_output("stonith_admin --cleanup --history %s", lab[3].name)
     until.idle(first)
     return broken

@@ -18,7 +18,7 @@ from halab.core import _course
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually
 from halab.course import exercises
-from halab.drills import node_repair
+from halab.drills import _standby, node_repair
 from halab.drills._experiment import Experiment, until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -157,8 +157,7 @@ def _undo(lab: Lab, notes: list[Note]) -> Iterator[str]:
     yield from _take_back(nodes[0], notes)
     for state, names in (("standby", status.standby), ("maintenance", status.maintenance)):
         for name in sorted(set(names) & set(first.ready)):
-            for lifetime in ("forever", "reboot"):
-                nodes[0].run("crm_attribute -N %s -n %s -l %s --delete", name, state, lifetime)
+            _standby.end(nodes[0], name, state)
             yield f"ended the {state} of {name}"
     until_at_rest(nodes[0])
     if not first.had_failures and pacemaker.status(nodes[0]).failures:

@@ -18,7 +18,7 @@ from tests.mutants import (
     spare,
 )
 from tests.mutants.corosync import FILE
-from tests.mutants.pacemaker import configured, set_parameter, settled
+from tests.mutants.pacemaker import set_parameter, settled
 
 SITE = "/etc/apache2/sites-available/000-default.conf"
 
@@ -104,23 +104,23 @@ def a_repair_behind_a_hanging_start(lab: Lab) -> Iterator[None]:
     settled(lab)
 
 
-@mutant("01/names", shows="/etc/nsswitch.conf has `hosts: dns`")
+@mutant("01/names", "01/each_reaches_each", shows="/etc/nsswitch.conf has `hosts: dns`")
 def names_that_no_program_reads(lab: Lab) -> Iterator[None]:
     """/etc/hosts is right, but a node's nsswitch.conf names only the name server."""
     with edited([spare(lab)], "/etc/nsswitch.conf", "s/^hosts:.*/hosts: dns/"):
         yield
 
 
-@mutant(
-    "04/no_failures 05/no_failures 05/runs_with_the_address 05/tidy",
-    f"{AFTER_APACHE} {AFTER_FAILURES}",
-)
-def an_apache_that_failed_in_its_place(lab: Lab) -> Iterator[None]:
-    """Apache has died, and `on-fail=block` keeps it on its node, where crm_mon calls it active."""
-    node = holder(lab)
-    with configured(lab, "crm configure set WebSite.monitor.on-fail block"):
-        node.check_output("killall -KILL apache2")
-        eventually(lambda: pacemaker.status(node).failures, within="failover")
+@mutant("04/no_failures 05/no_failures 05/tidy", AFTER_FAILURES)
+def an_apache_between_two_starts(lab: Lab) -> Iterator[None]:
+    """WebSite has failed, and its stop has not ended yet. So crm_mon still calls it active."""
+    node, agent = holder(lab), "/usr/lib/ocf/resource.d/heartbeat/apache"
+    node.check_output("touch /run/hold")
+    with edited([node], agent, "1a while [ $1 = stop -a -e /run/hold ]; do sleep 1; done"):
+        node.check_output("crm_resource --fail --resource WebSite --node %s", node.name)
+        eventually(lambda: node.run("pgrep -f 'heartbeat/apach[e] stop'").ok, within="resource")
         yield
+        node.check_output("rm /run/hold")
+        settled(lab)
     node.check_output("crm resource cleanup")
     settled(lab)
