@@ -61,6 +61,13 @@ no-such-command""",
     assert "so we go on" in said and "28 of 28 points" in said
 
 
+def test_a_standby_until_the_reboot_is_undone_too(run):
+    first = '%%node pacemaker01 --watch "your move" --exercise move'
+    said = run(f"{first}\ncrm node standby pacemaker03 reboot", END)
+    assert "ended the standby of pacemaker03" in said
+    assert "standby" not in run("%%node pacemaker01\ncrm_mon -1")
+
+
 def test_a_constraint_that_an_exercise_must_clear_stays(run):
     run('%%node pacemaker01 --watch "move by hand"\ncrm resource move WebSite pacemaker02')
     run("%%node pacemaker01 --watch mistake\ntrue", END)
