@@ -19,6 +19,8 @@ from .apache_trial import BEFORE_ERROR
 from .trouble import _planted
 
 MON = "crm_mon -1rf"
+#: The roles of a resource that runs. Pacemaker 2.1 may still use the last two.
+RUNNING = ("Started", "Promoted", "Unpromoted", "Master", "Slave")
 #: What `agents.apache` says when timeout(1) has ended the agent.
 TIMED_OUT = "exit status 124"
 
@@ -44,6 +46,15 @@ def roles(node: Node) -> dict[str, str]:
         if role == "Starting" or (role == "Started" and one.get("failed") != "true"):
             found[one.get("id", "").partition(":")[0]] = role
     return found
+
+
+def _is_well(node: Node, resource: str, place: str) -> bool:
+    """Whether a resource runs on the node `place`, and neither starts, stops nor has failed."""
+    for one in _report(node).iterfind(".//resource[@failed='false']"):
+        if one.get("id", "").partition(":")[0] == resource and one.get("role") in RUNNING:
+            if place in [where.get("name") for where in one.iterfind("node")]:
+                return True
+    return False
 
 
 def starting(node: Node) -> set[str]:
@@ -138,7 +149,7 @@ def failed(node: Node, failures: Sequence[str]) -> Finding:
             for one in _report(node).iterfind("./failures/failure"):
                 if (one.get("op_key"), one.get("node")) == (key, place):
                     result = one.get("exitreason") or result
-            if place in pacemaker.status(node).resources.get(resource, ()) and task != "stop":
+            if task != "stop" and _is_well(node, resource, place):
                 hint = "it runs there again, but the record stays until `crm resource cleanup`"
     task = task.replace("asyncmon", "monitor")
     return Finding(f'The {task} of {resource} failed on {place}: "{result}".', hint, command=MON)

@@ -18,7 +18,7 @@ from tests.mutants import (
     spare,
 )
 from tests.mutants.corosync import FILE
-from tests.mutants.pacemaker import set_parameter, settled
+from tests.mutants.pacemaker import configured, set_parameter, settled
 
 SITE = "/etc/apache2/sites-available/000-default.conf"
 
@@ -96,12 +96,13 @@ def a_pattern_for_the_wrong_page(lab: Lab) -> Iterator[None]:
 def a_repair_behind_a_hanging_start(lab: Lab) -> Iterator[None]:
     """`configfile` named a site's file. It is right again, but the old start still hangs."""
     node, agent = holder(lab), "pgrep -P $(pidof pacemaker-execd) -O 8 -f 'apache start'"
-    node.check_output(set_parameter("WebSite", "configfile", SITE))
-    pid = eventually(lambda: node.run(agent).stdout.strip(), within="failover")
-    node.check_output(set_parameter("WebSite", "configfile", "/etc/apache2/apache2.conf"))
-    yield
-    node.check_output(f"kill {pid}; crm resource cleanup WebSite")  # as the verdict advises
-    settled(lab)
+    # The checks before this one wait for the start, and would outlast its usual timeout.
+    with configured(lab, "crm configure op_defaults timeout=1800s"):
+        node.check_output(set_parameter("WebSite", "configfile", SITE))
+        pid = eventually(lambda: node.run(agent).stdout.strip(), within="failover")
+        node.check_output(set_parameter("WebSite", "configfile", "/etc/apache2/apache2.conf"))
+        yield
+        node.check_output(f"kill {pid}; crm resource cleanup WebSite")  # as the verdict advises
 
 
 @mutant("01/names", "01/each_reaches_each", shows="/etc/nsswitch.conf has `hosts: dns`")
