@@ -51,9 +51,9 @@ def roles(node: Node) -> dict[str, str]:
 def _is_well(node: Node, resource: str, place: str) -> bool:
     """Whether a resource runs on the node `place`, and neither starts, stops nor has failed."""
     for one in _report(node).iterfind(".//resource[@failed='false']"):
-        if one.get("id", "").partition(":")[0] == resource and one.get("role") in RUNNING:
-            if place in [where.get("name") for where in one.iterfind("node")]:
-                return True
+        is_there = place in [where.get("name") for where in one.iterfind("node")]
+        if is_there and one.get("id", "").partition(":")[0] == resource:
+            return one.get("role") in RUNNING
     return False
 
 
