@@ -144,8 +144,8 @@ def _noted(cib: Element, settled: Outcome, notes: list[str]) -> Outcome:
             notes.append(f"{text}: {', '.join(sorted(names))}.")
     if settled.cib.get("have-quorum") not in ("1", "true"):
         notes.append("The cluster has no quorum even before a loss.")
-    fencing = cib.xpath("configuration/crm_config//nvpair[@name='stonith-enabled']/@value")
-    if {str(value).lower() for value in fencing} & {"false", "off", "no", "n", "0"}:
+    fencing = cib.iterfind("configuration/crm_config//nvpair[@name='stonith-enabled']")
+    if {one.get("value", "").lower() for one in fencing} & {"false", "off", "no", "n", "0"}:
         notes.append(
             "Fencing is off, so the cluster takes a lost node for dead. If that node still runs, "
             "what moves would then run twice."
