@@ -18,7 +18,7 @@ from .power import (
     EMPTY,
     MARK,
     OURS,
-    cold_start,
+    fail_and_boot_first,
     power_back,
     power_failure,
     require_empty_nodes,
@@ -76,7 +76,7 @@ def before_try(lab: Lab, exercise: str) -> None:
     elif exercise == "alone" and first.run("test -e %s", ALONE).ok and not _still_waits(lab):
         print(f"{first.name} no longer waits for the other node, so we repeat the power failure.")
         first.check_output("sync")
-        cold_start(lab)
+        fail_and_boot_first(lab)
 
 
 def _destroy_last_try(lab: Lab) -> None:

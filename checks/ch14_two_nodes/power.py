@@ -46,10 +46,10 @@ def power_failure(lab: Lab) -> bool:
     """
     power_back(lab)
     require_empty_nodes(lab)
-    return cold_start(lab)
+    return fail_and_boot_first(lab)
 
 
-def cold_start(lab: Lab) -> bool:
+def fail_and_boot_first(lab: Lab) -> bool:
     """The same, in whatever state the members are."""
     first, _ = members(lab)
     _steps.say("cutting the power of both nodes")
