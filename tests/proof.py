@@ -21,6 +21,8 @@ from tools import inputs
 
 #: With fewer rounds, a spread says nothing. A slow machine ends `make bench` early.
 ROUNDS = 3
+#: Under emulation, all mutants on virtual machines take hours. This many must be current.
+SAMPLE = 3
 CLAIM = """\
 "ok" means that a result was good on the commit that it names, and that no later change asks for a
 rerun. It does not mean that it ran on today's code. CONTRIBUTING.md has the rules."""
@@ -49,6 +51,17 @@ def tried(name: str, results, codes: dict[str, str], renew: str) -> Row:
     return Row(name, results.history(codes), why, renew)
 
 
+def sampled(name: str, results, codes: dict[str, str], renew: str) -> Row:
+    """Like `tried`, but beside a current sample, a result that was once good is only old."""
+    kept = results.load()
+    old = [one for one in results.stale(codes) if "code" in kept.get(one, {})]
+    current = {one: code for one, code in codes.items() if one not in old}
+    row = tried(name, results, current, renew)
+    why = row.why or (f"fewer than {SAMPLE} are current" if len(current) < SAMPLE else "")
+    about = results.history(codes) + (f"; {len(old)} of {len(codes)} are old" if old else "")
+    return Row(name, about, why, renew)
+
+
 def _data(path: str):
     return json.loads((ROOT / path).read_text())
 
@@ -64,9 +77,11 @@ def _of_page(name: str, folder: str) -> Row:
 def mutants_and_incidents() -> Iterator[Row]:
     results = matrix.results(Settings().release)
     for stage in stages():
-        on_containers = any(chapter.startswith(stage) for chapter in ON_CONTAINERS)
-        renew = f"make mutants STAGE={stage}" if on_containers else "make mutants-vm"
-        yield tried(f"mutants after {stage}", results, matrix.codes(stage), renew)
+        name, codes = f"mutants after {stage}", matrix.codes(stage)
+        if any(chapter.startswith(stage) for chapter in ON_CONTAINERS):
+            yield tried(name, results, codes, f"make mutants STAGE={stage}")
+        else:
+            yield sampled(name, results, codes, "make mutants-vm")
     containers, machines = {}, {}
     for name, incident in catalogue().items():
         codes = containers if incident.after in ON_CONTAINERS else machines

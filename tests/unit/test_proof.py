@@ -201,3 +201,20 @@ def test_the_report_names_the_command_only_for_what_must_run():
         proof.Row("drills", "", "it names no commit", "make drills"),
     ]
     assert "make drills" in proof.report(rows) and "make soak" not in proof.report(rows)
+
+
+@pytest.mark.parametrize(
+    ("changed", "why"),
+    [
+        ({"a": "new"}, ""),
+        ({"a": "new", "b": "new"}, "fewer than 3 are current"),
+        ({"a": "new", "never-tried": "new"}, "1 of 4 to try: never-tried"),
+    ],
+)
+def test_mutants_on_machines_may_be_old_beside_a_current_sample(tmp_path, changed, why):
+    kept = Results(tmp_path / "results.json")
+    for name in "abcd":
+        kept.save(name, "code", "1234567")
+    row = proof.sampled("mutants", kept, dict.fromkeys("abcd", "code") | changed, "make")
+    assert row.why == why
+    assert row.about.endswith("are old")
