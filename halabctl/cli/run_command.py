@@ -41,7 +41,7 @@ from halabctl.cli.lab_host_entry import (
 from halabctl.cli.side_by_side import Cell, Part, SideBySide
 from halabctl.host.broker import reference
 from halabctl.host.isolation import ownership, student_namespaces
-from halabctl.run import branching, other_labs
+from halabctl.run import branching, other_labs, outcomes, page
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
@@ -76,6 +76,9 @@ def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
     chapters.refuse_strangers_folder()
     if notebooks:
         _require_notebooks(notebooks, names)
+    if request.results:  # the lab may fail before the first chapter
+        with as_owner():
+            page.forget(request.results)
     if lab.host.inside:
         return _inside(lab, request, names), None
     if request.part and request.part.beside:
@@ -255,32 +258,30 @@ def _name_left_out(lab: Lab, asked: list[str], names: list[str]) -> None:
 
 def _execute_and_report(run: Run | SideBySide, host: Host, *, as_json: bool) -> int:
     """Execute a run, print its verdicts, and leave its page. Returns its exit code."""
-    from halabctl.run import outcomes
-
     try:
         code = run_progress.execute(run)
-    except HalabError:
-        _leave_page(host, run.folder, run.names)
+    except HalabError as error:
+        _leave_page(host, run.folder, run.names, error.one_line)
         raise
     _print_report(run.report, run.folder, as_json=as_json)
     screen.print(f"total: {outcomes.total(run.report, run.names)}")
-    _leave_page(host, run.folder, run.names)
+    failure = f"the run ended with exit status {code}, and its log says why" if code else ""
+    _leave_page(host, run.folder, run.names, failure)
     return code
 
 
-def _leave_page(host: Host, folder: Path, names: list[str]) -> None:
+def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> None:
     """Write the page in the lab host, so that root opens nothing that a notebook has left."""
-    from halabctl.run import page
-
     if _saved.confined(host.paths).exists():  # `halab grade` writes pages of its own
         return
     line = printer()
     with working("writing the page of results"):
         if host.inside:
-            page.write(folder, names, line)
+            page.write(folder, names, line, failure)
             return
         try:
-            command = host.command_inside(*python("halabctl.run.page", str(folder), *names))
+            writer = python("halabctl.run.page", str(folder), failure, *names)
+            command = host.command_inside(*writer)
             if host.record.two_sides:
                 student_namespaces.leave_keyring()
             with other_labs.running(command, line) as process:

@@ -182,11 +182,8 @@ class SideBySide:
 
     def _forget_earlier_results(self) -> None:
         """Remove what another run left in the folder about these chapters, as `chain.Run` does."""
-        from halabctl.run import page  # slow to import
-
         path = self.folder / "report.json"
         with as_owner():
-            page.forget(self.folder)
             earlier = Report.load(path) if path.exists() else self.report
             if earlier.lab == self.report.lab:
                 others = [one for one in earlier.chapters if one.name not in self.names]

@@ -32,7 +32,7 @@ from halab.course import _batch, _clusters, chapters
 from halab.grading.report import Report, lab_facts
 from halab.host import _saved, student_side
 from halabctl.editions import lessons, student_edition
-from halabctl.run import checkpoints, health, page, papermill_engine
+from halabctl.run import checkpoints, health, papermill_engine
 from halabctl.run.early_end import EarlyEnd
 
 if TYPE_CHECKING:
@@ -131,7 +131,6 @@ class Run:
         report = self.report
         report.chapters = [one for one in report.chapters if one.name not in self.names]
         report.save(self.path)
-        page.forget(self.folder)
         for name in self.names:
             (self.folder / f"{name}.error").unlink(missing_ok=True)
 

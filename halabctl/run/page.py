@@ -1,6 +1,6 @@
 """Write `index.html`, `junit.xml` and each executed chapter as HTML into a run's folder.
 
-    python -m halabctl.run.page FOLDER CHAPTER…
+    python -m halabctl.run.page FOLDER FAILURE CHAPTER…
 
 Notebooks can change everything in that folder, so this runs in the lab host, with their rights.
 """
@@ -27,11 +27,16 @@ def forget(folder: Path) -> None:
             (folder / name).unlink()
 
 
-def write(folder: Path, names: list[str], line: Callable[[str], None]) -> None:
-    """Write the files about these chapters, and tell `line` where the page is, or why it is not."""
+def write(folder: Path, names: list[str], line: Callable[[str], None], failure: str = "") -> None:
+    """Write the files about these chapters, and tell `line` where the page is, or why it is not.
+
+    `failure` says how the run has failed, if it has.
+    """
     try:
         report = Report.model_validate_json(read_text(folder / "report.json"))
         found = [outcomes.read(folder, report.chapter(name)) for name in names]
+        if failure and not any(one.failed for one in found):  # it happened between two chapters
+            next((one for one in found if not one.ran), found[-1]).error = failure
         suites = report.model_copy(update={"chapters": [one.as_suite() for one in found]})
         write_text(folder / JUNIT, export.as_junit(suites))
         text = render(
@@ -73,4 +78,4 @@ def _write_chapters(
 
 
 if __name__ == "__main__":
-    write(Path(sys.argv[1]), sys.argv[2:], print)
+    write(Path(sys.argv[1]), sys.argv[3:], print, sys.argv[2])

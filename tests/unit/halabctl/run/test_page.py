@@ -87,3 +87,26 @@ def test_the_report_in_a_notebook_gives_no_points(run):
     nbformat.write(notebook, path)
     page.write(run.folder, NAMES, print)
     assert "Total: 4 of 7 points" in (run.folder / "index.html").read_text()
+
+
+@pytest.mark.parametrize("names", [NAMES[:1], NAMES[::2]])
+def test_a_run_that_fails_outside_its_chapters_is_red_for_ci(run, finish, names):
+    run.names, run.execute = names, lambda line: 3
+    assert finish() == 3
+    suites = ElementTree.parse(run.folder / "junit.xml").findall("testsuite")
+    assert suites[-1].get("errors") == "1"
+    assert "did not pass" in (run.folder / "index.html").read_text()
+
+
+def test_a_lab_that_never_starts_leaves_no_page_of_an_earlier_run(
+    run, finish, settings, monkeypatch
+):
+    def fail(*folders):
+        raise LabError("no lab")
+
+    finish()
+    monkeypatch.setattr(run_command, "started_host", fail)
+    lab = SimpleNamespace(settings=settings, host=SimpleNamespace(inside=False))
+    with pytest.raises(LabError, match="no lab"):
+        run_command.execute(lab, run_command.Request(NAMES, None, run.folder, 1, False, None))
+    assert not (run.folder / "index.html").exists() and not (run.folder / "junit.xml").exists()
