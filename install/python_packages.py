@@ -104,7 +104,7 @@ def link_libvirt(venv: Path, site: Path) -> bool:
         return False
     links = venv / "debian"
     links.mkdir(exist_ok=True)
-    for path in [*DEBIAN.glob("libvirt*.py"), *DEBIAN.glob("libvirtmod*.so")]:
+    for path in DEBIAN.glob("libvirt*"):
         (links / path.name).unlink(missing_ok=True)
         (links / path.name).symlink_to(path)
     (site / "debian-libvirt.pth").write_text(f"{os.path.relpath(links, site)}\n")
@@ -174,6 +174,9 @@ def main(asked: str) -> int:
     print(f"setup: installing the Python packages of the group {group} into .venv", flush=True)
     if group == "student" and link_libvirt(Path(sys.prefix), Path(sysconfig.get_path("purelib"))):
         locked[group] = without_libvirt(locked[group])
+    else:  # pip would try to uninstall Debian's build
+        for link in Path(sys.prefix).glob("debian/*-info"):
+            link.unlink()
     try:
         # On the same file system, uv links the files of its cache instead of copying them.
         with TemporaryDirectory(prefix=".setup-", dir=sys.prefix) as folder:

@@ -156,7 +156,7 @@ def test_a_venv_gets_only_libvirt_from_debian_and_only_a_build_for_its_python(
     for folder in (debian, venv / "site"):
         folder.mkdir(parents=True)
     monkeypatch.setitem(script.link_libvirt.__globals__, "DEBIAN", debian)
-    for name in ("libvirt.py", "libvirtmod.cpython-39-other.so", "yaml.py"):
+    for name in ("libvirt.py", "libvirtmod.cpython-39-other.so", "yaml.py", "libvirt_python-info"):
         (debian / name).touch()
     assert not script.link_libvirt(venv, venv / "site")
     (debian / f"libvirtmod{sysconfig.get_config_var('EXT_SUFFIX')}").touch()
@@ -164,3 +164,4 @@ def test_a_venv_gets_only_libvirt_from_debian_and_only_a_build_for_its_python(
         assert script.link_libvirt(venv, venv / "site")
     linked = venv / "site" / (venv / "site/debian-libvirt.pth").read_text().strip()
     assert (linked / "libvirt.py").exists() and not (linked / "yaml.py").exists()
+    assert (linked / "libvirt_python-info").exists()  # or `pip check` would miss the package

@@ -285,9 +285,17 @@ def test_setup_installs_the_listed_packages(project: Path, setting: dict, needed
 
 
 @pytest.mark.parametrize(
-    ("stamp", "compiles"), [("", False), ("student 1", False), ("all 1", True)]
+    ("stamp", "linked", "compiles"),
+    [
+        ("", False, False),
+        ("student 1", True, False),
+        ("student 1", False, True),
+        ("all 1", True, True),
+    ],
 )
-def test_a_student_needs_a_compiler_only_to_renew_a_larger_group(project, stamp, compiles):
+def test_a_student_needs_a_compiler_only_if_the_venv_has_used_one(project, stamp, linked, compiles):
+    if linked:
+        (project / ".venv/debian").mkdir()
     asked = project / "asked"
     if stamp:
         (project / ".venv/.lock").write_text(stamp)
@@ -295,10 +303,11 @@ def test_a_student_needs_a_compiler_only_to_renew_a_larger_group(project, stamp,
     argv = ["sh", str(project / "install" / "setup")]
     subprocess.run(argv, env=env | {"PYTHON_GROUP": "student"}, check=True, capture_output=True)
     assert ("gcc" in asked.read_text().split()) == compiles
+    assert ("python3-libvirt" in asked.read_text().split()) != compiles
 
 
 def test_every_row_names_a_known_need() -> None:
-    known = {"setup", "compiler", "system", *doctor.NEEDED_BY}
+    known = {"setup", "compiler", "built", "system", *doctor.NEEDED_BY}
     assert {row.needed_by for row in programs.packages()} == known
     assert {row.needed_by for row in programs.packages() if row.programs} == set(doctor.NEEDED_BY)
 
