@@ -49,7 +49,16 @@ def _all_restarts(watch: Watch) -> Picture:
     return draw_requests(watch.names["drills"])
 
 
-_restarts = partial(Look, until_balanced, picture=_all_restarts, undone=True)
+def _lift_bans(lab: Lab) -> str:
+    """A kernel that dies in the cell's loop cannot note the ban that it leaves."""
+    bans = "//rsc_location[starts-with(@id, 'cli-ban-WebClone-on-')]"
+    if not lab[1].run("cibadmin --query --xpath %s", bans).ok:
+        return ""
+    lab[1].check_output("cibadmin --delete-all --force --xpath %s", bans)
+    return "lifted the ban of WebClone"
+
+
+_restarts = partial(Look, until_balanced, picture=_all_restarts, undone=True, undo=_lift_bans)
 
 # -- two addresses ---------------------------------------------------------------------------------
 
@@ -75,6 +84,8 @@ def _race(watch: Watch) -> Iterator[None]:
         watch.lab.close()
         _until_moved(watch)
         happens(lambda: all(probe.now for probe in probes.values()), "resource", every=0.1)
+    gap = watch.measured["pacemaker"].longest
+    watch.failover = (watch.variables["HOLDER"], watch.lab.holder(), gap)
 
 
 @contextmanager

@@ -85,6 +85,7 @@ def _writing(title: str, watch: Watch) -> Iterator[None]:
         failover.await_heir(client, off)
     rows = failover.fates(client, cut.result(), off, latency)
     watch.measured = watch.names.setdefault("drills", {})[title] = rows
+    watch.failover = (watch.prepared.name, rows.heir, rows.gap)
 
 
 def _rows(watch: Watch) -> dict[str, Fact]:

@@ -6,7 +6,7 @@ from math import inf
 from halab.cluster import pacemaker
 from halab.core import _steps
 from halab.core.errors import HalabError, StudentError
-from halab.drills import until
+from halab.drills import node_repair, until
 from halab.grading.expect import describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -81,6 +81,8 @@ def give_it_time(lab: Lab) -> None:
 
 def end_blackout(lab: Lab) -> None:
     """Start the cluster if the student has not, so that the exercise costs no points."""
+    if not any(node.answers for node in lab):  # an interrupted cell has left our mark out of reach
+        lab.each(node_repair.bring_up)
     if not _in_blackout(lab):  # `blackout` may have refused to harm this cluster
         print("There is no power failure of ours to end.")
         return

@@ -80,7 +80,7 @@ def watched(lab: Lab, label: str, names: dict[str, Any]) -> Iterator[Watch]:
         _wait(watch, one)
     if watch.probe:
         names.setdefault("outages", Outages())[label] = watch.history.longest
-    _show(watch, one)
+    _show(watch, one, label)
 
 
 def _own(chapter: str) -> Experiment:
@@ -124,19 +124,20 @@ def _wait(watch: Watch, one: Experiment) -> None:
         print("The cluster has not come to rest, so we stop watching. `crm status` shows more.")
 
 
-def _as_metadata(history: History) -> dict[str, object]:
-    """What the client saw, for programs: who answered before and after, and the seconds between."""
+def _failover(history: History) -> tuple[str | None, str | None, float]:
+    """Who answered the client before and after, and the seconds between."""
     before = [one.node for one in history.samples if one.node and one.sent <= history.fault_at]
-    seen = {
-        "label": history.marks[0][1] if history.marks else "",
-        "before": before[-1] if before else None,
-        "after": history.samples[-1].node if history.samples else None,
-        "outage": history.longest,
-    }
+    after = history.samples[-1].node if history.samples else None
+    return before[-1] if before else None, after, history.longest
+
+
+def _as_metadata(label: str, before: str | None, after: str | None, outage: float) -> object:
+    """What the client saw, for programs."""
+    seen = {"label": label, "before": before, "after": after, "outage": outage}
     return {"halab": {"watch": seen}}
 
 
-def _show(watch: Watch, one: Experiment) -> None:
+def _show(watch: Watch, one: Experiment, label: str) -> None:
     said = watch.guess.said if watch.guess else {}
     rows, goal = [], None
     try:
@@ -149,7 +150,8 @@ def _show(watch: Watch, one: Experiment) -> None:
         rows = []  # the prediction was about another command than the one that has run
     if watch.probe or rows or goal:
         summary = Summary(headline(watch.history) if watch.probe else "", rows, goal)
-        display(summary, metadata=_as_metadata(watch.history) if watch.probe else None)
+        seen = _failover(watch.history) if watch.probe else watch.failover
+        display(summary, metadata=_as_metadata(label, *seen) if seen else None)
     if watch.probe and one.draws:
         from halab.desk import figures  # matplotlib is slow to import
 

@@ -40,6 +40,7 @@ class Watch:
         began: when the cell began, on the monotonic clock.
         variables: further variables for the cell's shell. They name a node that we cannot choose.
         measured: what the experiment's `during` has found.
+        failover: from `during`: who served before and after, and the outage in seconds.
         names: the notebook's variables.
     """
 
@@ -52,6 +53,7 @@ class Watch:
     began: float = field(default_factory=time.monotonic)
     variables: dict[str, str] = field(default_factory=dict)
     measured: Any = None
+    failover: tuple[str, str | None, float] | None = None
     names: dict[str, Any] = field(default_factory=dict)
 
     @property

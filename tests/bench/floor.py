@@ -71,7 +71,11 @@ def send(source: str, names: dict[str, Any]) -> None:
         watch, show = None, _watch._show
         if args.get("watch"):  # the magic's own preparations and waits, without its timeline
             stack.enter_context(
-                patch.object(_watch, "_show", lambda seen, it: show(seen, replace(it, draws=False)))
+                patch.object(
+                    _watch,
+                    "_show",
+                    lambda seen, it, label: show(seen, replace(it, draws=False), label),
+                )
             )
             watch = stack.enter_context(_watch.watched(lab, args["watch"].strip("\"'"), names))
         if kind == "host":

@@ -139,6 +139,17 @@ def test_an_interrupted_blackout_leaves_no_node_running():
     eventually(lambda: off == set("abc"), within=5)
 
 
+def test_a_blackout_is_also_ended_if_no_node_has_its_power_back(steps, monkeypatch):
+    monkeypatch.setattr(power_failure, "missing", lambda _: {})
+    monkeypatch.setattr(power_failure.node_repair, "bring_up", lambda n: vars(n).update(answers=1))
+    lab = Disks()
+    power_failure.announce(lab)
+    for node in lab:
+        node.answers = False
+    chapter.end_blackout(lab)
+    assert steps[-1:] == ["start"]
+
+
 def test_a_blackout_is_ended_once(steps, monkeypatch):
     monkeypatch.setattr(power_failure, "missing", lambda _: {})
     lab = Disks()

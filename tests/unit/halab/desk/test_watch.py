@@ -68,3 +68,15 @@ def test_an_own_measurement_names_its_node_and_feeds_the_comparison(monkeypatch,
     monkeypatch.setitem(EXPERIMENTS, "own", own)
     assert marks(Prediction(moves=True), "own") == ["✔"]
     assert "$HOLDER is pacemaker02" in capsys.readouterr().out
+
+
+def test_an_own_measurement_reaches_the_page_of_a_run(monkeypatch) -> None:
+    shown = []
+    monkeypatch.setattr(_watch, "display", lambda _, metadata: shown.append(metadata))
+    _watch._show(_watch.Watch(None, failover=("a", "b", 19.1)), FAULT, "cut")
+    assert shown[0]["halab"]["watch"] == {
+        "label": "cut",
+        "before": "a",
+        "after": "b",
+        "outage": 19.1,
+    }
