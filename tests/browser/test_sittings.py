@@ -97,7 +97,7 @@ def test_the_first_page_leads_back_into_a_chapter_that_has_switched_a_node_off(d
     desk._ready()
     cell = desk.panel.locator(".jp-CodeCell", has_text="processor failed")
     expect(cell).to_be_in_viewport()
-    expect(cell).to_have_class(re.compile("jp-mod-active"))
+    expect(desk.panel.locator(".jp-Cell.jp-mod-active")).to_contain_text("have the same story")
     expect(desk.run(cell)).to_contain_text("OFFLINE")
     desk.panel.locator(".jp-WindowedPanel-outer").evaluate("panel => panel.scrollTo(0, 0)")
     first = desk.run(desk.code("Run this cell first"))
