@@ -16,11 +16,11 @@ from tempfile import TemporaryDirectory
 
 import nbformat
 from PIL import Image
-from playwright.sync_api import Locator, Page, expect, sync_playwright
+from playwright.sync_api import expect, sync_playwright
 
 from halab.core.paths import NOTEBOOKS
 from tests.browser.conftest import started
-from tests.browser.desk import Desk
+from tests.browser.desk import CHAPTER, LAPTOP, Desk
 from tests.chromium import FLAGS
 from tests.live.livelab import labs
 from tests.live.test_further import hand_in
@@ -32,10 +32,7 @@ IMAGES = ROOT / "docs" / "images"
 PAGES = (ROOT / "docs" / "index.md",)
 #: Largest size of each picture, in bytes.
 LARGEST = {"failover": 100_000, "desk": 150_000}
-#: Size of the browser's window, in pixels.
-WINDOW = {"width": 1280, "height": 800}
-#: Left edge of the live picture, in pixels.
-LIVE = 760
+POWER_CUT = '--watch "power cut"'
 
 
 def failover() -> bytes:
@@ -64,46 +61,36 @@ def drawn(html: str) -> bytes:
         return page.locator("img:visible").screenshot()
 
 
-def answered(name: str, last: str) -> nbformat.NotebookNode:
-    """A student's copy up to this cell: a later one would make the live picture differ from it."""
+def answered(name: str) -> nbformat.NotebookNode:
+    """A student's copy with our answers."""
     notebook = hand_in(name, "crm")
-    del notebook.cells[[cell.id for cell in notebook.cells].index(last) + 1 :]
     for cell in notebook.cells:
         cell.source = MARKER.sub("", cell.source).rstrip()
     return notebook
 
 
 def desk() -> bytes:
-    """Return a student's JupyterLab with an exercise of chapter 05 and the live picture, as PNG."""
+    """Return a student's JupyterLab right after the power cut of chapter 05, as PNG."""
     with labs() as make, TemporaryDirectory() as folder:
         live = make(name=os.environ.get("HALAB_NAME", "demo"))
-        done = live.halab("run", "--to", "04", timeout=1800)
+        done = live.halab("reset", "05", timeout=1800)
         assert done.ok, done.stdout + done.stderr
         with started(live, Path(folder) / "work") as url, sync_playwright() as driver:
-            nbformat.write(answered("05-apache", "05-21"), Path(folder) / "work/05-apache.ipynb")
+            nbformat.write(answered("05-apache"), Path(folder) / "work/05-apache.ipynb")
             browser = driver.chromium.launch(executable_path="/usr/bin/chromium", args=FLAGS)
-            opened = Desk.open(browser, url)
-            page = opened.page
-            page.set_viewport_size(WINDOW)
+            opened = Desk.open(browser, url, LAPTOP)
             panel = opened.chapter("05-apache")
-            opened.run_all(panel)
-            page.keyboard.press("Control+b")  # close the list of files
-            _drag(page, page.locator(".lm-DockPanel-handle:not(.lm-mod-hidden)"), to=LIVE)
-            task = panel.locator(".jp-MarkdownCell", has_text="Exercise: order.")
-            task.evaluate("cell => cell.scrollIntoView()")
-            expect(task).to_be_in_viewport()
-            expect(opened.node("holds 192.168.100.100")).to_be_visible()
-            return page.screenshot()
-
-
-def _drag(page: Page, handle: Locator, to: int) -> None:
-    """Drag the line between two panels to x = `to`, in pixels."""
-    box = handle.bounding_box()
-    assert box
-    page.mouse.move(box["x"] + box["width"] / 2, box["y"] + box["height"] / 2)
-    page.mouse.down()
-    page.mouse.move(to, box["y"] + box["height"] / 2, steps=5)
-    page.mouse.up()
+            opened.page.keyboard.press("Control+b")  # close the list of files
+            opened.code(POWER_CUT).locator(".cm-content").click()
+            opened.menu("Run", "Run All Above Selected Cell")
+            indicator = panel.locator(".jp-Notebook-ExecutionIndicator")
+            expect(indicator).to_have_attribute("data-status", "busy")
+            expect(indicator).to_have_attribute("data-status", "idle", timeout=CHAPTER)
+            cell = opened.run(opened.code(POWER_CUT))
+            expect(cell).to_contain_text("The page was gone")
+            cell.evaluate("cell => cell.scrollIntoView()")
+            expect(cell.locator("img:visible")).to_be_in_viewport(ratio=1)
+            return opened.page.screenshot()
 
 
 def save(name: str, picture: bytes) -> None:

@@ -3,7 +3,7 @@
     python -m tests.bench.pairs OTHER [SECTION…]
 
 OTHER is a checkout of another commit, in which `make setup` has run. Needs root and a quiet
-machine; the section `first` also needs Docker, and clones the last commit of each checkout.
+machine; the sections `first` and `tour` also need Docker, and clone each checkout's last commit.
 """
 
 import argparse
@@ -25,11 +25,17 @@ from tests.install.clean_machine import machine
 from tests.live.hand_ins import write_all
 
 Measured = Iterator[tuple[str, float]]
-#: Prints the seconds until chapter 01 begins, and ends the lab.
-FIRST = """start=$(date +%s); git clone --quiet /project.git ha-workbook; cd ha-workbook
-PYTHONUNBUFFERED=1 make run TO=01 2>&1 | while read -r line; do
-    echo "$(($(date +%s) - start)) $line"
-done; .venv/bin/halab down"""
+#: Clones the project, prints each line of a command with its second, and ends the lab.
+FRESH = """start=$(date +%%s); git clone --quiet /project.git ha-workbook; cd ha-workbook
+export PYTHONUNBUFFERED=1
+{ %s; .venv/bin/halab down; } 2>&1 | while read -r line; do
+    echo "$(($(date +%%s) - start)) $line"
+done"""
+#: Runs the tour's cells as soon as JupyterLab is ready.
+TOUR = """make lab > /tmp/lab 2>&1 &
+while kill -0 $! && ! grep -qs token= /tmp/lab; do sleep 0.5; done; cat /tmp/lab
+.venv/bin/halab exec -- .venv/bin/ipython --ext halab -c \
+    'import halab; halab.tour.start(); halab.tour.pull_the_plug(); print("failed over")'"""
 
 
 def halab(checkout: Path, *argv: str) -> None:
@@ -46,17 +52,28 @@ def work(call: Callable[[], None]) -> float:
     return processor_seconds() - before
 
 
-def first(checkout: Path) -> Measured:
-    """The README's `make run` on a clean Debian 13."""
+def seconds_until(checkout: Path, command: str, text: str) -> int:
+    """The seconds from a clone on a clean Debian 13 until this command prints this line."""
     with docker.engine() as engine, TemporaryDirectory() as folder:
         bare = f"{folder}/project.git"
         subprocess.run(["git", "clone", "--quiet", "--bare", checkout, bare], check=True)
         flags = ("--network", "host", "--volume", f"{bare}:/project.git:ro")
         with machine(engine, "trixie", LAB, Path(folder, "log"), *flags) as clean:
-            printed = clean.type(FIRST, minutes=30, folder="/root")
+            printed = clean.type(FRESH % command, minutes=30, folder="/root")
     print(printed)
-    (begins,) = [line for line in printed.splitlines() if line.endswith(" 01-environment …")]
-    yield "fresh clone until chapter 01 begins, s", int(begins.split()[0])
+    (line,) = [line for line in printed.splitlines() if line.endswith(f" {text}")]
+    return int(line.split()[0])
+
+
+def first(checkout: Path) -> Measured:
+    """The README's `make run`."""
+    begins = seconds_until(checkout, "make run TO=01", "01-environment …")
+    yield "fresh clone until chapter 01 begins, s", begins
+
+
+def tour(checkout: Path) -> Measured:
+    """The README's `make lab`, and the tour without any reading."""
+    yield "fresh clone until the first failover, s", seconds_until(checkout, TOUR, "failed over")
 
 
 def course(checkout: Path) -> Measured:
@@ -87,7 +104,7 @@ def hand_in(checkout: Path) -> Measured:
     yield "one hand-in, most MiB", watch.memory
 
 
-SECTIONS = {"first": first, "course": course, "hand-in": hand_in}
+SECTIONS = {"first": first, "tour": tour, "course": course, "hand-in": hand_in}
 
 
 def main() -> None:
