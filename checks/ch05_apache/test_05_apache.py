@@ -410,9 +410,11 @@ def test_tidy(lab: Lab) -> None:
         status, roles = pacemaker.status(node), _symptoms.roles(node)
         failed_starts = [failure for failure in status.failures if "_start_" in failure]
         stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
+        # crm_mon follows the order of the CIB, which says nothing to the reader.
+        ordered = sorted(status.resources.items(), key=lambda one: (one[0] not in want, one[0]))
         seen = {
             name: "runs" if where and (name in roles or name not in want) else stopped
-            for name, where in status.resources.items()
+            for name, where in ordered
             if name not in status.devices and name not in later
         }
         if seen == want:
