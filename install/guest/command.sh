@@ -12,8 +12,9 @@ trap 'exit 130' INT # ssh would report a signal like a lost connection
 case $1 in
     update)
         # A copy is much faster than the shared folder, and has room for .venv.
+        # With `p`, compiled files do not keep a folder that an update has removed.
         (cd /mnt/source && rsync --recursive --links --times --perms --chmod=u+w,a+rX,go-w --delete \
-            --exclude=__pycache__ checks halab halabctl install notebooks tools LICENSE MANIFEST.in \
+            --filter='-p __pycache__' checks halab halabctl install notebooks tools LICENSE MANIFEST.in \
             README.md pyproject.toml requirements.lock setup.py /mnt/given/halab.toml /srv/ha-workbook)
         state=$(find halab halabctl install pyproject.toml requirements.lock -type f ! -name '*.pyc' \
             -printf '%p %s %T@\n' | sort | cat - halab.toml /mnt/given/environment | cksum)
