@@ -6,11 +6,12 @@ from contextlib import contextmanager
 
 from halab.core.errors import CommandFailed
 
-#: How crm, pcs, virsh, ip, nft and PostgreSQL's tools refuse a repeat.
+#: How crm, crm_resource, pcs, virsh, ip, nft and PostgreSQL's tools refuse a repeat.
 REFUSAL = re.compile(
     r"(?i)already (exist|active|running|in use|assigned)|does not exist|Found existing"
     r"|domain is not running|File exists|Resource not found|Address not found|mv: cannot stat"
     r"|Error: (Could not process rule: )?No such file or directory"
+    r"|Error performing operation: No such object"
     r"|another server might be running|target server must be shut down"
 )
 SENTENCE = "if you have run this cell before, that is the reason, and you can go on"

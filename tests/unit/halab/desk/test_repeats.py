@@ -23,6 +23,7 @@ def fail(output):
         (ACTIVE, True),
         ("error: Requested operation is not valid: domain is not running", True),
         ("ERROR: object likes does not exist", True),
+        ("crm_resource: Error performing operation: No such object", True),
         ("bash: line 2: crm: command not found", False),
         ("cat: /etc/x: No such file or directory", False),
     ],
