@@ -51,7 +51,7 @@ def no_list(node: Node, seen: list[str], working: Collection[str] = ()) -> Findi
     key = stonith.key_file(node)
     sums = node.lab.each(lambda one: one.run("sha256sum %s", key).stdout)
     own = sums[node.name]
-    start = f'`device.start(first.get("{key}"))`'
+    start = f'`device.start(lab["{node.name}"].get("{key}"))`'
     if not own:
         return _no_key(node, key)
     if not FenceDevice(node.lab).running:
