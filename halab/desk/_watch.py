@@ -141,13 +141,12 @@ def _show(watch: Watch, one: Experiment, label: str) -> None:
     said = watch.guess.said if watch.guess else {}
     rows, goal = [], None
     try:
-        facts = one.facts(watch) if one.facts else {}
-        rows = [compared(fact, said.get(name)) for name, fact in facts.items()]
         goal = one.goal(watch) if one.goal else None
+        # After a missed goal, we would measure another command than the one that was predicted.
+        if one.facts and (not goal or goal[0]):
+            rows = [compared(fact, said.get(name)) for name, fact in one.facts(watch).items()]
     except HalabError as error:  # the cell may have ended the cluster
         print(f"We could not look at the result: {error.one_line}")
-    if goal and not goal[0]:
-        rows = []  # the prediction was about another command than the one that has run
     if watch.probe or rows or goal:
         summary = Summary(headline(watch.history) if watch.probe else "", rows, goal)
         seen = _failover(watch.history) if watch.probe else watch.failover

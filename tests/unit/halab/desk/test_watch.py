@@ -80,3 +80,16 @@ def test_an_own_measurement_reaches_the_page_of_a_run(monkeypatch) -> None:
         "after": "b",
         "outage": 19.1,
     }
+
+
+def test_a_practice_that_misses_its_goal_is_not_measured(monkeypatch) -> None:
+    ledger = []
+    missed = replace(EXPERIMENTS["missed"], facts=lambda watch: ledger.append(watch) or {})
+    monkeypatch.setitem(EXPERIMENTS, "missed", missed)
+    marks(None, "missed")
+    assert not ledger
+
+
+def test_the_summary_shows_a_command_as_code() -> None:
+    html = _watch.Summary("", [], (False, "Run `a <b>` now."))._repr_html_()
+    assert "✘ Run <code>a &lt;b&gt;</code> now.</p>" in html
