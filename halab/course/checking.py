@@ -60,7 +60,8 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
             + _for_a_log(graded),
             fix=(
                 f'correct the cell of "{other.name}", then run it and the cells after it again; '
-                f'but if that check was green before, the mistake is in your answer to "{name}"'
+                f'but if that check was green before, look at your answer to "{name}", '
+                "and at any repair that you have skipped after an experiment"
             ),
         )
     exercises.keep_attempt(name, current().settings, exercise.chapter)

@@ -86,7 +86,8 @@ def stake(step: Step, chapter: str, follow_ups: list[Step]) -> str:
 def still_due(mark: Bookmark) -> str:
     """The cells that must run because the student has gone back; empty if there are none."""
     due = [step for chapter, cell in mark.due if (step := _outline.find(chapter, cell))]
-    return f"You have repeated an earlier step. **Now run** {_listed(due)}." if due else ""
+    text = "You have gone back to an earlier step. When you are done with it, **run**"
+    return f"{text} {_listed(due)}." if due else ""
 
 
 def _listed(steps: list[Step]) -> str:

@@ -118,10 +118,10 @@ def test_a_correction_names_its_follow_ups_until_they_have_run(student):
     student.runs("02-18")
     assert '"members"' in student.told and '"token"' not in student.told
     student.runs("02-31a")
-    assert 'Now run the exercise "key" in chapter 02.' in student.opens(FIVE)
+    assert 'with it, run the exercise "key" in chapter 02.' in student.opens(FIVE)
     student.opens(TWO)
     assert student.runs("02-23") and student.asked == 1
-    assert "Now run" not in student.opens(FIVE)
+    assert "with it, run" not in student.opens(FIVE)
 
 
 def test_starting_over_has_only_its_own_question_and_moves_the_bookmark(student):
@@ -195,16 +195,16 @@ def test_a_corrected_gap_is_predicted_again_before_its_power_cut(student):
     student.is_at("06-drills", "check-gap")
     student.opens("06-drills")
     student.runs("06-25")
-    assert "Now run the prediction" in student.told
+    assert "with it, run the prediction" in student.told
     student.runs("06-27")
-    assert "Now run the cell `virsh destroy" in student.told
+    assert "with it, run the cell `virsh destroy" in student.told
 
 
 def test_a_diagnosis_that_halab_refuses_to_start_needs_no_end(student):
     student.is_at("07-fencing", "07-41")
     student.opens("07-fencing")
     student.runs("07-d1", "from halab.core.errors import StudentError; raise StudentError('no')")
-    assert "Now run" not in student.opens("07-fencing")
+    assert "with it, run" not in student.opens("07-fencing")
 
 
 def test_a_repeated_diagnosis_asks_only_for_its_end(student):
@@ -213,4 +213,4 @@ def test_a_repeated_diagnosis_asks_only_for_its_end(student):
     student.runs("07-d1")
     assert "tools.trouble.end" in student.told and "unfenced" not in student.told
     student.runs("07-d4")
-    assert "Now run" not in student.opens("07-fencing")
+    assert "with it, run" not in student.opens("07-fencing")
