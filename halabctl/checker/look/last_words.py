@@ -125,7 +125,8 @@ def complaints(name: str, survey: Survey) -> Iterator[Evidence]:
         if unit == "pacemaker":
             # What keeps it from joining may be older, and is not repeated.
             joined = re.search(rf'<node name="{name}"[^>]* online="true"', survey["status"])
-            lines = lines if joined else _entries(journal, survey.now - 120)
+            attempt = max(since, _last_change(survey))
+            lines = _entries(journal, attempt if joined else survey.now - 120)
             lines = [line for line in lines if re.search(": (error|crit): ", line)]
         if state == "active" and (errors := _errors(lines)):
             yield Evidence(title=f"On {name}, {unit} has just logged:", lines=errors[:3])
@@ -134,6 +135,18 @@ def complaints(name: str, survey: Survey) -> Iterator[Evidence]:
     for key, text in survey.said.items():
         if key.startswith("log ") and (errors := _apache_errors(text, since)):
             yield Evidence(title=f"On {name}, {key[4:]} has these new errors:", lines=errors[-3:])
+
+
+def _last_change(survey: Survey) -> float:
+    """When the cluster's configuration last changed; 0 if unknown. Older errors are obsolete."""
+    with suppress(ValueError):
+        now, changed = (
+            datetime.strptime(text, "%a %b %d %H:%M:%S %Y").replace(tzinfo=UTC).timestamp()
+            for text in re.findall(r'<last_(?:update|change) time="(.*?)"', survey["status"])
+        )
+        # crm_mon prints local times without their zone, whose offset is a multiple of 15 minutes.
+        return changed - 900 * round((now - survey.now) / 900)
+    return 0
 
 
 def _apache_errors(log: str, since: float) -> list[str]:

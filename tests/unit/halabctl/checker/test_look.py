@@ -1,6 +1,8 @@
 """The evidence of a red verdict, from what real nodes have answered."""
 
 import json
+import re
+import time
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -91,6 +93,23 @@ def test_an_error_of_an_earlier_attempt_is_left_out(shown):
             file.changed = survey.now
 
     assert "client denied" not in shown("root", edited)
+
+
+@pytest.mark.parametrize("zone", [0, 3600, -12600])
+def test_pacemakers_errors_count_from_the_last_change_of_the_configuration(shown, zone):
+    def changed(_, survey):
+        survey.said["status"] = (CAPTURED / "crm_mon-promoted.xml").read_text()
+        for tag, at in (("update", survey.now), ("change", survey.now - 5)):
+            local = time.asctime(time.gmtime(at + zone))
+            text = re.sub(rf'(?<=<last_{tag} time=")[^"]*', local, survey["status"])
+            survey.said["status"] = text
+        survey.said["unit pacemaker"] = (
+            f"active\n{survey.now - 8:.1f} pacemaker-schedulerd[7]: error: before\n"
+            f"{survey.now - 4.9:.1f} pacemaker-schedulerd[7]: error: after"
+        )
+
+    assert "error: after" in (text := shown("healthy", changed))
+    assert "error: before" not in text
 
 
 def test_nobody_is_told_to_kill_a_stop(shown):
