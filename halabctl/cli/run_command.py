@@ -114,6 +114,9 @@ def _possible(lab: Lab, asked: list[str]) -> list[str]:
 def _require_notebooks(folder: Path, names: list[str]) -> None:
     """Raise UsageError if a chapter is missing in this folder, or if others may write to it."""
     refuse_untrusted(folder, "notebooks")
+    if not folder.is_dir():
+        fix = "check its name; `make lab` keeps your copies in work/"
+        raise UsageError(f"--notebooks: the folder {folder} does not exist", fix=fix)
     for name in names:
         if not (folder / f"{name}.ipynb").is_file():
             raise UsageError(

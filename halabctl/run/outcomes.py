@@ -92,6 +92,8 @@ def _read_cell(cell: nbformat.NotebookNode, outcome: Outcome) -> None:
     if failed:
         outcome.failed_cell = cell.get("id", "")
     for output in cell.get("outputs", []):
+        if failed and output.get("ename") == "FellShort" and outcome.chapter.exit_code == 1:
+            outcome.error = outcome.error.partition("\n")[0]  # the verdicts say the rest
         data = output.get("metadata", {}).get("halab", {})
         with suppress(KeyError, TypeError, ValidationError):  # any cell can write such metadata
             if failed and "report" in data and outcome.chapter.checks and outcome.chapter.exit_code:

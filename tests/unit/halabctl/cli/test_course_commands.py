@@ -271,6 +271,12 @@ def test_a_folder_without_a_chapter_is_refused_before_the_lab_starts(tmp_path: P
     assert "mine has no 01-environment.ipynb" in done.stderr
 
 
+def test_a_misspelt_folder_is_named_as_missing(tmp_path):
+    done = halab("run", "--notebooks", str(tmp_path / "mien"), "--to", "01")
+    assert done.exit_code == 2
+    assert "mien does not exist" in done.stderr
+
+
 @pytest.mark.usefixtures("chapters")
 @pytest.mark.parametrize("as_json", [True, False])
 def test_run_shows_progress_and_prints_the_report_as_json(

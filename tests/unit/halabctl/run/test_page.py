@@ -110,3 +110,15 @@ def test_a_lab_that_never_starts_leaves_no_page_of_an_earlier_run(
     with pytest.raises(LabError, match="no lab"):
         run_command.execute(lab, run_command.Request(NAMES, None, run.folder, 1, False, None))
     assert not (run.folder / "index.html").exists() and not (run.folder / "junit.xml").exists()
+
+
+@pytest.mark.parametrize(("kind", "is_repeated"), [("FellShort", False), ("KeyError", True)])
+def test_an_exercises_check_does_not_repeat_the_verdicts(run, kind, is_repeated):
+    cell = nbformat.v4.new_code_cell(metadata={"papermill": {"exception": True}})
+    cell.outputs = [nbformat.v4.new_output("error", ename=kind, evalue="", traceback=[])]
+    nbformat.write(nbformat.v4.new_notebook(cells=[cell]), run.folder / f"{NAMES[1]}.ipynb")
+    (run.folder / f"{NAMES[1]}.error").write_text("the first line\nthe details\n")
+    page.write(run.folder, NAMES, print)
+    text = (run.folder / "index.html").read_text()
+    assert "the first line" in text
+    assert ("the details" in text) == is_repeated
