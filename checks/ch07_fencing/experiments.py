@@ -68,6 +68,10 @@ def _require_the_pair(lab: Lab) -> None:
 
 def _before_the_duel(lab: Lab) -> Before:
     _require_the_pair(lab)
+    if mended := partition.undo(lab):  # the cell has run before
+        changed(mended)
+        eventually(lambda: _pair_is_ready(Watch(lab)), within="election", retry=(StudentError,))
+        lab.node(2).close()  # it may have lost its power since we last spoke to it
     first, needed = lab.node(1), 6 * lab.settings.token // 1000
     if needed > HEAD_START:
         delay = f"{first.name}:{needed}s"
@@ -135,7 +139,7 @@ def _reach_the_device(lab: Lab) -> str:
 
 
 def _end_the_pair(lab: Lab) -> str:
-    if two_node._is_parted(lab.node(1)):
+    if two_node.must_join(lab):
         lab.each(lambda node: node.wait_for_ssh())
         two_node.join(lab)
         until.runs(lab, "WebSite")

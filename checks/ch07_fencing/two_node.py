@@ -103,6 +103,11 @@ def _set_delays_aside(node: Node) -> None:
     node.run(_NO_DELAYS)
 
 
+def must_join(lab: Lab) -> bool:
+    """Whether `join` has work to do, also after it was interrupted with settings still aside."""
+    return lab.nodes[0].run("test -e %s -o -e %s -o -e %s", _ALL, _KEPT, _DELAYS).ok
+
+
 def _is_parted(node: Node) -> bool:
     return node.run("test -e %s", _ALL).ok
 

@@ -1,12 +1,13 @@
 """The goal of chapter 07's test fence, and what halab takes out after its experiments."""
 
 import re
+import subprocess
 from unittest.mock import Mock
 
 import pytest
 from lxml import etree
 
-from halab._checks.ch07_fencing import experiments, outcomes, stand_ins
+from halab._checks.ch07_fencing import experiments, outcomes, stand_ins, two_node
 from halab._checks.common import partition
 from halab.cluster import fencing
 from halab.core.paths import NOTEBOOKS
@@ -55,3 +56,14 @@ def test_only_the_students_device_and_topology_remain(ours, saved):
     configuration = etree.fromstring(left)
     assert ours in stand_ins.restore(configuration, saved)
     assert etree.tostring(configuration).decode() == CONFIGURATION.format(FENCING, saved)
+
+
+@pytest.mark.parametrize("left", ["", "_ALL", "_KEPT", "_DELAYS"])
+def test_an_interrupted_return_to_all_nodes_is_finished(monkeypatch, tmp_path, left):
+    def run(command, *paths):
+        return Mock(ok=not subprocess.call(command % paths, shell=True))
+
+    for name in ("_ALL", "_KEPT", "_DELAYS"):
+        monkeypatch.setattr(two_node, name, tmp_path / name)
+    (tmp_path / left).touch()
+    assert two_node.must_join(Mock(nodes=[Mock(run=run)])) == bool(left)
