@@ -79,6 +79,8 @@ def _lost_race(watch: Watch) -> Facts:
 
 
 def _won_race(watch: Watch) -> Facts:
+    for node in watch.measured:  # the next cell must not meet a fencing that is still under way
+        fence_race.until_started(node)
     why = "A site that stays on its node needs no new start."
     return {
         "server_survives": _survives(watch, "The node that has to wait loses its power first."),
