@@ -104,7 +104,7 @@ _unwatched = partial(Experiment, client=None, over=idle)
 _repair = partial(Experiment, client=None, over=whole, continues=True, undone=False)
 _comeback = partial(Experiment, over=_serves_again, continues=True, undone=False)
 EXPERIMENTS = {
-    "ban": Experiment(serving_on(1), over=moved, facts=_entered("move", outcomes.planned)),
+    "ban": Experiment(serving_on(1), over=moved, facts=_entered("ban", outcomes.planned)),
     "your standby": Experiment(
         serving_on(2),
         over=moved,

@@ -66,7 +66,7 @@ RESTS_ON = {"watched": ("03-pacemaker/service",), "token": ("02-corosync/service
 
 #: The chapter's drills, by their names in the ledger.
 DRILLS = (
-    "move",
+    "ban",
     "service killed",
     "address removed",
     "power cut",
@@ -526,8 +526,10 @@ def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
     read="the chapter, Your ledger",
 )
 def test_predicted(lab: Lab) -> None:
-    """Your ledger has a prediction and a result for every drill of the chapter (costs no points)"""
+    """Your ledger has a prediction and a result for every drill (if not, you keep the point)"""
     done = {row.fault for row in ledger.kept(lab.settings)}
+    if "move" in done:  # the name of the first drill in older editions
+        done.add("ban")
     missing = [name for name in DRILLS if name not in done]
     require(
         not missing,

@@ -13,6 +13,7 @@ from halab.drills.ledger import Ledger, Row
 from halab.drills.prediction import Prediction
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+from tests import listing
 
 PROBE = SimpleNamespace(history=SimpleNamespace(longest=5.512, double_seconds=0.0))
 
@@ -87,3 +88,14 @@ def test_the_second_part_of_a_drill_keeps_the_longer_times_and_a_new_try_does_no
     row = book.enter("corosync paused", guess, PROBE.history, goes_on=True)
     assert (row.gap, row.double) == (5.512, 2.0)
     assert book.enter("corosync paused", guess, paused, goes_on=False).gap == 0.5
+
+
+@pytest.mark.parametrize("first", ["ban", "move"])
+def test_the_check_knows_the_first_drill_under_its_old_name_too(lab, first):
+    checks = listing.modules()["06-drills"]
+    for fault in checks.DRILLS[1:]:
+        Ledger(lab).note(fault, Prediction(seconds=8), PROBE)
+    with pytest.raises(StudentError, match="not yet: ban"):
+        checks.test_predicted(lab)
+    Ledger(lab).note(first, Prediction(seconds=8), PROBE)
+    checks.test_predicted(lab)
