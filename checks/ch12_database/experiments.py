@@ -18,26 +18,22 @@ from halab.lab.node import Node
 
 from ..common.experiments import Look, delete_rules, once, power_on
 from ..common.lab_views import address
-from . import failover, power_failure
-from .database import PRIMARY, outsiders, until_primary, until_whole
+from . import crashed_folder, failover, power_failure
+from .database import PRIMARY, until_primary, until_whole
 from .writer import Writer
 
 #: The table with which a cell cuts the replication.
 TABLE = "netdev halab_fault_replication"
 STARTED = "pg_lsclusters | grep online || crm_resource --resource DbClone --locate"
-#: pg_rewind first lets a crashed primary recover, which the server refuses with this file.
-#: A copied or rewound folder has a backup_label, and needs its signal.
-EARLY_SIGNAL = """cd /var/lib/postgresql/17/main && ! pgrep -x postgres && ! ls backup_label &&
-/usr/lib/postgresql/17/bin/pg_controldata . | grep 'state: *in production' && rm standby.signal"""
 
 
 def before_try(lab: Lab, exercise: str) -> None:
     """Take back what would make the tool refuse a right answer."""
+    if not questions._interactive():  # a batch run has only one try
+        return
     if exercise == "rewind":
-        for node in outsiders(lab):
-            if node.answers and node.run(EARLY_SIGNAL).ok:
-                changed(f"removed the standby.signal of your last try from {node.name}")
-    elif exercise == "switchover" and questions._interactive():
+        crashed_folder.take_back(lab)
+    elif exercise == "switchover":
         first = lab[1]
         if lab[3].name in [name for _, name in pacemaker.status(first).promoted]:
             first.run("crm_resource --resource DbClone --clear")
