@@ -41,7 +41,7 @@ def _heir(watch: Watch) -> dict[str, Fact]:
 
 EXPERIMENTS = {
     "new plan": Look(_before_the_plan),
-    "commit": Experiment(client=None, over=idle),
+    "commit": Experiment(client=None, over=idle, continues=True),
     "power cut": Experiment(serving_on(1), over=moved, facts=_heir, continues=True),
     "power on": Look(over=whole, continues=True),
 }

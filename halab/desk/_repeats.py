@@ -11,7 +11,7 @@ REFUSAL = re.compile(
     r"(?i)already (exist|active|running|in use|assigned)|does not exist|Found existing"
     r"|domain is not running|File exists|Resource not found|Address not found|mv: cannot stat"
     r"|Error: (Could not process rule: )?No such file or directory"
-    r"|Error performing operation: No such object"
+    r"|Error performing operation: No such object|Could not access shadow instance"
     r"|another server might be running|target server must be shut down"
 )
 SENTENCE = "if you have run this cell before, that is the reason, and you can go on"

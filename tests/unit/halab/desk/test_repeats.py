@@ -24,6 +24,7 @@ def fail(output):
         ("error: Requested operation is not valid: domain is not running", True),
         ("ERROR: object likes does not exist", True),
         ("crm_resource: Error performing operation: No such object", True),
+        ("crm_shadow: Could not access shadow instance 'plan': No such file or directory", True),
         ("bash: line 2: crm: command not found", False),
         ("cat: /etc/x: No such file or directory", False),
     ],
