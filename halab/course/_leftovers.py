@@ -48,6 +48,7 @@ class Note(BaseModel):
     had_failures: bool
     before: Settings
     after: Settings | None = None
+    undo_failed: bool = False
 
 
 def experiment(chapter: str, label: str) -> Experiment | None:
@@ -122,7 +123,12 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
         for member in _healthy(lab)[:1]:
             for what in _take_back(member, notes):
                 changed(what)
-            _forget(lab)
+            # The cell that tidies may only have been too slow, so the next one tries once more.
+            if any_chapter and not notes[0].undo_failed:
+                notes[0].undo_failed = True
+                _write(lab, notes)
+            else:
+                _forget(lab)
         raise
     _forget(lab)
 

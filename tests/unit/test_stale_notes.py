@@ -6,6 +6,7 @@ import pytest
 
 from halab._checks.ch07_fencing import stand_ins
 from halab._checks.common.trouble import Trouble
+from halab.core.errors import DeadlinePassed
 from halab.course import _leftovers, exercises
 from halab.desk import _watch
 
@@ -50,3 +51,18 @@ def test_the_pair_gets_its_note_although_a_failed_undo_has_left_the_file(monkeyp
     stand_ins.begin(lab, "one of two")
     assert noted.call_args.args[1:3] == ("07-fencing", "one of two")
     lab.node(1).put.assert_not_called()
+
+
+def test_tidying_that_fails_gets_one_more_try_and_then_blocks_nothing(monkeypatch, lab, undone):
+    notes = [Mock(chapter="07-fencing", undo_failed=False)]
+    monkeypatch.setattr(_leftovers, "_read", lambda _: list(notes))
+    monkeypatch.setattr(_leftovers, "_write", Mock())
+    monkeypatch.setattr(_leftovers, "_forget", lambda _: notes.clear())
+    monkeypatch.setattr(_leftovers, "_healthy", list)
+    monkeypatch.setattr(_leftovers, "_take_back", lambda *_: [])
+    undone.side_effect = DeadlinePassed("all nodes are ready", "two")
+    for _ in range(2):
+        with pytest.raises(DeadlinePassed):
+            _leftovers.end_experiments(lab)
+    _leftovers.end_experiments(lab)
+    assert undone.call_count == 2
