@@ -4,31 +4,47 @@ A second pg_rewind on a rewound folder recovers it as a primary, and then finds 
 standby never streams. And a second try without pg_rewind would be half an answer in a hand-in.
 """
 
+from halab.core.errors import StudentError
 from halab.course._leftovers import changed
 from halab.lab.lab import Lab
+from halab.lab.node import Node
 
-from .database import BIN, DATA, PG_CTL, SLOW, missing
+from .database import BIN, DATA, PG_CTL, SLOW, primary
 
-KEPT = "/var/tmp/halab-crashed-primary"
+#: Only the victim of the latest crash has this folder. The first try puts a copy into it.
+MARK = "/var/tmp/halab-crash"
+KEPT = f"{MARK}/main"
 #: With a backup_label, the folder is a copy of a running primary. pg_rewind first lets a crashed
-#: primary recover, which the server refuses if a try has added standby.signal too early.
+#: primary recover, which the server refuses if somebody has added standby.signal too early.
 KEEP = f"""! pgrep -x postgres && ! ls {DATA}/backup_label &&
 {BIN}/pg_controldata {DATA} | grep 'state: *in production' &&
 rm -rf {KEPT}.new && cp -a {DATA} {KEPT}.new && rm -f {KEPT}.new/standby.signal &&
-rm -rf {KEPT} && mv {KEPT}.new {KEPT}"""
+mv {KEPT}.new {KEPT}"""
 PUT_BACK = f"""set -e; cd /; systemctl stop pacemaker
 pkill -KILL -x 'pg_rewind|pg_basebackup' || true
 {PG_CTL} --mode immediate stop || true
 rm -rf {DATA}; cp -a {KEPT} {DATA}"""
 
 
+def mark(victim: Node) -> None:
+    """Note that this node is about to crash, and forget the crash before."""
+    for node in victim.lab:
+        if node.answers:
+            node.run(f"rm -rf {MARK}")
+    victim.run(f"mkdir {MARK} && sync {MARK} /var/tmp")
+
+
 def take_back(lab: Lab) -> None:
-    """Keep a crashed primary's folder at the first try, and put it back at the later ones."""
-    silent = missing(lab)
+    """Keep the victim's folder at the first try, and put it back at the later ones."""
+    try:
+        server = primary(lab)
+    except StudentError:  # any folder may have the newest rows
+        return
     for node in lab:
-        if node.name in silent and node.answers:
-            tried_before = node.run(f"test -d {KEPT}").ok
-            node.run(KEEP, timeout=SLOW)
-            if tried_before:
-                node.check_output(PUT_BACK, timeout=SLOW)
-                changed(f"put the data folder of {node.name} back as the crash left it")
+        if node.name == server.name or not node.answers:
+            continue
+        if node.run(f"test -d {KEPT}").ok:
+            node.check_output(PUT_BACK, timeout=SLOW)
+            changed(f"put the data folder of {node.name} back as the crash left it")
+        else:
+            node.run(f"test -d {MARK} && {KEEP}", timeout=SLOW)

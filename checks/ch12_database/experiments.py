@@ -29,11 +29,9 @@ STARTED = "pg_lsclusters | grep online || crm_resource --resource DbClone --loca
 
 def before_try(lab: Lab, exercise: str) -> None:
     """Take back what would make the tool refuse a right answer."""
-    if not questions._interactive():  # a batch run has only one try
-        return
     if exercise == "rewind":
         crashed_folder.take_back(lab)
-    elif exercise == "switchover":
+    elif exercise == "switchover" and questions._interactive():
         first = lab[1]
         if lab[3].name in [name for _, name in pacemaker.status(first).promoted]:
             first.run("crm_resource --resource DbClone --clear")
@@ -52,6 +50,7 @@ def _before_a_crash(lab: Lab) -> Node:
         changed(what)
     server = until_primary(lab)
     failover.bring_back_standbys(server)
+    crashed_folder.mark(server)
     return server
 
 
