@@ -9,8 +9,8 @@ there.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -105,14 +105,12 @@ class Run:
         self.folder.mkdir(parents=True, exist_ok=True)
         _point_latest(self.folder)
         self._forget_earlier_results()
-        os.environ["HALAB_REPORT"] = str(self.path)
-        with _clusters.one_command(), ExitStack() as stack:
+        with _verdicts_to(self.path), _clusters.one_command(), ExitStack() as stack:
             imports = _FOR_A_RESET if self.skips_lessons else _FOR_A_RUN
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
             for k, name in enumerate(self.names):
                 if k and not chapters._goes_on(name, self.names[k - 1]):
                     self.on_branch(name)
-                    os.environ["HALAB_REPORT"] = str(self.path)  # a reset has a run of its own
                 line(f"{name} …")
                 code = self._chapter(name, kernels.get(k), halfway=partial(kernels.get, k + 1))
                 line(f"{name}: {self._verdict(name, code)}")
@@ -241,6 +239,19 @@ class Run:
         """The lines that say why a chapter ended early, if it did."""
         error = self.folder / f"{name}.error"
         return error.read_text().splitlines() if error.exists() else []
+
+
+@contextmanager
+def _verdicts_to(report: Path) -> Iterator[None]:
+    """Let the kernels that start in this block write to `report`. Runs can nest: a reset is one."""
+    outer = os.environ.get("HALAB_REPORT")
+    os.environ["HALAB_REPORT"] = str(report)
+    try:
+        yield
+    finally:
+        os.environ.pop("HALAB_REPORT", None)
+        if outer is not None:
+            os.environ["HALAB_REPORT"] = outer
 
 
 def _deadline(cell: NotebookNode) -> int:

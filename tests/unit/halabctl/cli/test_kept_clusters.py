@@ -93,8 +93,6 @@ def engine(inside, settings, tmp_path, monkeypatch):
         (incident_commands, "_ask", ask),
     ]:
         monkeypatch.setattr(where, name, value)
-    monkeypatch.setenv("HALAB_REPORT", "")  # so that what a run sets is undone
-    monkeypatch.delenv("HALAB_REPORT")
     for folder in (settings.paths.locks, settings.paths.progress):
         folder.mkdir()
     with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:

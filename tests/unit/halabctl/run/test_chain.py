@@ -1,5 +1,6 @@
 """One run of the chain: its order, its folder, and whose fault an early end is."""
 
+import os
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -89,6 +90,18 @@ def test_a_run_stops_at_the_first_chapter_that_falls_short(
     run.verdicts = {"02-corosync": verdict}
     assert run.execute(lambda line: None) == code
     assert [c.name for c in run.report.chapters if c.checks] == NAMES[:2]
+
+
+@pytest.mark.parametrize("outer", [None, "outer/report.json"])
+def test_only_the_kernels_of_a_run_write_to_its_report(run, monkeypatch, outer):
+    """The next reset removes the folder of the last one, so later kernels must not use it."""
+    monkeypatch.delenv("HALAB_REPORT", raising=False)
+    if outer:
+        monkeypatch.setenv("HALAB_REPORT", outer)
+    seen = set()
+    run.execute(lambda line: seen.add(os.environ["HALAB_REPORT"]))
+    assert seen == {str(run.path)}
+    assert os.environ.get("HALAB_REPORT") == outer
 
 
 def test_a_newer_run_becomes_the_latest(run: Any) -> None:
