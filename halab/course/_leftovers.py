@@ -126,6 +126,9 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
             # The cell that tidies may only have been too slow, so the next one tries once more.
             if any_chapter and not notes[0].undo_failed:
                 notes[0].undo_failed = True
+                for note in notes:
+                    if note.after:  # taken back twice, it could undo the student's next answer
+                        note.after.configuration = note.before.configuration
                 _write(lab, notes)
             else:
                 _forget(lab)

@@ -66,3 +66,20 @@ def test_tidying_that_fails_gets_one_more_try_and_then_blocks_nothing(monkeypatc
             _leftovers.end_experiments(lab)
     _leftovers.end_experiments(lab)
     assert undone.call_count == 2
+
+
+def test_the_second_try_leaves_the_configuration_that_the_first_has_restored(
+    monkeypatch, lab, undone
+):
+    """In between, the student may have made an object with the name of one of ours."""
+    before, after = (_leftovers.Settings(configuration=text) for text in ("theirs", "ours"))
+    note = Mock(chapter="07-fencing", undo_failed=False, before=before, after=after)
+    monkeypatch.setattr(_leftovers, "_read", lambda _: [note])
+    monkeypatch.setattr(_leftovers, "_write", written := Mock())
+    monkeypatch.setattr(_leftovers, "_healthy", list)
+    monkeypatch.setattr(_leftovers, "_take_back", lambda *_: [])
+    undone.side_effect = DeadlinePassed("all nodes are ready", "two")
+    with pytest.raises(DeadlinePassed):
+        _leftovers.end_experiments(lab)
+    (kept,) = written.call_args.args[1]
+    assert kept.after == kept.before == _leftovers.Settings(configuration="theirs")
