@@ -11,26 +11,29 @@ from halab.lab.node import Node
 
 from .database import BIN, DATA, PG_CTL, SLOW, primary
 
-#: Only the victim of the latest crash has this folder. The first try puts a copy into it.
+#: Only the victim of the exercise's crash has this folder. The first try puts a copy into it.
 MARK = "/var/tmp/halab-crash"
 KEPT = f"{MARK}/main"
 #: With a backup_label, the folder is a copy of a running primary. pg_rewind first lets a crashed
 #: primary recover, which the server refuses if somebody has added standby.signal too early.
 KEEP = f"""! pgrep -x postgres && ! ls {DATA}/backup_label &&
 {BIN}/pg_controldata {DATA} | grep 'state: *in production' &&
-rm -rf {KEPT}.new && cp -a {DATA} {KEPT}.new && rm -f {KEPT}.new/standby.signal &&
-mv {KEPT}.new {KEPT}"""
+rm -rf {KEPT}.new {DATA}/standby.signal && cp -a {DATA} {KEPT}.new && mv {KEPT}.new {KEPT}"""
 PUT_BACK = f"""set -e; cd /; systemctl stop pacemaker
 pkill -KILL -x 'pg_rewind|pg_basebackup' || true
 {PG_CTL} --mode immediate stop || true
 rm -rf {DATA}; cp -a {KEPT} {DATA}"""
 
 
-def mark(victim: Node) -> None:
-    """Note that this node is about to crash, and forget the crash before."""
-    for node in victim.lab:
+def forget(lab: Lab) -> None:
+    """Forget the last crash: its folder is of no use after another one."""
+    for node in lab:
         if node.answers:
             node.run(f"rm -rf {MARK}")
+
+
+def mark(victim: Node) -> None:
+    """Note that this node is about to crash, and that the exercise is to rewind it."""
     victim.run(f"mkdir {MARK} && sync {MARK} /var/tmp")
 
 

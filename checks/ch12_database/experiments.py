@@ -50,6 +50,12 @@ def _before_a_crash(lab: Lab) -> Node:
         changed(what)
     server = until_primary(lab)
     failover.bring_back_standbys(server)
+    crashed_folder.forget(lab)
+    return server
+
+
+def _before_the_crash_to_rewind(lab: Lab) -> Node:
+    server = _before_a_crash(lab)
     crashed_folder.mark(server)
     return server
 
@@ -109,11 +115,15 @@ def _booting(watch: Watch) -> Iterator[None]:
 
 
 # None leaves a note for `halab.course._leftovers`: a crashed primary must not simply rejoin.
-_crash = partial(Look, _before_a_crash, picture=lambda watch: failover.draw(watch.names["drills"]))
+_crash = partial(Look, picture=lambda watch: failover.draw(watch.names["drills"]))
 EXPERIMENTS = {
     "first start": once(STARTED, "the server runs, or belongs to the cluster now", 1),
-    "asynchronous": _crash(during=partial(_writing, "asynchronous"), facts=_rows),
+    "asynchronous": _crash(
+        _before_the_crash_to_rewind, during=partial(_writing, "asynchronous"), facts=_rows
+    ),
     "power back": power_on("OLD_PRIMARY", lambda node: None),
-    "synchronous": _crash(during=partial(_writing, "synchronous"), facts=_confirmed_rows),
+    "synchronous": _crash(
+        _before_a_crash, during=partial(_writing, "synchronous"), facts=_confirmed_rows
+    ),
     "blackout": Look(power_failure.announce, during=_booting),
 }
