@@ -260,10 +260,13 @@ def translated(lab: Lab, found: dict[str, str]) -> str:
 
 
 def resolver(node: Node, want: str) -> Finding:
-    """Explain a failed lookup from /etc/resolv.conf."""
+    """Explain a failed lookup from /etc/resolv.conf or /etc/nsswitch.conf."""
     command = "cat /etc/resolv.conf"
     text = node.run(command).stdout
     servers = re.findall(r"(?m)^nameserver[ \t]+(\S+)", text)
+    # Behind a silent server, a lookup is sometimes just quick enough, which would prove nothing.
+    if servers[:1] == [want] and (found := bypassed(node, "dns", {"www.example.org": [want]})):
+        return found
     where = f"On {node.name}, /etc/resolv.conf"
     hint = f"make {want} the only name server in that file"
     if set(servers) == {want}:

@@ -409,10 +409,7 @@ def test_resolver(lab: Lab) -> None:
             want,
             expected=f"a name server resolves www.example.org to {want}",
             command=lookup,
-            says=lambda node, _: (
-                _findings.bypassed(node, "dns", {"www.example.org": [want]})
-                or _findings.resolver(node, want)
-            ),
+            says=lambda node, _: _findings.resolver(node, want),
         )
 
 

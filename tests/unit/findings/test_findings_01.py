@@ -68,6 +68,7 @@ def test_a_source_that_programs_do_not_ask_is_not_enough(settings, monkeypatch, 
 
     def run(_, command, *args, **__):
         script = f"""timeout() {{ shift; "$@"; }}; grep() {{ echo hosts: {sources}; }}
+        cat() {{ echo nameserver {settings.outside_address}; }}
         getent() {{ test $1 = -s || {asked} || return 2; case "$*" in {cases} esac; }}
         {quote(command, *args)}"""
         return subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=False)
@@ -82,3 +83,15 @@ def test_a_source_that_programs_do_not_ask_is_not_enough(settings, monkeypatch, 
     asked = "false"
     with pytest.raises(Mismatch, match=f"nsswitch.conf has `hosts: {sources}`"):
         check(lab)
+
+
+def test_a_silent_first_server_is_named_although_one_lookup_was_quick_enough():
+    answers = {
+        "cat": "nameserver 10.0.0.77\nnameserver 10.9.9.9\n",
+        "timeout": "10.9.9.9 STREAM www.example.org\n",
+        "grep": "hosts: files dns\n",
+    }
+    node = SimpleNamespace(
+        name="a", run=lambda command, *_: SimpleNamespace(stdout=answers[command.split()[0]])
+    )
+    assert "names 10.0.0.77 besides" in str(_findings.resolver(node, "10.9.9.9"))
