@@ -50,4 +50,6 @@ def take_back(lab: Lab) -> None:
             node.check_output(PUT_BACK, timeout=SLOW)
             changed(f"put the data folder of {node.name} back as the crash left it")
         else:
-            node.run(f"test -d {MARK} && {KEEP}", timeout=SLOW)
+            early = node.run(f"test -e {DATA}/standby.signal").ok
+            if node.run(f"test -d {MARK} && {KEEP}", timeout=SLOW).ok and early:
+                changed(f"removed standby.signal from {node.name}, where it came too early")
