@@ -6,6 +6,7 @@ does no graded work. The notes lie on the nodes' disks, where they outlive the k
 the cluster through a reset and a restore.
 """
 
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from copy import deepcopy
@@ -49,6 +50,13 @@ class Note(BaseModel):
     before: Settings
     after: Settings | None = None
     undo_failed: bool = False
+
+
+class Copy(BaseModel):
+    """The notes on one node. `written` is by halab's clock, since those of the nodes may differ."""
+
+    written: float
+    notes: list[Note]
 
 
 def experiment(chapter: str, label: str) -> Experiment | None:
@@ -137,7 +145,7 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
 
 
 def _forget(lab: Lab) -> None:
-    lab.each(lambda node: node.run(f"rm -f {NOTES}"), _running(lab))
+    _write(lab, [])  # without a newer copy, that of a silent node would count when it returns
 
 
 def _undo(lab: Lab, notes: list[Note]) -> Iterator[str]:
@@ -231,14 +239,14 @@ def _healthy(lab: Lab) -> list[Node]:
 
 
 def _read(lab: Lab) -> list[Note]:
-    """The longest copy is the newest: a node that lost its power has missed the later notes."""
-    copies = lab.each(lambda node: node.run(f"cat {NOTES}").stdout, _running(lab)).values()
-    for text in sorted(copies, key=len, reverse=True):
+    """The notes of the newest copy: a node that was off or silent has missed the later ones."""
+    copies = [Copy(written=0, notes=[])]
+    for text in lab.each(lambda node: node.run(f"cat {NOTES}").stdout, _running(lab)).values():
         with suppress(ValidationError):
-            return [Note.model_validate_json(line) for line in text.splitlines()]
-    return []
+            copies.append(Copy.model_validate_json(text))
+    return max(copies, key=lambda copy: copy.written).notes
 
 
 def _write(lab: Lab, notes: list[Note]) -> None:
-    text = "".join(f"{note.model_dump_json()}\n" for note in notes).encode()
+    text = Copy(written=time.time(), notes=notes).model_dump_json().encode()
     lab.each(lambda node: node.put(text, NOTES, mode=0o600), _running(lab))

@@ -83,3 +83,33 @@ def test_the_second_try_leaves_the_configuration_that_the_first_has_restored(
         _leftovers.end_experiments(lab)
     (kept,) = written.call_args.args[1]
     assert kept.after == kept.before == _leftovers.Settings(configuration="theirs")
+
+
+@pytest.mark.parametrize("left", [0, 1])
+def test_a_node_that_returns_brings_no_old_notes_back(monkeypatch, left):
+    def node():
+        made = Mock()
+        made.put.side_effect = lambda text, *_, **__: made.run.configure_mock(
+            return_value=Mock(stdout=text.decode())
+        )
+        return made
+
+    slow, other = nodes = [node(), node()]
+    lab = Mock(each=lambda do, some: {one: do(one) for one in some})
+    monkeypatch.setattr(_leftovers, "_running", lambda _: nodes)
+    note = _leftovers.Note(
+        chapter="07-fencing",
+        label="lie",
+        healthy=[],
+        ready=(),
+        had_failures=False,
+        before=_leftovers.Settings(configuration="theirs"),
+    )
+    _leftovers._write(lab, [note, note])
+    nodes.remove(slow)
+    if left:
+        _leftovers._write(lab, [note])
+    else:
+        _leftovers._forget(lab)
+    nodes[:] = slow, other
+    assert _leftovers._read(lab) == [note] * left
