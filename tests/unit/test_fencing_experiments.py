@@ -1,6 +1,7 @@
 """The goal of chapter 07's test fence, and what halab takes out after its experiments."""
 
 import re
+import shlex
 import subprocess
 from unittest.mock import Mock
 
@@ -67,3 +68,19 @@ def test_an_interrupted_return_to_all_nodes_is_finished(monkeypatch, tmp_path, l
         monkeypatch.setattr(two_node, name, tmp_path / name)
     (tmp_path / left).touch()
     assert two_node.must_join(Mock(nodes=[Mock(run=run)])) == bool(left)
+
+
+def test_the_return_to_all_nodes_leaves_the_delays_of_devices_that_came_back(monkeypatch):
+    """After a first `join` has timed out, halab restores the student's devices."""
+    stand_in = Mock(params={})
+    stand_in.name = "Fencing"
+    monkeypatch.setattr(two_node.stonith, "devices", lambda _: {"Fencing": stand_in})
+    node = Mock()
+    node.run.return_value.ok = False
+    two_node._set_delays_aside(node)
+    *_, xpath = shlex.split(node.put.call_args.args[0])
+    device = '<primitive id="{0}"><set><nvpair id="{0}" name="pcmk_delay_max"/></set></primitive>'
+    cib = etree.fromstring(
+        CONFIGURATION.format(device.format("Fencing") + device.format("Own"), "")
+    )
+    assert [pair.get("id") for pair in cib.xpath(xpath)] == ["Fencing"]
