@@ -29,7 +29,7 @@ def forget(lab: Lab) -> None:
     """Forget the last crash: its folder is of no use after another one."""
     for node in lab:
         if node.answers:
-            node.run(f"rm -rf {MARK}")
+            node.run(f"rm -rf {MARK}; sync /var/tmp")  # the node may lose its power next
 
 
 def mark(victim: Node) -> None:
