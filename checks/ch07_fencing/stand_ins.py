@@ -19,13 +19,16 @@ SAVED = "/var/lib/halab-topology.xml"
 NO_TOPOLOGY = "cibadmin --delete-all --force --xpath //fencing-topology"
 
 
-def begin(lab: Lab, label: str) -> None:
-    """Leave one device and no topology. The `undo` of this label's experiment must call `end`."""
+def begin(lab: Lab, label: str) -> bool:
+    """Leave one device and no topology, and return whether that device is our stand-in.
+
+    The `undo` of this label's experiment must call `end`.
+    """
     first = lab.node(1)
     if first.run("test -e %s", SAVED).ok:
         # An undo that failed has left the file, but dropped its note.
         with _leftovers.noted(lab, "07-fencing", label, Experiment()):
-            return
+            return False
     theirs = [name for name in stonith.devices(first) if name not in OURS]
     if not theirs:
         raise StudentError(
@@ -39,12 +42,17 @@ def begin(lab: Lab, label: str) -> None:
         first.run(NO_TOPOLOGY)
         if topology is not None:
             changed("set your fencing topology aside until this experiment is over")
-        if theirs != [NAME]:
-            key = stonith.key_file(first)
-            _configuration.forget(first, *theirs)
-            first.check_output(PRIMITIVE, NAME, key, host_map(lab))
-            until.runs(lab, NAME)
-            changed(f"replaced {', '.join(theirs)} by one device, {NAME}, for this experiment")
+        if theirs == [NAME]:
+            return False
+        key = stonith.key_file(first)
+        _configuration.forget(first, *theirs)
+    # In a note of its own, the stand-in counts as added. So it goes even if somebody edits it,
+    # and makes room for a device of the student's that has the same name.
+    with _leftovers.noted(lab, "07-fencing", "stand-in", Experiment()):
+        first.check_output(PRIMITIVE, NAME, key, host_map(lab))
+    until.runs(lab, NAME)
+    changed(f"replaced {', '.join(theirs)} by one device, {NAME}, for this experiment")
+    return True
 
 
 def end(lab: Lab) -> str:

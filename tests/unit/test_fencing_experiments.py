@@ -1,8 +1,8 @@
 """The goal of chapter 07's test fence, and what halab takes out after its experiments."""
 
 import re
-import shlex
 import subprocess
+from copy import deepcopy
 from unittest.mock import Mock
 
 import pytest
@@ -10,8 +10,9 @@ from lxml import etree
 
 from halab._checks.ch07_fencing import experiments, outcomes, stand_ins, two_node
 from halab._checks.common import partition
-from halab.cluster import fencing
+from halab.cluster import _configuration, fencing
 from halab.core.paths import NOTEBOOKS
+from halab.course import _leftovers
 from halab.drills._experiment import Watch
 
 CHAPTER = (NOTEBOOKS / "07-fencing.ipynb").read_text()
@@ -70,17 +71,54 @@ def test_an_interrupted_return_to_all_nodes_is_finished(monkeypatch, tmp_path, l
     assert two_node.must_join(Mock(nodes=[Mock(run=run)])) == bool(left)
 
 
-def test_the_return_to_all_nodes_leaves_the_delays_of_devices_that_came_back(monkeypatch):
-    """After a first `join` has timed out, halab restores the student's devices."""
-    stand_in = Mock(params={})
-    stand_in.name = "Fencing"
-    monkeypatch.setattr(two_node.stonith, "devices", lambda _: {"Fencing": stand_in})
-    node = Mock()
-    node.run.return_value.ok = False
-    two_node._set_delays_aside(node)
-    *_, xpath = shlex.split(node.put.call_args.args[0])
-    device = '<primitive id="{0}"><set><nvpair id="{0}" name="pcmk_delay_max"/></set></primitive>'
-    cib = etree.fromstring(
-        CONFIGURATION.format(device.format("Fencing") + device.format("Own"), "")
-    )
-    assert [pair.get("id") for pair in cib.xpath(xpath)] == ["Fencing"]
+@pytest.mark.parametrize("second", ["", '<primitive id="Second"/>'])
+def test_only_a_device_of_the_students_has_its_delays_reset(monkeypatch, second):
+    """After a first `join` has timed out, halab brings the student's `Fencing` back."""
+    monkeypatch.setattr(experiments, "serving", Mock())
+    monkeypatch.setattr(two_node, "part", Mock())
+    lab, _, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING + second, ""))
+    experiments._make_a_pair(lab)
+    commands = [call.args for call in lab.node(1).run.call_args_list]
+    assert (("rm -f %s", two_node._DELAYS) in commands) == bool(second)
+
+
+@pytest.mark.parametrize("topology", ["", TOPOLOGY.format("Fencing,Second")])
+def test_the_students_devices_come_back_although_the_stand_in_was_edited(monkeypatch, topology):
+    theirs = '<primitive id="Fencing" type="fence_ipmilan"/><primitive id="Second"/>'
+    before = CONFIGURATION.format(theirs, topology)
+    lab, cib, notes = cluster(monkeypatch, before)
+    stand_ins.begin(lab, "one of two")
+    assert [one.attrib for one in cib.iter("primitive")] == [{"id": "Fencing"}]
+    etree.SubElement(cib.find("resources/primitive"), "nvpair", name="pcmk_delay_base")
+    stand_ins.restore(cib, topology)
+    list(_leftovers._take_back(lab.node(1), notes))
+    assert etree.tostring(cib).decode() == before
+
+
+def cluster(monkeypatch, configuration):
+    """Return a lab whose commands act on this configuration, and halab's notes about it."""
+    cib, notes, lab = etree.fromstring(configuration), [], Mock()
+
+    def replace(old, new):
+        old[:] = list(new)
+
+    def run(command, *_):
+        if command == stand_ins.NO_TOPOLOGY:
+            etree.strip_elements(cib, "fencing-topology")
+        return Mock(ok=False)
+
+    node = lab.node(1)
+    node.name = "first"
+    node.run.side_effect = run
+    node.check_output.side_effect = lambda *_: cib[0].append(etree.fromstring(FENCING))
+    devices = [one.get("id") for one in cib.iter("primitive")]
+    monkeypatch.setattr(stand_ins, "stonith", Mock(devices=lambda _: devices))
+    monkeypatch.setattr(stand_ins, "until", Mock())
+    monkeypatch.setattr(stand_ins, "host_map", Mock())
+    monkeypatch.setattr(_configuration, "read", lambda _: deepcopy(cib))
+    monkeypatch.setattr(_configuration, "write", lambda _, new: replace(cib, new))
+    monkeypatch.setattr(_leftovers, "_read", lambda _: list(notes))
+    monkeypatch.setattr(_leftovers, "_write", lambda _, new: replace(notes, new))
+    monkeypatch.setattr(_leftovers, "_healthy", lambda _: [node])
+    monkeypatch.setattr(_leftovers.pacemaker, "status", lambda _: Mock(ready=(), failures=()))
+    return lab, cib, notes
