@@ -146,7 +146,12 @@ def _described(box: Sandbox) -> Flaw | None:
 
 def _tested(box: Sandbox) -> Flaw | None:
     limit = f"{seconds(WAIT):g}"
-    return complaint(box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout)
+    found = complaint(box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout)
+    if not found or not found.seen.startswith("rc="):
+        return found
+    # A program that outlives stop keeps its port. Its successor then dies, and monitor is blamed.
+    outlives_stop = _act(box, "stop") and not _port_becomes(box, used=False)
+    return LEAVES_PROGRAM if outlives_stop else found
 
 
 def _observed(box: Sandbox) -> Flaw | None:

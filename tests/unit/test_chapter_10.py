@@ -76,6 +76,18 @@ def test_the_port_decides_although_ocf_tester_is_content(listens, flaw, monkeypa
 
 
 @pytest.mark.parametrize(
+    ("stops", "listens", "blamed"), [(True, "LISTEN", True), (True, "", False), (False, "", False)]
+)
+def test_a_program_that_outlives_stop_explains_the_complaint(stops, listens, blamed, monkeypatch):
+    monkeypatch.setitem(own_agent.WAITS, "daemon", 0)
+    said = "rc=7: Monitoring an active resource should return 0"
+    answer = SimpleNamespace(ok=stops, stdout=f"* {said}\n")
+    node = SimpleNamespace(run=lambda *_, **__: answer, check_output=lambda _: listens)
+    expected = own_agent.LEAVES_PROGRAM if blamed else own_agent.Flaw(said)
+    assert own_agent._tested(own_agent.Sandbox(node)) == expected
+
+
+@pytest.mark.parametrize(
     ("fails", "pids", "flaw"),
     [
         ({"monitor"}, ["7", ""], None),
