@@ -133,7 +133,9 @@ def _view(node: Node) -> View:
     if not has_pacemaker:
         return View(tuple(joined), notices_after)
     controller = node.run(CONTROLLER, timeout=20).stdout
-    if pacemaker.status(node).unclean or not any(state in controller for state in IDLE):
+    status = pacemaker.status(node)
+    # A side without quorum may not fence, so it calls the others unclean as long as it is alone.
+    if (status.unclean and status.quorum) or not any(state in controller for state in IDLE):
         raise InProgressError(f"pacemaker has nothing to do on {node.name}")
     text = etree.tostring(pacemaker.cib(node))
     return View(tuple(joined), notices_after, hashlib.sha256(text).hexdigest())
@@ -152,6 +154,8 @@ def nothing_follows(lab: Lab, views: dict[str, View]) -> bool:
         if len(graph) or float(graph.get("recheck-by", later)) < later:
             return False
         status = pacemaker.status(node)
+        if status.unclean:  # it may find the others again at any moment
+            return False
         for name, places in status.resources.items():
             if node.name in places and name not in status.devices:
                 found = node.run("crm_resource --resource %s --force-check", name, timeout=20)

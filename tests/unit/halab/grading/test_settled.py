@@ -227,6 +227,15 @@ def test_a_cluster_in_motion_gets_all_the_time(
     assert ends_after(Settled(lab), clock, lambda: "wrong") == 20
 
 
+@pytest.mark.parametrize(("quorum", "is_at_work"), [("true", True), ("false", False)])
+def test_only_a_side_with_quorum_is_about_to_fence_unclean_nodes(lab, clock, quorum, is_at_work):
+    """Otherwise, an incident that splits the cluster gets no verdict on a busy machine."""
+    status = lab[1].says["crm_mon"].replace('unclean="false"', 'unclean="true"', 1)
+    lab[1].says["crm_mon"] = status.replace('with_quorum="true"', f'with_quorum="{quorum}"')
+    assert (settled.views(lab) is None) == is_at_work
+    assert ends_after(Settled(lab), clock, lambda: "wrong") == 20
+
+
 def test_a_failure_that_expires_soon_is_awaited(
     lab: FakeLab, clock: SimpleNamespace, captured: Read
 ) -> None:
