@@ -147,11 +147,17 @@ def _described(box: Sandbox) -> Flaw | None:
 def _tested(box: Sandbox) -> Flaw | None:
     limit = f"{seconds(WAIT):g}"
     found = complaint(box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout)
-    if not found or not found.seen.startswith("rc="):
-        return found
-    # A program that outlives stop keeps its port. Its successor then dies, and monitor is blamed.
-    outlives_stop = _act(box, "stop") and not _port_becomes(box, used=False)
-    return LEAVES_PROGRAM if outlives_stop else found
+    if found and found.seen.startswith("rc=") and _outlives_stop(box):
+        return LEAVES_PROGRAM  # it has kept the port, so its successor died, and monitor was blamed
+    return found
+
+
+def _outlives_stop(box: Sandbox) -> bool:
+    """Whether ocf-tester has left a program, and stop is to blame: start and monitor work."""
+    if not box.run(f"fuser --kill {PORT}/tcp").ok or not _port_becomes(box, used=False):
+        return False
+    works = _act(box, "start") and _becomes_well(box)
+    return works and _act(box, "stop") and not _port_becomes(box, used=False)
 
 
 def _observed(box: Sandbox) -> Flaw | None:

@@ -76,13 +76,23 @@ def test_the_port_decides_although_ocf_tester_is_content(listens, flaw, monkeypa
 
 
 @pytest.mark.parametrize(
-    ("stops", "listens", "blamed"), [(True, "LISTEN", True), (True, "", False), (False, "", False)]
+    ("fails", "after_stop", "blamed"),
+    [
+        ("", "LISTEN", True),
+        ("", "", False),
+        ("monitor", "LISTEN", False),
+        ("stop", "LISTEN", False),
+    ],
 )
-def test_a_program_that_outlives_stop_explains_the_complaint(stops, listens, blamed, monkeypatch):
+def test_a_program_that_outlives_stop_explains_it(fails, after_stop, blamed, monkeypatch):
     monkeypatch.setitem(own_agent.WAITS, "daemon", 0)
-    said = "rc=7: Monitoring an active resource should return 0"
-    answer = SimpleNamespace(ok=stops, stdout=f"* {said}\n")
-    node = SimpleNamespace(run=lambda *_, **__: answer, check_output=lambda _: listens)
+    said, done = "rc=7: Monitoring an active resource should return 0", []
+
+    def run(command, *args, **_):
+        done.append(args[-1] if command == own_agent.ACTION else None)
+        return SimpleNamespace(ok=done[-1] != fails, stdout=f"* {said}\n")
+
+    node = SimpleNamespace(run=run, check_output=lambda _: after_stop if "stop" in done else "")
     expected = own_agent.LEAVES_PROGRAM if blamed else own_agent.Flaw(said)
     assert own_agent._tested(own_agent.Sandbox(node)) == expected
 
