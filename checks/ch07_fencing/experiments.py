@@ -53,11 +53,10 @@ def _one_device(lab: Lab) -> None:
 
 def _make_a_pair(lab: Lab) -> None:
     serving(lab)
-    has_stand_in = stand_ins.begin(lab, "one of two")
-    two_node.part(lab)
-    if has_stand_in:
+    if stand_ins.begin(lab, "one of two"):
         # Its head start goes with it. A late `join` would remove the student's delays instead.
-        lab.node(1).run("rm -f %s", two_node._DELAYS)
+        lab.node(1).put("", two_node._DELAYS)
+    two_node.part(lab)
     changed("stopped the cluster, and given the first two nodes a corosync.conf with `two_node: 1`")
 
 

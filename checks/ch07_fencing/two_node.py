@@ -30,7 +30,8 @@ _FOR_ALL = re.compile(
 )
 #: The student's own fencing delays would spoil the head start, so they wait here for `join`.
 _DELAYS = "/var/lib/pacemaker/delays.all"
-_NO_DELAYS = """cibadmin --delete-all --force --xpath '//nvpair[starts-with(@name,"pcmk_delay")]'"""
+_DELAY = '//nvpair[starts-with(@name,"pcmk_delay")]'
+_DELETE = "cibadmin --delete-all --force --xpath"
 #: Where a node of the pair keeps the file for all nodes.
 _ALL = f"{CONF}.all"
 #: A cluster that starts waits dc-deadtime for late nodes. Here no node is late, so `part` shortens
@@ -94,13 +95,16 @@ def _set_delays_aside(node: Node) -> None:
     """Remove the devices' delays, and write the commands that bring them back."""
     if node.run("test -e %s", _DELAYS).ok:
         return
-    commands = [_NO_DELAYS]
+    commands = []
     for device in stonith.devices(node).values():
+        # Before a second `join`, halab may have brought the student's other devices back.
+        delays = f'//primitive[@id="{device.name}"]{_DELAY}'
+        commands.append(f"{_DELETE} {shlex.quote(delays)}")
         for name in device.params.keys() & {"pcmk_delay_base", "pcmk_delay_max"}:
             words = ["crm_resource", "-r", device.name, "-p", name, "-v", device.params[name]]
             commands.append(shlex.join(words))
     node.put("\n".join(commands), _DELAYS)
-    node.run(_NO_DELAYS)
+    node.run(f"{_DELETE} %s", _DELAY)
 
 
 def must_join(lab: Lab) -> bool:

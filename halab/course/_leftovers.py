@@ -134,14 +134,19 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
             # The cell that tidies may only have been too slow, so the next one tries once more.
             if any_chapter and not notes[0].undo_failed:
                 notes[0].undo_failed = True
-                for note in notes:
-                    if note.after:  # taken back twice, it could undo the student's next answer
-                        note.after.configuration = note.before.configuration
-                _write(lab, notes)
+                _mark_taken_back(lab, notes)
             else:
                 _forget(lab)
         raise
     _forget(lab)
+
+
+def _mark_taken_back(lab: Lab, notes: list[Note]) -> None:
+    """Taken back twice, a change could undo the student's next answer."""
+    for note in notes:
+        if note.after:
+            note.after.configuration = note.before.configuration
+    _write(lab, notes)
 
 
 def _forget(lab: Lab) -> None:
@@ -172,6 +177,7 @@ def _undo(lab: Lab, notes: list[Note]) -> Iterator[str]:
         retry=(StudentError,),
     )
     yield from _take_back(nodes[0], notes)
+    _mark_taken_back(lab, notes)  # the student may interrupt the waits below
     for state, names in (("standby", status.standby), ("maintenance", status.maintenance)):
         for name in sorted(set(names) & set(first.ready)):
             _standby.end(nodes[0], name, state)

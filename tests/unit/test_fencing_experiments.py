@@ -1,6 +1,7 @@
 """The goal of chapter 07's test fence, and what halab takes out after its experiments."""
 
 import re
+import shlex
 import subprocess
 from copy import deepcopy
 from unittest.mock import Mock
@@ -78,8 +79,8 @@ def test_only_a_device_of_the_students_has_its_delays_reset(monkeypatch, second)
     monkeypatch.setattr(two_node, "part", Mock())
     lab, _, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING + second, ""))
     experiments._make_a_pair(lab)
-    commands = [call.args for call in lab.node(1).run.call_args_list]
-    assert (("rm -f %s", two_node._DELAYS) in commands) == bool(second)
+    written = [call.args for call in lab.node(1).put.call_args_list]
+    assert (("", two_node._DELAYS) in written) == bool(second)
 
 
 @pytest.mark.parametrize("topology", ["", TOPOLOGY.format("Fencing,Second")])
@@ -122,3 +123,19 @@ def cluster(monkeypatch, configuration):
     monkeypatch.setattr(_leftovers, "_healthy", lambda _: [node])
     monkeypatch.setattr(_leftovers.pacemaker, "status", lambda _: Mock(ready=(), failures=()))
     return lab, cib, notes
+
+
+def test_the_return_to_all_nodes_leaves_the_delays_of_devices_that_came_back(monkeypatch):
+    """After a first `join` has timed out, halab restores the student's devices."""
+    stand_in = Mock(params={})
+    stand_in.name = "Fencing"
+    monkeypatch.setattr(two_node.stonith, "devices", lambda _: {"Fencing": stand_in})
+    node = Mock()
+    node.run.return_value.ok = False
+    two_node._set_delays_aside(node)
+    *_, xpath = shlex.split(node.put.call_args.args[0])
+    device = '<primitive id="{0}"><set><nvpair id="{0}" name="pcmk_delay_max"/></set></primitive>'
+    cib = etree.fromstring(
+        CONFIGURATION.format(device.format("Fencing") + device.format("Own"), "")
+    )
+    assert [pair.get("id") for pair in cib.xpath(xpath)] == ["Fencing"]

@@ -85,6 +85,19 @@ def test_the_second_try_leaves_the_configuration_that_the_first_has_restored(
     assert kept.after == kept.before == _leftovers.Settings(configuration="theirs")
 
 
+def test_an_interrupted_undo_takes_nothing_back_a_second_time(monkeypatch, lab):
+    before, after = (_leftovers.Settings(configuration=text) for text in ("theirs", "ours"))
+    note = Mock(healthy=["a"], ready=(), before=before, after=after)
+    monkeypatch.setattr(_leftovers, "_write", written := Mock())
+    monkeypatch.setattr(_leftovers, "_healthy", list)
+    monkeypatch.setattr(_leftovers, "_take_back", lambda *_: [])
+    monkeypatch.setattr(_leftovers, "eventually", MagicMock())
+    monkeypatch.setattr(_leftovers, "until_at_rest", Mock(side_effect=KeyboardInterrupt))
+    with pytest.raises(KeyboardInterrupt):
+        list(_leftovers._undo(lab, [note]))
+    assert written.call_args.args[1][0].after.configuration == "theirs"
+
+
 @pytest.mark.parametrize("left", [0, 1])
 def test_a_node_that_returns_brings_no_old_notes_back(monkeypatch, left):
     def node():
