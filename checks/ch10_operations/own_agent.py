@@ -156,7 +156,7 @@ def _outlives_stop(box: Sandbox) -> bool:
     """Whether ocf-tester has left a program, and stop is to blame: start and monitor work."""
     if not box.run(f"fuser --kill {PORT}/tcp").ok or not _port_becomes(box, used=False):
         return False
-    works = _act(box, "start") and _becomes_well(box)
+    works = _act(box, "start") and _port_becomes(box, used=True) and _becomes_well(box)
     return works and _act(box, "stop") and not _port_becomes(box, used=False)
 
 

@@ -84,15 +84,26 @@ def test_the_port_decides_although_ocf_tester_is_content(listens, flaw, monkeypa
         ("stop", "LISTEN", False),
     ],
 )
-def test_a_program_that_outlives_stop_explains_it(fails, after_stop, blamed, monkeypatch):
-    monkeypatch.setitem(own_agent.WAITS, "daemon", 0)
+@pytest.mark.parametrize("looks_until_it_listens", [0, 1])
+def test_a_program_that_outlives_stop_explains_it(
+    fails, after_stop, blamed, looks_until_it_listens, monkeypatch
+):
+    monkeypatch.setattr(own_agent, "_soon", lambda state, _: state() or state())
+    starting = [""] * looks_until_it_listens
     said, done = "rc=7: Monitoring an active resource should return 0", []
 
     def run(command, *args, **_):
         done.append(args[-1] if command == own_agent.ACTION else None)
         return SimpleNamespace(ok=done[-1] != fails, stdout=f"* {said}\n")
 
-    node = SimpleNamespace(run=run, check_output=lambda _: after_stop if "stop" in done else "")
+    def port(_):
+        if "start" not in done:
+            return ""
+        if starting:
+            return starting.pop()
+        return after_stop if "stop" in done else "LISTEN"
+
+    node = SimpleNamespace(run=run, check_output=port)
     expected = own_agent.LEAVES_PROGRAM if blamed else own_agent.Flaw(said)
     assert own_agent._tested(own_agent.Sandbox(node)) == expected
 
