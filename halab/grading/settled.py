@@ -100,6 +100,14 @@ class Settled:
 
 def views(lab: Lab) -> dict[str, View] | None:
     """What each running node sees. None: something is in progress, or a node does not answer."""
+    seen = _look(lab)
+    if seen and len({view.members for view in seen.values() if view.members}) > 1:
+        # A split that the machine's load has caused ends once corosync runs, as it just has.
+        return seen if _look(lab) == seen else None
+    return seen
+
+
+def _look(lab: Lab) -> dict[str, View] | None:
     try:
         states = lab.each(lambda node: node.state)
         seen = lab.each(_view, tuple(n for n in lab if states[n.name] == NodeState.RUNNING))

@@ -236,6 +236,15 @@ def test_only_a_side_with_quorum_is_about_to_fence_unclean_nodes(lab, clock, quo
     assert ends_after(Settled(lab), clock, lambda: "wrong") == 20
 
 
+@pytest.mark.parametrize("heals", [True, False])
+def test_only_a_split_that_lasts_is_at_rest(lab, monkeypatch, heals):
+    """Otherwise, a repaired cluster fails its incident because the machine was busy."""
+    split = [settled.View((node.number,)) for node in lab]
+    later = [settled.View((1, 2, 3))] * 3 if heals else split
+    monkeypatch.setattr(settled, "_view", Mock(side_effect=split + later))
+    assert (settled.views(lab) is None) == heals
+
+
 def test_a_failure_that_expires_soon_is_awaited(
     lab: FakeLab, clock: SimpleNamespace, captured: Read
 ) -> None:
