@@ -5,7 +5,7 @@ from contextlib import suppress
 from functools import partial
 
 from halab.cluster import pacemaker
-from halab.core.errors import DeadlinePassed, StudentError
+from halab.core.errors import DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import eventually, stays
 from halab.course._leftovers import changed
 from halab.drills import until
@@ -141,15 +141,28 @@ def _reach_the_device(lab: Lab) -> str:
 
 
 def _end_the_pair(lab: Lab) -> str:
-    if two_node.must_join(lab):
-        lab.each(lambda node: node.wait_for_ssh())
-        two_node.join(lab)
-        until.runs(lab, "WebSite")
-        changed("restarted the cluster with all nodes, your corosync.conf, and no delay of ours")
-        # The loser's controller can crash if it is stopped while it still starts.
-        if removed := remove_cores(lab):
-            changed(removed)
+    try:
+        if two_node.must_join(lab):
+            _join(lab)
+    except HalabError:
+        # halab now brings the student's devices back. What stood in for them must end too, or
+        # the next run of the section would take the student's delays and topology for ours.
+        with suppress(HalabError):
+            if ended := stand_ins.end(lab):
+                changed(ended)
+            lab.node(1).run("find %s -empty -delete", two_node._DELAYS)
+        raise
     return stand_ins.end(lab)
+
+
+def _join(lab: Lab) -> None:
+    lab.each(lambda node: node.wait_for_ssh())
+    two_node.join(lab)
+    until.runs(lab, "WebSite")
+    changed("restarted the cluster with all nodes, your corosync.conf, and no delay of ours")
+    # The loser's controller can crash if it is stopped while it still starts.
+    if removed := remove_cores(lab):
+        changed(removed)
 
 
 _unwatched = partial(Experiment, client=None)

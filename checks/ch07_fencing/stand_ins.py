@@ -67,10 +67,11 @@ def end(lab: Lab) -> str:
     left = restore(configuration, saved.stdout)
     if left or saved.stdout:
         _configuration.write(member, configuration)
-        until.idle(member)
     if any(lab.each(lambda node: node.answers and node.run("rm %s", LIAR).ok).values()):
         left.append(LIAR)
-    first.run("rm %s", SAVED)
+    first.run("rm %s", SAVED)  # before the wait, which may fail
+    if left or saved.stdout:
+        until.idle(member)
     done = [f"removed {' and '.join(left)}"] if left else []
     if saved.stdout:
         done.append("put your own fencing topology back")

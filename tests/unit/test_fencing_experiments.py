@@ -4,6 +4,7 @@ import re
 import shlex
 import subprocess
 from copy import deepcopy
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
@@ -12,6 +13,7 @@ from lxml import etree
 from halab._checks.ch07_fencing import experiments, outcomes, stand_ins, two_node
 from halab._checks.common import partition
 from halab.cluster import _configuration, fencing
+from halab.core.errors import StudentError
 from halab.core.paths import NOTEBOOKS
 from halab.course import _leftovers
 from halab.drills._experiment import Watch
@@ -94,6 +96,34 @@ def test_the_students_devices_come_back_although_the_stand_in_was_edited(monkeyp
     stand_ins.restore(cib, topology)
     list(_leftovers._take_back(lab.node(1), notes))
     assert etree.tostring(cib).decode() == before
+
+
+@pytest.mark.parametrize("delays", ["", "crm_resource -r Fencing -p pcmk_delay_max -v 5"])
+def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_path, delays):
+    """Otherwise, the next run of the section overwrites the student's topology and delays."""
+    topology = TOPOLOGY.format("Fencing")
+    lab, cib, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
+    monkeypatch.setattr(stand_ins, "SAVED", tmp_path / "saved")
+    monkeypatch.setattr(two_node, "_DELAYS", tmp_path / "delays")
+    stand_ins.SAVED.write_text(topology)
+    two_node._DELAYS.write_text(delays)
+
+    def run(command, *paths):
+        if not any(tmp_path in Path(path).parents for path in paths):
+            return Mock(ok=True)
+        done = subprocess.run(command % paths, shell=True, capture_output=True, text=True)
+        return Mock(ok=not done.returncode, stdout=done.stdout)
+
+    lab.node(1).run.side_effect = run
+    lab.__iter__ = lambda _: iter([lab.node(1)])
+    lab.each.return_value = {}
+    monkeypatch.setattr(two_node, "must_join", lambda _: True)
+    monkeypatch.setattr(two_node, "join", Mock(side_effect=StudentError("too slow")))
+    with pytest.raises(StudentError, match="too slow"):
+        experiments._end_the_pair(lab)
+    assert etree.tostring(cib).decode() == CONFIGURATION.format(FENCING, topology)
+    assert not stand_ins.SAVED.exists()
+    assert two_node._DELAYS.exists() == bool(delays)
 
 
 def cluster(monkeypatch, configuration):
