@@ -148,9 +148,9 @@ def _end_the_pair(lab: Lab) -> str:
         # halab now brings the student's devices back. What stood in for them must end too, or
         # the next run of the section would take the student's delays and topology for ours.
         with suppress(HalabError):
+            lab.node(1).run("find %s -empty -delete", two_node._DELAYS)
             if ended := stand_ins.end(lab):
                 changed(ended)
-            lab.node(1).run("find %s -empty -delete", two_node._DELAYS)
         raise
     return stand_ins.end(lab)
 

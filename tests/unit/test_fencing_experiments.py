@@ -98,8 +98,9 @@ def test_the_students_devices_come_back_although_the_stand_in_was_edited(monkeyp
     assert etree.tostring(cib).decode() == before
 
 
+@pytest.mark.parametrize("busy", [None, StudentError("still busy")])
 @pytest.mark.parametrize("delays", ["", "crm_resource -r Fencing -p pcmk_delay_max -v 5"])
-def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_path, delays):
+def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_path, delays, busy):
     """Otherwise, the next run of the section overwrites the student's topology and delays."""
     topology = TOPOLOGY.format("Fencing")
     lab, cib, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
@@ -119,6 +120,7 @@ def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_
     lab.each.return_value = {}
     monkeypatch.setattr(two_node, "must_join", lambda _: True)
     monkeypatch.setattr(two_node, "join", Mock(side_effect=StudentError("too slow")))
+    monkeypatch.setattr(stand_ins.until, "idle", Mock(side_effect=busy))
     with pytest.raises(StudentError, match="too slow"):
         experiments._end_the_pair(lab)
     assert etree.tostring(cib).decode() == CONFIGURATION.format(FENCING, topology)
