@@ -32,7 +32,7 @@ from halab.host.broker import Client
 from halab.host.lab_host import Host, readable
 from halab.lab.lab import Lab, current
 from halabctl.checker.busy import at_work
-from halabctl.cli import own_folders
+from halabctl.cli import own_folders, own_session
 from halabctl.host import ending, inotify, system_host
 from halabctl.host.broker import reference
 from halabctl.host.broker.listener import peer
@@ -49,6 +49,9 @@ from halabctl.machine import doctor
 INTERRUPTED = 130
 #: Where commands print. No emoji: rich would read a heart into `ocf:heartbeat:apache`.
 screen = Screen(highlight=False, soft_wrap=True, emoji=False)
+#: Two ways to a session of its own: for a caller that passes signals on, and for one that does not.
+_SETSID = ("setsid", "--wait", "setpriv", "--pdeathsig", "TERM")
+_RELAYED = (sys.executable, "-I", "-S", own_session.__file__)
 
 
 def handle_signals() -> None:
@@ -123,7 +126,7 @@ def enter(*, machine: bool = False) -> Lab:
     if not lab.host.inside:
         as_root()
         touch(lab.host)
-        command = _command_inside(lab.host, *sys.argv[1:], machine=machine)
+        command = _command_inside(lab.host, *sys.argv[1:], machine=machine, apart=_RELAYED)
         os.execvp(command[0], command)
     _clusters.enter(lab)
     return lab
@@ -187,7 +190,7 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     package_requests.serve(host)
-    command = _command_inside(host, *argv, machine=machine)
+    command = _command_inside(host, *argv, machine=machine, apart=_SETSID)
     with subprocess.Popen(command, pass_fds=host.lock) as nsenter:
         received = forward_signals(nsenter.pid)
         status = nsenter.wait()
@@ -211,11 +214,12 @@ def _run_and_publish(host: Host, *options: str) -> int:
     return code
 
 
-def _command_inside(host: Host, *argv: str, machine: bool) -> list[str]:
+def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str]) -> list[str]:
     """The command line that runs `halab ARGV` inside the lab host.
 
     Notebooks can trace what runs on their side, and use its terminal: they could type commands on
     it (ioctl_tty(2), TIOCSTI). So nothing there gets ours, nor our keyring.
+    Unless it gets a terminal of its own, the command `apart` takes ours away.
     """
     command = host.command_inside(*python("halab", *argv), as_root=machine)
     if machine or not host.record.two_sides:
@@ -223,7 +227,7 @@ def _command_inside(host: Host, *argv: str, machine: bool) -> list[str]:
     student_namespaces.leave_keyring()
     if all(os.isatty(stream) for stream in range(3)):
         return [sys.executable, "-I", terminal.__file__, *command]
-    return ["setsid", "--wait", "setpriv", "--pdeathsig", "TERM", *command]
+    return [*apart, *command]
 
 
 def forward_signals(nsenter: int) -> list[int]:
@@ -237,8 +241,9 @@ def forward_signals(nsenter: int) -> list[int]:
     def forward(number: int, frame: object) -> None:
         """Pass one signal on (signal(7))."""
         received.append(number)
-        if number == signal.SIGTERM or not sys.stdin.isatty():
-            with suppress(psutil.NoSuchProcess):  # the command has just ended
+        with suppress(psutil.NoSuchProcess, ProcessLookupError):  # the command has just ended
+            shared = sys.stdin.isatty() and os.getsid(nsenter) == os.getsid(0)
+            if number == signal.SIGTERM or not shared:
                 for child in psutil.Process(nsenter).children():
                     child.terminate()
 

@@ -191,10 +191,11 @@ class _Server:
         )
         # If this process is killed, nobody can reach Jupyter, so it must end and free its lock.
         # sudo(8) clears this signal, so it works for root only.
-        # stdin is no terminal: Jupyter would ask there whether Ctrl-C was meant.
+        # stdin is no terminal: Jupyter would ask there whether Ctrl-C was meant. setsid keeps
+        # SIGINT from it, because it shuts its kernels down only on the SIGTERM that we send.
         process = await asyncio.create_subprocess_exec(
             *("setpriv", "--pdeathsig", "TERM"),
-            *python("halab", "exec", "--", *inner),
+            *python("halab", "exec", "--", "setsid", *inner),
             stdin=asyncio.subprocess.DEVNULL,
         )
         if listener.family == socket.AF_UNIX:

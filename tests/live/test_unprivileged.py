@@ -5,10 +5,12 @@ import os
 import sys
 from collections.abc import Iterator
 
+import pexpect
 import pytest
 
 from halab.core.command import Result
 from halab.core.paths import RUNS
+from halab.core.timeouts import eventually
 from halab.grading.report import Report
 from halabctl.host.isolation import cgroups
 from halabctl.host.isolation.idmap import STUDENTS
@@ -119,3 +121,21 @@ def test_a_fork_bomb_on_a_node_harms_no_other_node(live: Live) -> None:
 def test_a_node_cannot_fill_the_machines_disk(live: Live) -> None:
     done = live.within(lambda: live.lab.nodes[0].run("fallocate --length 100G /big; rm -f /big"))
     assert "No space left" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "{halab} exec -- sh -c '{wait}' | cat",
+        "({halab} exec -- sh -c '{wait}' < /dev/null; true)",
+        "sudo env HALAB_NAME=$HALAB_NAME {halab} exec -- sh -c '{wait}' < /dev/null",
+    ],
+)
+def test_ctrl_c_ends_a_program_whose_input_or_output_is_redirected(live, line):
+    typed = line.format(halab=f"{sys.executable} -m halab", wait="echo $((6 * 7))s; sleep 986; :")
+    with pexpect.spawn("bash --norc", env=os.environ | live.env, timeout=60) as terminal:
+        terminal.sendline(typed)
+        terminal.expect("42s")
+        eventually(lambda: shell(live, "pgrep -fx 'sleep 986'").ok, within=30)
+        terminal.sendintr()
+        eventually(lambda: not shell(live, "pgrep -fx 'sleep 986'").ok, within=30)

@@ -1,6 +1,7 @@
 import json
 import os
 import pwd
+import signal
 import socket
 import subprocess
 import sys
@@ -184,3 +185,19 @@ def test_the_broker_of_another_version_ends(settings, about, version, stays):
             assert client.answers == stays
         finally:
             broker.kill()
+
+
+@pytest.mark.parametrize("apart", [True, False])
+def test_ctrl_c_is_passed_on_unless_the_terminal_has_sent_it_there_too(monkeypatch, apart):
+    """The command of `halab run | tee log` has our stdin, but not our terminal's signals."""
+    handlers = {}
+    monkeypatch.setattr(signal, "signal", handlers.__setitem__)
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: True))
+    script = "sh -c 'echo; exec head -c 1'; exit $?"
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(["sh", "-c", script], start_new_session=apart, **pipes) as nsenter:
+        nsenter.stdout.readline()
+        lab_host_entry.forward_signals(nsenter.pid)
+        handlers[signal.SIGINT](signal.SIGINT, None)
+        nsenter.communicate()
+    assert nsenter.returncode == (128 + signal.SIGTERM if apart else 0)
