@@ -1,4 +1,5 @@
 import json
+import os
 from types import SimpleNamespace
 
 import pytest
@@ -91,7 +92,7 @@ def test_an_unknown_node_exits_2_and_the_message_lists_the_nodes() -> None:
 
 @pytest.mark.usefixtures("inside")
 def test_a_program_that_cannot_be_run_exits_2(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.undo()
+    monkeypatch.setattr(os, "execvp", lambda name, argv: os.execvpe(name, argv, os.environ))
     monkeypatch.setattr(lab_commands, "enter", lambda machine: SimpleNamespace())
     found = halab("exec", "no-such-program")
     assert found.exit_code == 2

@@ -23,6 +23,7 @@ def test_a_terminal_shows_the_chapter_and_its_section(monkeypatch):
     terminal = io.StringIO()
     monkeypatch.setattr(run_progress, "screen", Console(file=terminal, force_interactive=True))
     monkeypatch.setattr(Console, "is_terminal", True)
+    monkeypatch.setattr(Console, "is_dumb_terminal", False)
 
     def execute(line):
         run.on_cell("02-corosync", 4, 50)
@@ -40,6 +41,7 @@ def test_a_terminal_has_a_bar_for_each_branch_until_its_verdict(monkeypatch):
     terminal = io.StringIO()
     monkeypatch.setattr(run_progress, "screen", Console(file=terminal, force_interactive=True))
     monkeypatch.setattr(Console, "is_terminal", True)
+    monkeypatch.setattr(Console, "is_dumb_terminal", False)
 
     def execute(line):
         for name in run.names:
