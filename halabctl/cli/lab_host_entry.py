@@ -49,8 +49,9 @@ from halabctl.machine import doctor
 INTERRUPTED = 130
 #: Where commands print. No emoji: rich would read a heart into `ocf:heartbeat:apache`.
 screen = Screen(highlight=False, soft_wrap=True, emoji=False)
-#: Two ways to a session of its own: for a caller that passes signals on, and for one that does not.
+#: Starts a program in a new session. The caller must forward signals to it.
 _SETSID = ("setsid", "--wait", "setpriv", "--pdeathsig", "TERM")
+#: The same for a caller that replaces itself by the program: this command forwards the signals.
 _RELAYED = (sys.executable, "-I", "-S", own_session.__file__)
 
 
@@ -219,7 +220,7 @@ def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str])
 
     Notebooks can trace what runs on their side, and use its terminal: they could type commands on
     it (ioctl_tty(2), TIOCSTI). So nothing there gets ours, nor our keyring.
-    Unless it gets a terminal of its own, the command `apart` takes ours away.
+    If a stream is redirected, the command `apart` starts it in a session without a terminal.
     """
     command = host.command_inside(*python("halab", *argv), as_root=machine)
     if machine or not host.record.two_sides:

@@ -13,7 +13,7 @@ from halabctl.cli import own_session
 COMMAND = [sys.executable, "-I", "-S", own_session.__file__]
 
 
-def started(*before, script="echo $$; exec sleep 60"):
+def started(*before, script="echo $$; exec sleep 600"):
     """Return the first process, and the program behind it."""
     command = [*before, *COMMAND, "env", "--default-signal=INT", "sh", "-c", script]
     first = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
