@@ -53,6 +53,7 @@ def _one_device(lab: Lab) -> None:
 
 def _make_a_pair(lab: Lab) -> None:
     serving(lab)
+    two_node._put_delays_back(lab.node(1))  # an undo that failed has left them aside
     if stand_ins.begin(lab, "one of two"):
         # Its head start goes with it. A late `join` would remove the student's delays instead.
         lab.node(1).put("", two_node._DELAYS)
@@ -146,9 +147,8 @@ def _end_the_pair(lab: Lab) -> str:
             _join(lab)
     except HalabError:
         # halab now brings the student's devices back. What stood in for them must end too, or
-        # the next run of the section would take the student's delays and topology for ours.
+        # a second try would overwrite a topology that the student has written since.
         with suppress(HalabError):
-            lab.node(1).run("find %s -empty -delete", two_node._DELAYS)
             if ended := stand_ins.end(lab):
                 changed(ended)
         raise

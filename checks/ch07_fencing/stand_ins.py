@@ -14,6 +14,8 @@ from .fencing_setup import NAME, PRIMITIVE, host_map
 
 #: The devices that the chapter's cells add, and the agent of the second.
 OURS, LIAR = ("Typo", "Liar"), "/usr/sbin/fence_liar"
+#: The experiments whose `undo` calls `end`.
+LABELS = ("two levels", "one of two")
 #: Exists on the first node from `begin` to `end`, and holds the student's topology, if any.
 SAVED = "/var/lib/halab-topology.xml"
 NO_TOPOLOGY = "cibadmin --delete-all --force --xpath //fencing-topology"
@@ -22,13 +24,15 @@ NO_TOPOLOGY = "cibadmin --delete-all --force --xpath //fencing-topology"
 def begin(lab: Lab, label: str) -> bool:
     """Leave one device and no topology, and return whether that device is our stand-in.
 
-    The `undo` of this label's experiment must call `end`.
+    `label` is one of LABELS.
     """
     first = lab.node(1)
     if first.run("test -e %s", SAVED).ok:
-        # An undo that failed has left the file, but dropped its note.
-        with _leftovers.noted(lab, "07-fencing", label, Experiment()):
+        if any(note.label in LABELS for note in _leftovers._read(lab)):
             return False
+        # An undo that failed has left the file. A topology that the student has now is newer.
+        if not _has_own_topology(_configuration.read(first)) and (ended := end(lab)):
+            changed(ended)
     theirs = [name for name in stonith.devices(first) if name not in OURS]
     if not theirs:
         raise StudentError(
@@ -53,6 +57,11 @@ def begin(lab: Lab, label: str) -> bool:
     until.runs(lab, NAME)
     changed(f"replaced {', '.join(theirs)} by one device, {NAME}, for this experiment")
     return True
+
+
+def _has_own_topology(configuration: pacemaker.Element) -> bool:
+    levels = [level.get("devices", "").split(",") for level in configuration.iter("fencing-level")]
+    return bool(levels) and not any(name in OURS for level in levels for name in level)
 
 
 def end(lab: Lab) -> str:

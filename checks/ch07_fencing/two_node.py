@@ -88,7 +88,11 @@ def join(lab: Lab) -> None:
     lab.each(lambda node: node.check_output("systemctl start pacemaker"))
     until.all_ready(lab)
     lab.nodes[0].check_output(_RESTORE)
-    lab.nodes[0].check_output(f"test ! -e {_DELAYS} || {{ sh {_DELAYS}; rm {_DELAYS}; }}")
+    _put_delays_back(lab.nodes[0])
+
+
+def _put_delays_back(node: Node) -> None:
+    node.check_output(f"test ! -e {_DELAYS} || {{ sh {_DELAYS}; rm {_DELAYS}; }}")
 
 
 def _set_delays_aside(node: Node) -> None:

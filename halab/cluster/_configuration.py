@@ -115,6 +115,8 @@ def put_back(configuration: Element, old: Element) -> None:
     if present is None and not homes and old.tag == "nvpair":  # its set went with it
         sections = configuration.findall(_parent(home).tag)
         homes = [etree.SubElement(one, home.tag, id=home.get("id", "")) for one in sections]
+    if present is None and not homes and old.tag == "fencing-level":  # so did its topology
+        homes = [etree.SubElement(configuration, home.tag)]
     members = [known[name] for one in old if (name := one.get("id", "")) in known]
     if any(_parent(one).get("id") not in (None, old.get("id")) for one in members):
         return  # they have joined another group since

@@ -85,39 +85,29 @@ def test_only_a_device_of_the_students_has_its_delays_reset(monkeypatch, second)
     assert (("", two_node._DELAYS) in written) == bool(second)
 
 
+@pytest.mark.parametrize("ended", [True, False], ids=["ended", "the undo failed"])
 @pytest.mark.parametrize("topology", ["", TOPOLOGY.format("Fencing,Second")])
-def test_the_students_devices_come_back_although_the_stand_in_was_edited(monkeypatch, topology):
+def test_the_students_devices_come_back_although_the_stand_in_was_edited(
+    monkeypatch, topology, ended
+):
     theirs = '<primitive id="Fencing" type="fence_ipmilan"/><primitive id="Second"/>'
     before = CONFIGURATION.format(theirs, topology)
     lab, cib, notes = cluster(monkeypatch, before)
     stand_ins.begin(lab, "one of two")
     assert [one.attrib for one in cib.iter("primitive")] == [{"id": "Fencing"}]
     etree.SubElement(cib.find("resources/primitive"), "nvpair", name="pcmk_delay_base")
-    stand_ins.restore(cib, topology)
+    if ended:
+        stand_ins.restore(cib, topology)
     list(_leftovers._take_back(lab.node(1), notes))
     assert etree.tostring(cib).decode() == before
 
 
 @pytest.mark.parametrize("busy", [None, StudentError("still busy")])
-@pytest.mark.parametrize("delays", ["", "crm_resource -r Fencing -p pcmk_delay_max -v 5"])
-def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_path, delays, busy):
-    """Otherwise, the next run of the section overwrites the student's topology and delays."""
+def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_path, busy):
+    """Otherwise, a second try overwrites the student's topology."""
     topology = TOPOLOGY.format("Fencing")
     lab, cib, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
-    monkeypatch.setattr(stand_ins, "SAVED", tmp_path / "saved")
-    monkeypatch.setattr(two_node, "_DELAYS", tmp_path / "delays")
-    stand_ins.SAVED.write_text(topology)
-    two_node._DELAYS.write_text(delays)
-
-    def run(command, *paths):
-        if not any(tmp_path in Path(path).parents for path in paths):
-            return Mock(ok=True)
-        done = subprocess.run(command % paths, shell=True, capture_output=True, text=True)
-        return Mock(ok=not done.returncode, stdout=done.stdout)
-
-    lab.node(1).run.side_effect = run
-    lab.__iter__ = lambda _: iter([lab.node(1)])
-    lab.each.return_value = {}
+    leave_files(monkeypatch, lab, tmp_path, topology, "")
     monkeypatch.setattr(two_node, "must_join", lambda _: True)
     monkeypatch.setattr(two_node, "join", Mock(side_effect=StudentError("too slow")))
     monkeypatch.setattr(stand_ins.until, "idle", Mock(side_effect=busy))
@@ -125,7 +115,62 @@ def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_
         experiments._end_the_pair(lab)
     assert etree.tostring(cib).decode() == CONFIGURATION.format(FENCING, topology)
     assert not stand_ins.SAVED.exists()
-    assert two_node._DELAYS.exists() == bool(delays)
+
+
+@pytest.mark.parametrize(
+    ("now", "kept"), [("Fencing", "Fencing"), ("", "Old"), ("Liar", "Old"), ("Fencing,Typo", "Old")]
+)
+def test_after_a_failed_undo_the_students_newest_topology_is_kept(monkeypatch, tmp_path, now, kept):
+    present = now and TOPOLOGY.format(now)
+    lab, _, notes = cluster(monkeypatch, CONFIGURATION.format(FENCING, present))
+    leave_files(monkeypatch, lab, tmp_path, TOPOLOGY.format("Old"), "")
+    stand_ins.begin(lab, "one of two")
+    assert stand_ins.SAVED.read_text() == TOPOLOGY.format(kept)
+    assert [note.label for note in notes] == ["one of two"]  # it brings the third node back
+
+
+@pytest.mark.parametrize("had_delay", [False, True])
+def test_after_a_failed_undo_the_pair_saves_the_delays_anew(monkeypatch, tmp_path, had_delay):
+    monkeypatch.setattr(experiments, "serving", Mock())
+    monkeypatch.setattr(two_node, "part", Mock())
+    lab, _, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
+    delay = tmp_path / "delay"
+    leave_files(monkeypatch, lab, tmp_path, "", f"touch {delay}" if had_delay else "")
+    lab.node(1).check_output.side_effect = lambda command: subprocess.run(command, shell=True)
+    experiments._make_a_pair(lab)
+    assert delay.exists() == had_delay
+    assert not two_node._DELAYS.exists()  # `part` trusts a file that is there
+
+
+@pytest.mark.parametrize("label", stand_ins.LABELS)
+def test_a_later_cell_of_the_experiment_keeps_the_saved_topology(monkeypatch, tmp_path, label):
+    topology = TOPOLOGY.format("Fencing")
+    lab, _, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, topology))
+    leave_files(monkeypatch, lab, tmp_path, "", "")
+    stand_ins.begin(lab, label)
+    stand_ins.begin(lab, "two levels")
+    assert stand_ins.SAVED.read_text() == topology
+
+
+def leave_files(monkeypatch, lab, folder, topology, delays):
+    """Put the two files of the pair into this folder, where the first node's commands find them."""
+    monkeypatch.setattr(stand_ins, "SAVED", folder / "saved")
+    monkeypatch.setattr(two_node, "_DELAYS", folder / "delays")
+    stand_ins.SAVED.write_text(topology)
+    two_node._DELAYS.write_text(delays)
+    node = lab.node(1)
+    on_cluster = node.run.side_effect
+
+    def run(command, *paths):
+        if not any(folder in Path(path).parents for path in paths):
+            return on_cluster(command)
+        done = subprocess.run(command % paths, shell=True, capture_output=True, text=True)
+        return Mock(ok=not done.returncode, stdout=done.stdout)
+
+    lab.__iter__ = lambda _: iter([node])
+    lab.each.return_value = {}
+    node.run.side_effect = run
+    node.put.side_effect = lambda text, path: path.write_bytes(text)
 
 
 def cluster(monkeypatch, configuration):

@@ -4,7 +4,6 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from halab._checks.ch07_fencing import stand_ins
 from halab._checks.common.trouble import Trouble
 from halab.core.errors import DeadlinePassed
 from halab.course import _leftovers, exercises
@@ -43,14 +42,6 @@ def test_the_cell_that_tidies_undoes_any_chapter(monkeypatch, lab, undone):
     monkeypatch.setattr(exercises._kernel, "chapter", "05-apache")
     _leftovers.end_experiments(lab)
     assert undone.called
-
-
-def test_the_pair_gets_its_note_although_a_failed_undo_has_left_the_file(monkeypatch, lab):
-    monkeypatch.setattr(_leftovers, "noted", noted := MagicMock())
-    lab.node(1).run.return_value.ok = True
-    stand_ins.begin(lab, "one of two")
-    assert noted.call_args.args[1:3] == ("07-fencing", "one of two")
-    lab.node(1).put.assert_not_called()
 
 
 def test_tidying_that_fails_gets_one_more_try_and_then_blocks_nothing(monkeypatch, lab, undone):
