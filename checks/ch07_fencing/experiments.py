@@ -7,6 +7,7 @@ from functools import partial
 from halab.cluster import pacemaker
 from halab.core.errors import DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import eventually, stays
+from halab.course import _leftovers
 from halab.course._leftovers import changed
 from halab.drills import until
 from halab.drills._experiment import Experiment, Watch, idle, moved, whole
@@ -51,8 +52,23 @@ def _one_device(lab: Lab) -> None:
     stand_ins.begin(lab, "two levels")
 
 
+def _needed_head_start(lab: Lab) -> int:
+    return 6 * lab.settings.token // 1000
+
+
+def _keep_delays_set_since(lab: Lab) -> None:
+    """After a failed undo, the student may have repaired the cluster and chosen another delay."""
+    notes = _leftovers._read(lab)
+    if any(note.label == "one of two" for note in notes) and not notes[0].undo_failed:
+        return  # the experiment is under way, and any delay belongs to it
+    first = lab.node(1)
+    ours = {f"{first.name}:{seconds}s" for seconds in (HEAD_START, _needed_head_start(lab))}
+    two_node._keep_newer_delays(first, ours)
+
+
 def _make_a_pair(lab: Lab) -> None:
     serving(lab)
+    _keep_delays_set_since(lab)
     two_node._put_delays_back(lab.node(1))  # an undo that failed has left them aside
     if stand_ins.begin(lab, "one of two"):
         # Its head start goes with it. A late `join` would remove the student's delays instead.
@@ -75,7 +91,7 @@ def _before_the_duel(lab: Lab) -> Before:
         changed(mended)
         eventually(lambda: _pair_is_ready(Watch(lab)), within="election", retry=(StudentError,))
         lab.node(2).close()  # it may have lost its power since we last spoke to it
-    first, needed = lab.node(1), 6 * lab.settings.token // 1000
+    first, needed = lab.node(1), _needed_head_start(lab)
     if needed > HEAD_START:
         delay = f"{first.name}:{needed}s"
         first.check_output("crm --wait resource param Fencing set pcmk_delay_base %s", delay)
@@ -144,6 +160,7 @@ def _reach_the_device(lab: Lab) -> str:
 def _end_the_pair(lab: Lab) -> str:
     try:
         if two_node.must_join(lab):
+            _keep_delays_set_since(lab)
             _join(lab)
     except HalabError:
         # halab now brings the student's devices back. What stood in for them must end too, or

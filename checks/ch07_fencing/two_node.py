@@ -11,7 +11,7 @@ import shlex
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from halab.cluster import stonith
+from halab.cluster import pacemaker, stonith
 from halab.core.errors import StudentError, UsageError
 from halab.core.timeouts import seconds
 from halab.drills import until
@@ -105,10 +105,28 @@ def _set_delays_aside(node: Node) -> None:
         delays = f'//primitive[@id="{device.name}"]{_DELAY}'
         commands.append(f"{_DELETE} {shlex.quote(delays)}")
         for name in device.params.keys() & {"pcmk_delay_base", "pcmk_delay_max"}:
-            words = ["crm_resource", "-r", device.name, "-p", name, "-v", device.params[name]]
-            commands.append(shlex.join(words))
+            commands.append(_setting(device.name, name, device.params[name]))
     node.put("\n".join(commands), _DELAYS)
     node.run(f"{_DELETE} %s", _DELAY)
+
+
+def _keep_newer_delays(node: Node, head_starts: set[str]) -> None:
+    """Let the devices' present delays, except a head start, win over those that wait aside."""
+    aside = node.run("cat %s", _DELAYS)
+    if not aside.ok:
+        return
+    commands = [aside.stdout]
+    cib = pacemaker.parse(node.check_output("cat %s", pacemaker.SAVED), "cib")  # it may be down
+    for device in cib.iter("primitive"):
+        for pair in device.iterfind("instance_attributes/nvpair"):
+            name, value = pair.get("name", ""), pair.get("value", "")
+            if name.startswith("pcmk_delay") and value not in head_starts:
+                commands.append(_setting(device.get("id", ""), name, value))
+    node.put("\n".join(commands), _DELAYS)
+
+
+def _setting(device: str, name: str, value: str) -> str:
+    return shlex.join(["crm_resource", "-r", device, "-p", name, "-v", value])
 
 
 def must_join(lab: Lab) -> bool:

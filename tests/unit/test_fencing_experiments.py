@@ -1,5 +1,6 @@
 """The goal of chapter 07's test fence, and what halab takes out after its experiments."""
 
+import os
 import re
 import shlex
 import subprocess
@@ -108,6 +109,7 @@ def test_a_failed_return_to_all_nodes_still_ends_what_stood_in(monkeypatch, tmp_
     topology = TOPOLOGY.format("Fencing")
     lab, cib, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
     leave_files(monkeypatch, lab, tmp_path, topology, "")
+    saved_cib(monkeypatch, lab, tmp_path, "")
     monkeypatch.setattr(two_node, "must_join", lambda _: True)
     monkeypatch.setattr(two_node, "join", Mock(side_effect=StudentError("too slow")))
     monkeypatch.setattr(stand_ins.until, "idle", Mock(side_effect=busy))
@@ -136,10 +138,40 @@ def test_after_a_failed_undo_the_pair_saves_the_delays_anew(monkeypatch, tmp_pat
     lab, _, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
     delay = tmp_path / "delay"
     leave_files(monkeypatch, lab, tmp_path, "", f"touch {delay}" if had_delay else "")
-    lab.node(1).check_output.side_effect = lambda command: subprocess.run(command, shell=True)
+    saved_cib(monkeypatch, lab, tmp_path, "")
     experiments._make_a_pair(lab)
     assert delay.exists() == had_delay
     assert not two_node._DELAYS.exists()  # `part` trusts a file that is there
+
+
+@pytest.mark.parametrize(
+    ("undo_failed", "now", "kept"),
+    [
+        (None, "7s", "7s"),
+        (True, "7s", "7s"),
+        (True, f"first:{experiments.HEAD_START}s", "3s"),
+        (False, "second:20s", "3s"),  # the student has edited the experiment's cell
+    ],
+)
+def test_the_students_newest_delay_is_kept(monkeypatch, tmp_path, undo_failed, now, kept):
+    lab, _, notes = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
+    if undo_failed is not None:
+        notes.append(Mock(label="one of two", undo_failed=undo_failed))
+    command = "crm_resource -r Fencing -p pcmk_delay_base -v {}"
+    leave_files(monkeypatch, lab, tmp_path, "", command.format("3s"))
+    saved_cib(monkeypatch, lab, tmp_path, f'<nvpair name="pcmk_delay_base" value="{now}"/>')
+    monkeypatch.setattr(two_node, "must_join", lambda _: True)
+    monkeypatch.setattr(experiments, "_join", Mock())
+    experiments._end_the_pair(lab)
+    assert two_node._DELAYS.read_text().splitlines()[-1] == command.format(kept)
+
+
+def saved_cib(monkeypatch, lab, folder, parameters):
+    """Give the first node a CIB on its disk, and a shell."""
+    device = f'<primitive id="Fencing"><instance_attributes>{parameters}</instance_attributes>'
+    monkeypatch.setattr(two_node.pacemaker, "SAVED", folder / "cib.xml")
+    two_node.pacemaker.SAVED.write_text(f"<cib>{device}</primitive></cib>")
+    lab.node(1).check_output.side_effect = lambda line, *words: subprocess.getoutput(line % words)
 
 
 @pytest.mark.parametrize("label", stand_ins.LABELS)
@@ -170,7 +202,7 @@ def leave_files(monkeypatch, lab, folder, topology, delays):
     lab.__iter__ = lambda _: iter([node])
     lab.each.return_value = {}
     node.run.side_effect = run
-    node.put.side_effect = lambda text, path: path.write_bytes(text)
+    node.put.side_effect = lambda text, path: path.write_bytes(os.fsencode(text))
 
 
 def cluster(monkeypatch, configuration):
@@ -185,6 +217,7 @@ def cluster(monkeypatch, configuration):
             etree.strip_elements(cib, "fencing-topology")
         return Mock(ok=False)
 
+    lab.settings.token = 1000
     node = lab.node(1)
     node.name = "first"
     node.run.side_effect = run
