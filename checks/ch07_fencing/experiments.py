@@ -7,7 +7,6 @@ from functools import partial
 from halab.cluster import pacemaker
 from halab.core.errors import DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import eventually, stays
-from halab.course import _leftovers
 from halab.course._leftovers import changed
 from halab.drills import until
 from halab.drills._experiment import Experiment, Watch, idle, moved, whole
@@ -53,17 +52,15 @@ def _one_device(lab: Lab) -> None:
 
 
 def _needed_head_start(lab: Lab) -> int:
-    return 6 * lab.settings.token // 1000
+    return max(HEAD_START, 6 * lab.settings.token // 1000)
 
 
 def _keep_delays_set_since(lab: Lab) -> None:
     """After a failed undo, the student may have repaired the cluster and chosen another delay."""
-    notes = _leftovers._read(lab)
-    if any(note.label == "one of two" for note in notes) and not notes[0].undo_failed:
-        return  # the experiment is under way, and any delay belongs to it
-    first = lab.node(1)
-    ours = {f"{first.name}:{seconds}s" for seconds in (HEAD_START, _needed_head_start(lab))}
-    two_node._keep_newer_delays(first, ours)
+    if not stand_ins.under_way(lab):
+        first = lab.node(1)
+        ours = {f"{first.name}:{seconds}s" for seconds in (HEAD_START, _needed_head_start(lab))}
+        two_node._keep_newer_delays(first, ours)
 
 
 def _make_a_pair(lab: Lab) -> None:

@@ -59,6 +59,12 @@ def begin(lab: Lab, label: str) -> bool:
     return True
 
 
+def under_way(lab: Lab) -> bool:
+    """Whether what the devices have now is the experiment's. After a failed undo, it may not be."""
+    notes = _leftovers._read(lab)
+    return any(note.label in LABELS for note in notes) and notes[0].undo_tries <= 1
+
+
 def _has_own_topology(configuration: pacemaker.Element) -> bool:
     levels = [level.get("devices", "").split(",") for level in configuration.iter("fencing-level")]
     return bool(levels) and not any(name in OURS for level in levels for name in level)
@@ -73,27 +79,35 @@ def end(lab: Lab) -> str:
     # After the lie, the first node is no member.
     member = next((node for node in lab if node.run("cibadmin --query").ok), first)
     configuration = _configuration.read(member)
-    left = restore(configuration, saved.stdout)
-    if left or saved.stdout:
+    if _has_own_topology(configuration) and not under_way(lab):  # it is newer than the saved one
+        left, topology = _remove_ours(configuration), ""
+    else:
+        left, topology = restore(configuration, saved.stdout), saved.stdout
+    if left or topology:
         _configuration.write(member, configuration)
     if any(lab.each(lambda node: node.answers and node.run("rm %s", LIAR).ok).values()):
         left.append(LIAR)
     first.run("rm %s", SAVED)  # before the wait, which may fail
-    if left or saved.stdout:
+    if left or topology:
         until.idle(member)
     done = [f"removed {' and '.join(left)}"] if left else []
-    if saved.stdout:
+    if topology:
         done.append("put your own fencing topology back")
     return ", and ".join(done)
 
 
 def restore(configuration: pacemaker.Element, saved: str) -> list[str]:
     """Take our devices and topology out, and the saved one in. Returns what was taken out."""
-    left = [name for name in OURS if name in _configuration.objects(configuration)]
-    _configuration.remove(configuration, left)
+    left = _remove_ours(configuration)
     for topology in configuration.findall("fencing-topology"):
         configuration.remove(topology)
         left.append("the experiment's fencing topology")
     if saved:
         configuration.append(pacemaker.parse(saved, "fencing-topology"))
+    return left
+
+
+def _remove_ours(configuration: pacemaker.Element) -> list[str]:
+    left = [name for name in OURS if name in _configuration.objects(configuration)]
+    _configuration.remove(configuration, left)
     return left

@@ -50,6 +50,8 @@ class Note(BaseModel):
     before: Settings
     after: Settings | None = None
     undo_failed: bool = False
+    #: Between two tries, the student may have repaired the cluster and gone on working.
+    undo_tries: int = 0
 
 
 class Copy(BaseModel):
@@ -122,6 +124,9 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
     chapter = "" if any_chapter else exercises._kernel.chapter
     if not any(chapter in ("", note.chapter) for note in notes):
         return
+    notes[0].undo_tries += 1
+    with suppress(HalabError):  # the experiment may have left a node unable to write
+        _write(lab, notes)
     try:
         for what in _undo(lab, notes):
             changed(what)

@@ -145,18 +145,19 @@ def test_after_a_failed_undo_the_pair_saves_the_delays_anew(monkeypatch, tmp_pat
 
 
 @pytest.mark.parametrize(
-    ("undo_failed", "now", "kept"),
+    ("tries", "now", "kept"),
     [
         (None, "7s", "7s"),
-        (True, "7s", "7s"),
-        (True, f"first:{experiments.HEAD_START}s", "3s"),
-        (False, "second:20s", "3s"),  # the student has edited the experiment's cell
+        (2, "7s", "7s"),
+        (2, "first:6s", "first:6s"),
+        (2, f"first:{experiments.HEAD_START}s", "3s"),
+        (1, "second:20s", "3s"),  # the student has edited the experiment's cell
     ],
 )
-def test_the_students_newest_delay_is_kept(monkeypatch, tmp_path, undo_failed, now, kept):
+def test_the_students_newest_delay_is_kept(monkeypatch, tmp_path, tries, now, kept):
     lab, _, notes = cluster(monkeypatch, CONFIGURATION.format(FENCING, ""))
-    if undo_failed is not None:
-        notes.append(Mock(label="one of two", undo_failed=undo_failed))
+    if tries:
+        notes.append(Mock(label="one of two", undo_tries=tries))
     command = "crm_resource -r Fencing -p pcmk_delay_base -v {}"
     leave_files(monkeypatch, lab, tmp_path, "", command.format("3s"))
     saved_cib(monkeypatch, lab, tmp_path, f'<nvpair name="pcmk_delay_base" value="{now}"/>')
@@ -164,6 +165,23 @@ def test_the_students_newest_delay_is_kept(monkeypatch, tmp_path, undo_failed, n
     monkeypatch.setattr(experiments, "_join", Mock())
     experiments._end_the_pair(lab)
     assert two_node._DELAYS.read_text().splitlines()[-1] == command.format(kept)
+
+
+@pytest.mark.parametrize("error", [None, StudentError("no member"), KeyboardInterrupt()])
+def test_a_topology_written_between_two_tries_stays(monkeypatch, tmp_path, error):
+    lab, cib, _ = cluster(monkeypatch, CONFIGURATION.format(FENCING, TOPOLOGY.format("Old")))
+    leave_files(monkeypatch, lab, tmp_path, "", "")
+    stand_ins.begin(lab, "two levels")
+    monkeypatch.setattr(_leftovers, "_running", lambda _: ())
+    monkeypatch.setattr(_leftovers, "_healthy", lambda _: [])
+    if error:
+        monkeypatch.setattr(_leftovers, "_undo", Mock(side_effect=error))
+        with pytest.raises(type(error)):
+            _leftovers.undo(lab, any_chapter=True)
+    cib.append(etree.fromstring(TOPOLOGY.format("New")))
+    monkeypatch.setattr(_leftovers, "_undo", lambda *_: [stand_ins.end(lab)])
+    _leftovers.undo(lab, any_chapter=True)
+    assert cib.xpath("//@devices") == ["New" if error else "Old"]
 
 
 def saved_cib(monkeypatch, lab, folder, parameters):

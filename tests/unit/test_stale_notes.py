@@ -20,7 +20,9 @@ def lab():
 @pytest.fixture
 def undone(monkeypatch):
     """Stands for the repairs, in a lab with a note of chapter 07."""
-    monkeypatch.setattr(_leftovers, "_read", lambda _: [Mock(chapter="07-fencing")])
+    note = Mock(chapter="07-fencing", undo_tries=0)
+    monkeypatch.setattr(_leftovers, "_read", lambda _: [note])
+    monkeypatch.setattr(_leftovers, "_write", Mock())
     monkeypatch.setattr(_leftovers, "_undo", repairs := Mock(return_value=[]))
     return repairs
 
@@ -45,7 +47,7 @@ def test_the_cell_that_tidies_undoes_any_chapter(monkeypatch, lab, undone):
 
 
 def test_tidying_that_fails_gets_one_more_try_and_then_blocks_nothing(monkeypatch, lab, undone):
-    notes = [Mock(chapter="07-fencing", undo_failed=False)]
+    notes = [Mock(chapter="07-fencing", undo_failed=False, undo_tries=0)]
     monkeypatch.setattr(_leftovers, "_read", lambda _: list(notes))
     monkeypatch.setattr(_leftovers, "_write", Mock())
     monkeypatch.setattr(_leftovers, "_forget", lambda _: notes.clear())
@@ -64,7 +66,7 @@ def test_the_second_try_leaves_the_configuration_that_the_first_has_restored(
 ):
     """In between, the student may have made an object with the name of one of ours."""
     before, after = (_leftovers.Settings(configuration=text) for text in ("theirs", "ours"))
-    note = Mock(chapter="07-fencing", undo_failed=False, before=before, after=after)
+    note = Mock(chapter="07-fencing", undo_failed=False, undo_tries=0, before=before, after=after)
     monkeypatch.setattr(_leftovers, "_read", lambda _: [note])
     monkeypatch.setattr(_leftovers, "_write", written := Mock())
     monkeypatch.setattr(_leftovers, "_healthy", list)
