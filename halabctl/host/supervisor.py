@@ -46,6 +46,17 @@ PRIVATE = (
     "/var/cache/libvirt",
     "/var/log/libvirt",
 )
+#: Where root controls the machine's kernel and hardware by writing a file (proc(5), sysfs(5)).
+KERNEL_CONTROLS = (
+    "/proc/acpi",
+    "/proc/bus",
+    "/proc/fs",
+    "/proc/irq",
+    "/proc/scsi",
+    "/proc/sys",
+    "/proc/sysrq-trigger",
+    "/sys",
+)
 #: With an uplink: the descriptor of the machine's own network, for the one program that uses it.
 MACHINE = 9
 
@@ -115,12 +126,10 @@ def serve(paths: LabPaths) -> None:
         daemons.open_to_notebooks(paths)
         while True:
             signal.pause()
+    protect_kernel(owns_network=settings.capabilities.owns_network)
     if settings.capabilities.makes_nodes:
         _mount_own_run_folder(paths)
         daemons.packages(record.image, settings.host_address)
-    else:
-        for options in ("bind", "remount,bind,ro"):
-            _run("mount", "-o", options, "/proc/sys", "/proc/sys")
     daemons.broker(paths)
     paths.socket.unlink(missing_ok=True)
     with Server(str(paths.socket), Handler) as server:
@@ -128,6 +137,22 @@ def serve(paths: LabPaths) -> None:
         os.chmod(paths.socket, 0o666)  # the kernel tells us who connects; see Handler
         daemons.open_to_notebooks(paths)
         server.serve_forever()
+
+
+def protect_kernel(*, owns_network: bool) -> None:
+    """Make the kernel's controls read-only in this mount namespace.
+
+    Without a student's side, `%%host` cells run as the machine's root, so a line that is meant to
+    crash a node would crash the machine. This prevents such slips, but root can undo it.
+    """
+    if owns_network:  # a mount of its own stays writable
+        _run("mount", "--bind", "/proc/sys/net", "/proc/sys/net")
+    for path in KERNEL_CONTROLS:
+        if not os.path.exists(path):
+            continue
+        if not os.path.ismount(path):
+            _run("mount", "--rbind", path, path)
+        _run("mount", "-o", "remount,bind,ro", path)
 
 
 def _start_daemons(
