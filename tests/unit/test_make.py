@@ -233,6 +233,19 @@ def test_rootless_podman_asks_for_a_password_only_if_sudo_knows_the_user(qemu, s
     assert bool(re.search(r"(?m)^sudo\|(?!-n)", Path("calls").read_text())) == (sudo == SUDOER)
 
 
+@pytest.mark.parametrize("variables", [{}, {"CONTAINER": "1"}])
+def test_rootless_podman_says_why_before_sudo_asks_for_a_password(variables):
+    program("bin/uname", "echo Linux")
+    program("bin/podman", "echo rootless: true")
+    program("bin/sudo", f'[ "$1" != -n ] || {{ {SUDOER}; }}; echo Password: >> terminal')
+    # sudo writes its prompt to the terminal, wherever its output goes.
+    Path("bin/make").rename("bin/real-make")
+    program("bin/make", 'exec real-make "$@" >> terminal')
+    make(FEDORA, "run", **variables)
+    before, prompt, _ = Path("terminal").read_text().partition("Password:")
+    assert prompt and "podman is rootless" in before and "sudo" in before
+
+
 @pytest.mark.parametrize(
     ("release", "docker", "call"),
     [
