@@ -17,12 +17,13 @@ from halab.core.paths import LabPaths
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually, seconds
 from halab.host.broker import Client
-from halab.host.lab_host import LIBVIRT_READ_ONLY, START_AFRESH
+from halab.host.lab_host import START_AFRESH
 from halabctl.host.isolation import idmap, student_namespaces
 
+#: Only root may connect. Notebooks come through `halabctl.host.broker.virsh_socket`.
 LIBVIRTD_CONF = """\
 unix_sock_group = "root"
-unix_sock_ro_perms = "0777"
+unix_sock_ro_perms = "0770"
 unix_sock_rw_perms = "0770"
 auth_unix_ro = "none"
 auth_unix_rw = "none"
@@ -97,9 +98,6 @@ class Daemons:
             link.symlink_to(libraries / "libvirt" / "connection-driver" / link.name)
         self.spawn("libvirtd", "env", f"LIBVIRT_DRIVER_DIR={drivers}", "libvirtd")
         self._until("libvirtd answers", "virsh", "--connect", uri, "version")
-        shown = student_namespaces.OPEN / Path(LIBVIRT_READ_ONLY).name
-        shown.unlink(missing_ok=True)
-        shown.hardlink_to(LIBVIRT_READ_ONLY)
 
     def openvswitch(self) -> None:
         """Start Open vSwitch's two daemons, and wait until they answer (ovsdb-server(1)).

@@ -4,7 +4,9 @@ import shutil
 
 import pytest
 
+from halab.host import _virsh
 from halab.host.broker import Client
+from halab.host.lab_host import LIBVIRT_READ_ONLY
 from halab.lab import predictions
 
 
@@ -30,6 +32,24 @@ def test_virsh_switches_a_node_and_changes_nothing_else(new_lab, bridge_type: st
     assert "shut off" in virsh("domstate")
     assert "started" in virsh("start")
     assert live.halab("exec", "--", "python", "-c", BEHIND_THE_KERNEL).stdout.endswith("True\n")
+
+
+def test_both_sockets_open_only_the_labs_libvirt_and_answer_its_queries(new_lab) -> None:
+    live = new_lab(nodes=2).up()
+
+    def virsh(uri: str, command: str):
+        return live.halab("exec", "--", "sh", "-c", f"virsh -r -c '{uri}' '{command}'")
+
+    queries = "list --all --title; list --name --inactive; version; nodeinfo; uri; hostname"
+    for query in ("dominfo", "domstate", "dumpxml", "domiflist", "domuuid"):
+        queries += f"; {query} pacemaker01"
+    for path in (LIBVIRT_READ_ONLY, _virsh.socket(live.lab.settings)):
+        other = virsh(f"test+unix:///default?socket={path}", "list")
+        assert other.status == 1 and "only to the lab's own libvirt" in other.stderr
+        own = virsh(f"lxc+unix:///system?socket={path}", queries)
+        assert (own.status, own.stderr) == (0, "") and "pacemaker02" in own.stdout
+    assert "only to the lab's own libvirt" in virsh("test+unix:///default", "list").stderr
+    assert "pacemaker02" in virsh("lxc:///system", "list").stdout
 
 
 #: The kernel's first command after the restart meets the connection from before it.

@@ -47,12 +47,12 @@ class Broker(socketserver.ThreadingUnixStreamServer):
     """
 
     daemon_threads = True
-    request_queue_size = CONNECTIONS
+    request_queue_size = most_connections = CONNECTIONS
 
     def __init__(self, path: Path, uid: int, verbs: Mapping[str, Callable[..., object]]) -> None:
         self.verbs = {name: validate_call(function) for name, function in verbs.items()}
         self.peers = {0, uid}
-        self._free = threading.Semaphore(CONNECTIONS)
+        self._free = threading.Semaphore(self.most_connections)
         self._path, self._uid = path, uid
         path.unlink(missing_ok=True)
         super().__init__(str(path), _Connection)
@@ -72,7 +72,7 @@ class Broker(socketserver.ThreadingUnixStreamServer):
         return uid in self.peers and (pid != 0 or uid != STUDENTS.outside)
 
     def process_request(self, request: Any, client_address: Any) -> None:
-        """Serve a connection in a thread of its own, once fewer than CONNECTIONS are served."""
+        """Serve a connection in a thread of its own, once there is room for one more."""
         self._free.acquire()
         try:
             super().process_request(request, client_address)

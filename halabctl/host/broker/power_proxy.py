@@ -29,7 +29,7 @@ import psutil
 
 LIBVIRTD = "/run/libvirt/libvirt-sock"
 PROGRAM, VERSION, KEEPALIVE = 0x20008086, 1, 0x6B656570
-CALL, REPLY = 0, 1
+CALL, REPLY, NOTICE = 0, 1, 2
 ERROR = 1
 OPEN = 1
 #: Procedures about the connection; they name no domain.
@@ -79,12 +79,17 @@ class Message(NamedTuple):
         """The message in the bytes that follow its length. Raises struct.error."""
         return cls._make([*struct.unpack(">IIiiIi", data[:24]), data[24:]])
 
+    @property
+    def is_call(self) -> bool:
+        """True for a plain call of libvirt's main program: no stream, and no descriptors."""
+        return (self.program, self.version, self.kind) == (PROGRAM, VERSION, CALL)
+
 
 def allowed(message: Message, uri: str, uuids: set[UUID]) -> bool:
     """True when libvirtd may get this message; `uri` and `uuids` are the lab's."""
-    if message.program == KEEPALIVE:
+    if (message.program, message.version, message.kind) == (KEEPALIVE, VERSION, NOTICE):
         return True
-    if (message.program, message.version, message.kind) != (PROGRAM, VERSION, CALL):
+    if not message.is_call:
         return False
     try:
         return _allowed(message.procedure, message.body, uri, uuids)

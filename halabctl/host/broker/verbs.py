@@ -31,7 +31,7 @@ from halab.core.paths import LabPaths
 from halab.core.settings import PREFIX, Identity
 from halab.core.timeouts import SCALE
 from halab.host import _virsh
-from halab.host.lab_host import INSIDE, Host
+from halab.host.lab_host import INSIDE, LIBVIRT_READ_ONLY, Host
 from halab.lab import _incident_record, predictions
 from halab.lab.disk_files import disk_files
 from halab.lab.lab import Lab
@@ -42,6 +42,7 @@ from halabctl.host.broker.listener import Broker, Program
 from halabctl.host.broker.space_guard import watch
 from halabctl.host.broker.virsh_socket import VirshSocket
 from halabctl.host.engines.selection import engine_for
+from halabctl.host.isolation.student_namespaces import OPEN
 from halabctl.host.supervisor import recorded
 
 #: A private key as OpenSSH writes it (PROTOCOL.key), and a public one (sshd(8), AUTHORIZED_KEYS).
@@ -350,6 +351,19 @@ def _by_name(verbs: Verbs) -> dict[str, Callable[..., object]]:
     return {name: getattr(verbs, name) for name in vars(Verbs) if not name.startswith("_")}
 
 
+def _offer_libvirt(host: Host, verbs: dict[str, Callable[..., object]]) -> None:
+    """Serve the socket of `virsh`, and the one that notebooks take for libvirt's read-only one."""
+    settings, record = host.settings, host.record
+    nodes = {UUID(node.uuid): node.name for node in settings.identities}
+    sockets = {_virsh.socket(settings): nodes}
+    if record.two_sides:
+        sockets[OPEN / Path(LIBVIRT_READ_ONLY).name] = {}
+    for path, switched in sockets.items():
+        uri = settings.capabilities.libvirt_uri
+        server = VirshSocket(path, record.student, verbs, uri, switched)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+
 def main() -> None:
     """Serve until killed."""
     paths = LabPaths(Path(sys.argv[1]))
@@ -369,9 +383,7 @@ def main() -> None:
         threading.Thread(target=verbs.keeper.watch, args=(over,), daemon=True).start()
         threading.Thread(target=watch, args=(engine_for(host), over), daemon=True).start()
         threading.Thread(target=_incident_record.watch, args=(settings, over), daemon=True).start()
-        nodes = {UUID(node.uuid): node.name for node in settings.identities}
-        virsh = VirshSocket(_virsh.socket(settings), record.student, _by_name(verbs), nodes)
-        threading.Thread(target=virsh.serve_forever, daemon=True).start()
+        _offer_libvirt(host, _by_name(verbs))
     with Broker(paths.starting_broker, record.student, _by_name(verbs)) as broker:
         broker.serve_forever()
 

@@ -1,8 +1,10 @@
-"""The libvirt socket of the student's side, through which `virsh start` and `virsh destroy` work.
+"""The filter through which the student's side reaches libvirt, at both of its sockets.
 
-These two calls become the broker's verbs, if they name a node of this lab. Every other message goes
-to libvirt's read-only socket, so a client gains no right, whatever it sends. That includes a start
-or a destroy with flags, for which virsh uses other procedures. `power_proxy` has the protocol.
+libvirt's read-only socket alone is no guard: libvirtd opens whatever URI a client names, as root,
+and some transports start a program (libvirt's documentation, "Connection URIs"). So the filter
+opens only the lab's URI, and passes only the calls in its lists. `virsh start` and `virsh destroy`
+become the broker's verbs, if they name a node of this lab; with flags, they are other procedures.
+Everything else gets a libvirt error. `power_proxy` has the protocol.
 """
 
 import socket
@@ -26,28 +28,82 @@ from halabctl.host.broker.power_proxy import Message, failure, framed, messages,
 
 #: The verbs for libvirt's procedures "create" and "destroy".
 VERBS = {9: "start", 12: "power_off"}
+#: The queries that pass, besides those of the fence device. None takes XML or names a program.
+QUERIES = {
+    4: "hypervisor version",
+    5: "most processors of a domain",
+    6: "host info",
+    7: "capabilities",
+    14: "XML",
+    15: "autostart",
+    17: "most memory",
+    18: "most processors",
+    19: "type of system",
+    20: "processors",
+    21: "list defined domains",
+    22: "look up by id",
+    25: "number of defined domains",
+    37: "list running domains",
+    59: "host name",
+    65: "interface statistics",
+    121: "security label",
+    122: "security model",
+    149: "is secure",
+    150: "is active",
+    151: "is persistent",
+    157: "library version",
+    159: "memory statistics",
+    183: "has a saved image",
+    200: "number of processors",
+    262: "processor statistics",
+    265: "metadata",
+    344: "statistics of all domains",
+    353: "interface addresses",
+    426: "messages",
+    449: "autostart once",
+}
 INVALID = (libvirt.VIR_ERR_OPERATION_INVALID, libvirt.VIR_FROM_DOMAIN, libvirt.VIR_ERR_ERROR)
 FAILED = (libvirt.VIR_ERR_OPERATION_FAILED, libvirt.VIR_FROM_DOMAIN, libvirt.VIR_ERR_ERROR)
 
 
 class VirshSocket(Broker):
-    """A second socket of the broker, for the same users. `nodes` has the names by UUID."""
+    """A further socket of the broker, for the same users.
+
+    `uri` is the lab's libvirt, and `nodes` has the names of those that clients may switch, by UUID.
+    """
+
+    most_connections = 256  # every kernel keeps one open
 
     def __init__(
         self,
         path: Path,
         uid: int,
         verbs: Mapping[str, Callable[..., object]],
+        uri: str,
         nodes: Mapping[UUID, str],
     ) -> None:
         super().__init__(path, uid, {name: verbs[name] for name in ("state", *VERBS.values())})
         self.RequestHandlerClass = _Connection
-        self.nodes = nodes
+        self.uri, self.nodes = uri, nodes
+
+    def passes(self, call: Message) -> bool:
+        """True if libvirt's read-only socket may get this message."""
+        is_query = call.is_call and call.procedure in QUERIES
+        return is_query or power_proxy.allowed(call, self.uri, set())
+
+    def refusal(self, call: Message) -> bytes:
+        """The answer to a message that neither passes nor switches a node."""
+        if call.is_call and call.procedure == power_proxy.OPEN:
+            why = f"notebooks can connect only to the lab's own libvirt, {self.uri}"
+        else:
+            why = "notebooks have read only access to the lab's nodes"
+            if self.nodes:
+                why += ", besides `virsh start` and `virsh destroy` without options"
+        return failure(call, power_proxy.REFUSED, f"operation forbidden: {why}")
 
     def node_to_switch(self, call: Message) -> str | None:
         """The node that this message starts or destroys; None for any other message."""
-        expected = (power_proxy.PROGRAM, power_proxy.VERSION, power_proxy.CALL)
-        if (call.program, call.version, call.kind) == expected and call.procedure in VERBS:
+        if call.is_call and call.procedure in VERBS:
             with suppress(struct.error, ValueError):
                 return self.nodes.get(power_proxy._domain(call.body))
         return None
@@ -95,8 +151,10 @@ class _Connection(socketserver.StreamRequestHandler):
                 # In a thread, because both ends hang up if their keepalives get no answer.
                 self._switching.acquire()
                 threading.Thread(target=self._switch, args=(call, node), daemon=True).start()
-            else:
+            elif self.server.passes(call):
                 libvirtd.sendall(framed(data))
+            else:
+                self._send(self.server.refusal(call))
 
     def _switch(self, call: Message, node: str) -> None:
         try:

@@ -14,7 +14,7 @@ from halab.host._ids import STUDENTS
 from halab.host.student_side import IPC, MOUNTS, USER, entrance
 from halabctl.host.isolation import idmap, libc
 
-#: What the side sees as /run/libvirt: the socket for clients that may only look.
+#: What the side sees as /run/libvirt: the broker's filter, in place of libvirt's own socket.
 OPEN = Path("/run/halab/open")
 #: The folders of Open vSwitch's daemons, which run on this side (ovs-vswitchd(8), "FILES").
 SWITCH = (Path("/run/openvswitch"), Path("/var/lib/openvswitch"))

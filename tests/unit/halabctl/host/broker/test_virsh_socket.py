@@ -1,4 +1,4 @@
-"""What becomes a verb, and what goes on to a stand-in for libvirt's read-only socket."""
+"""What becomes a verb, what is refused, and what reaches a stand-in for libvirt's socket."""
 
 import os
 import socket
@@ -8,12 +8,20 @@ from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 
+import libvirt
 import pytest
 
 from halab.core.errors import LabError
 from halabctl.host.broker import power_proxy, virsh_socket
 from halabctl.host.broker.power_proxy import Message, framed, messages
-from tests.unit.halabctl.host.broker.test_power_proxy import OTHER, OURS, call, domain
+from tests.unit.halabctl.host.broker.test_power_proxy import (
+    OTHER,
+    OURS,
+    URI,
+    call,
+    domain,
+    string,
+)
 
 
 def send(stream, message):
@@ -41,7 +49,8 @@ def ends(tmp_path, monkeypatch):
         daemon.bind("read-only")
         daemon.listen()
         daemon.settimeout(30)
-        server = virsh_socket.VirshSocket(Path("virsh"), os.getuid(), verbs, {OURS: "pacemaker01"})
+        ends.nodes = {OURS: "pacemaker01"}
+        server = virsh_socket.VirshSocket(Path("virsh"), os.getuid(), verbs, URI, ends.nodes)
         stack.enter_context(server)
         client.connect("virsh")
         server.handle_request()
@@ -73,6 +82,38 @@ def test_a_repeat_is_an_error_as_in_libvirt(ends, procedure, state, why):
     assert answer.status == power_proxy.ERROR and why in answer.body and not ends.done
 
 
+def opening(uri):
+    return call(power_proxy.OPEN, b"\0\0\0\1" + string(uri) + b"\0\0\0\1")
+
+
+def refused(ends, message):
+    """The error's text. The next query must be the first message that libvirtd gets."""
+    send(ends.virsh, message)
+    answer = receive(ends.virsh)
+    send(ends.virsh, call(273))
+    assert receive(ends.libvirtd) == call(273)
+    assert (answer.status, answer.serial, ends.done) == (power_proxy.ERROR, message.serial, [])
+    assert struct.unpack(">i", answer.body[:4]) == (libvirt.VIR_ERR_OPERATION_DENIED,)
+    return answer.body
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        opening("test:///default"),
+        opening("test+unix:///default"),
+        opening("qemu:///system"),
+        opening(""),
+        opening(f"{URI}?mode=direct"),
+        opening(f"{URI}\0"),
+        call(power_proxy.OPEN, b"\0" * 8),
+        call(power_proxy.OPEN),
+    ],
+)
+def test_no_uri_opens_but_the_labs_own(ends, message):
+    assert URI.encode() in refused(ends, message)
+
+
 @pytest.mark.parametrize(
     "message",
     [
@@ -81,10 +122,28 @@ def test_a_repeat_is_an_error_as_in_libvirt(ends, procedure, state, why):
         call(12, domain(OURS), program=7),
         call(196, domain(OURS) + b"\0\0\0\1"),
         call(234, domain(OURS) + b"\0\0\0\1"),
-        call(273),
+        call(273, version=2),
+        call(273, kind=4),
+        call(1, program=power_proxy.KEEPALIVE, kind=4),
+        call(1, program=0x20008087),  # QEMU's monitor
+        call(11, string("<domain/>")),  # define
+        call(342),  # domain capabilities: libvirt starts the emulator that the call names
+        call(158, string("<cpu/>")),  # compare a processor
+        call(203),  # the machine's serial numbers
+        call(9999),
     ],
 )
-def test_everything_else_goes_to_the_read_only_socket(ends, message):
+def test_a_call_that_is_in_no_list_is_refused(ends, message):
+    assert b"read only access" in refused(ends, message)
+
+
+def test_the_read_only_socket_switches_no_node(ends):
+    ends.nodes.clear()
+    assert b"virsh destroy" not in refused(ends, call(12, domain(OURS)))
+
+
+@pytest.mark.parametrize("message", [opening(URI), call(273), call(14, domain(OURS))])
+def test_the_labs_uri_and_queries_go_to_the_read_only_socket(ends, message):
     send(ends.virsh, message)
     assert receive(ends.libvirtd) == message
     answer = message._replace(kind=power_proxy.REPLY, body=b"mine")
