@@ -21,6 +21,7 @@ _OPEN_TREE, _MOVE_MOUNT, _MOUNT_SETATTR = 428, 429, 442
 _AT_FDCWD, _AT_EMPTY_PATH = -100, 0x1000
 _OPEN_TREE_CLONE, _MOVE_MOUNT_F_EMPTY_PATH = 1, 4
 _MOUNT_ATTR_RDONLY, _MOUNT_ATTR_IDMAP, _MOUNT_ATTR_NOSYMFOLLOW = 1, 0x100000, 0x200000
+_MS_PRIVATE = 1 << 18
 
 
 class _MountAttr(ctypes.Structure):
@@ -47,9 +48,12 @@ def mount(source: Path, target: Path, ids: Ids = NODES) -> None:
 def clone(source: Path) -> int:
     """Return a descriptor of a mount that shows `source`, a folder or a file.
 
-    The mount is nowhere yet, and goes with its descriptor. Raises OSError.
+    The mount is nowhere yet, and goes with its descriptor. It is private: otherwise what we mount
+    onto it would also appear on `source` (mount_namespaces(7), "Shared subtrees"). Raises OSError.
     """
-    return libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _OPEN_TREE_CLONE | os.O_CLOEXEC)
+    tree = libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _OPEN_TREE_CLONE | os.O_CLOEXEC)
+    _set(tree, _MountAttr(0, 0, _MS_PRIVATE, 0))
+    return tree
 
 
 def change_owners(tree: int, ids: Ids) -> None:

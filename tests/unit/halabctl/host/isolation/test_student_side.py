@@ -231,6 +231,24 @@ def test_another_disk_is_hidden_until_it_is_shared(
     assert cell("ls /mnt; touch /mnt/more").stdout == "answers\n"
 
 
+def test_a_folder_inside_a_shared_one_leaves_no_mount_on_the_machine(
+    cell: Cell, supervisor: int, folder: Path
+) -> None:
+    """systemd makes all mounts shared, and so does this machine of our own."""
+    top = folder / "course"
+    top.mkdir()
+    mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
+    command = python("halabctl.host.isolation.student_mounts", str(folder / "state/mine"), mounts)
+    script = f"""
+        mount -t tmpfs halab {top}; mount --make-shared {top}; mkdir {top}/runs
+        "$@" {top} {top}/runs
+        grep -o '{top}[^ ]*' /proc/self/mountinfo
+    """
+    argv = ["unshare", "--mount", "sh", "-ec", script, "sh", *command]
+    assert subprocess.check_output(argv, text=True).split() == [str(top)]
+    assert cell(f"touch {top}/runs/report").returncode == 0
+
+
 def test_it_has_a_run_folder_and_a_home_to_write_to(cell: Cell) -> None:
     done = cell("set -e; touch /run/x /run/home/x; cat /run/halab/lab; ! touch /run/halab/lab")
     assert (done.returncode, done.stdout) == (0, "mine")
