@@ -1,4 +1,5 @@
 # What `session.py` runs in the guest, as the user.
+[ -e /mnt/given/environment ] || { echo "command.sh: this is not the guest; use make lab GUEST=1" >&2; exit 2; }
 set -eu
 . /mnt/given/environment
 cd /srv/ha-workbook
@@ -19,14 +20,15 @@ case $1 in
         state=$(find halab halabctl install pyproject.toml requirements.lock -type f ! -name '*.pyc' \
             -printf '%p %s %T@\n' | sort | cat - halab.toml /mnt/given/environment | cksum)
         if [ "$state" != "$(cat .set-up 2>/dev/null)" ]; then
+            . install/sudo
             # An earlier setup may have been interrupted.
             [ -e .venv/.lock ] || rm -rf .venv
             if [ -n "$(sudo dpkg --audit; ls /var/lib/dpkg/updates)" ]; then
-                export DEBIAN_FRONTEND=noninteractive
-                sudo -E sh -c 'dpkg --configure --pending; apt-get -qy install --fix-broken' >&2
+                sudo "$(preserve_env)" env DEBIAN_FRONTEND=noninteractive \
+                    sh -c 'dpkg --configure --pending; apt-get -qy install --fix-broken' >&2
             fi
             # The setup leaves a core idle. If this build fails, halab repeats it and says why.
-            setsid sudo -E python3 -B -m install.image < /dev/null > /tmp/image.log 2>&1 &
+            setsid sudo "$(preserve_env)" python3 -B -m install.image < /dev/null > /tmp/image.log 2>&1 &
             PYTHON_GROUP=student sh install/setup >&2 < /dev/null
             tail --follow --lines=1 --pid=$! /tmp/image.log >&2
             sync

@@ -1,4 +1,6 @@
 # Process 1 of the guest. As in a container, a lab needs no systemd here.
+# It powers off the machine on which it runs, so the guard comes first.
+[ $$ = 1 ] || { echo "init.sh: this is not process 1 of the guest; use make lab GUEST=1" >&2; exit 2; }
 set -eu
 export PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive
 trap 'busybox poweroff -f' EXIT # a panic would push the error out of sight

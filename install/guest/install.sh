@@ -1,4 +1,5 @@
 # The guest's first boot: install the unpacked Debian, and add the user.
+[ -e /mnt/given/environment ] || { echo "install.sh: this is not the guest; use make lab GUEST=1" >&2; exit 2; }
 set -eu
 
 echo "guest: installing Debian (step 1 of 3)"

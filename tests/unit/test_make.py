@@ -265,6 +265,14 @@ def test_no_way_with_an_old_kernel_is_chosen(qemu, release, docker, call):
     assert last_call().endswith(call)
 
 
+@pytest.mark.parametrize("guest", ["", "0"])
+def test_an_old_kernel_of_wsl_gets_its_cure(qemu, guest):
+    release = "5.15.167.4-microsoft-standard-WSL2"
+    program("bin/uname", f'[ "$1" = -r ] && echo {release} || echo Linux x86_64')
+    done = make("ID=debian", "run", GUEST=guest)
+    assert "wsl --update" in done.stdout + done.stderr
+
+
 @pytest.mark.parametrize("engine", ["vm", "ssh"])
 def test_nodes_with_their_own_kernels_need_no_new_one_here(engine):
     program("bin/uname", "echo 5.15.0")

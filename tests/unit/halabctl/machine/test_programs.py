@@ -245,6 +245,7 @@ def project(tmp_path: Path) -> Path:
     """The folder of a project whose setup finds every package installed."""
     copied = [
         "install/setup",
+        "install/sudo",
         "install/step",
         "halabctl/machine/install-packages.sh",
         "halabctl/machine/programs.txt",
