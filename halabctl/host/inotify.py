@@ -5,28 +5,33 @@ import errno
 import os
 from contextlib import ExitStack
 from pathlib import Path
+from threading import Lock
 
 from halab.core.errors import MachineLacks
 
 LIMIT = Path("/proc/sys/fs/inotify/max_user_instances")
 #: What systemd holds in a container. It counts as root's, because root owns the user namespace.
 PER_NODE = 6
+#: What labs leave to the machine's own services, which fail to start without an instance.
+RESERVE = 16
 RAISE = "sysctl -w fs.inotify.max_user_instances=1024"
+#: Nodes start side by side, and one must not count what another takes only to count.
+_counting = Lock()
 
 
 def labs(nodes: int) -> int:
     """How many labs with so many containers fit."""
-    return int(LIMIT.read_text()) // (PER_NODE * nodes)
+    return max(int(LIMIT.read_text()) - RESERVE, 0) // (PER_NODE * nodes)
 
 
 def room_for(nodes: int) -> bool:
-    """True if so many more containers fit now. Needs root.
+    """True if so many more containers fit now, besides the reserve. Needs root.
 
     The kernel does not say how many instances are in use, so this takes them for a moment.
     """
     libc = ctypes.CDLL(None, use_errno=True)
-    with ExitStack() as taken:
-        for _ in range(PER_NODE * nodes):
+    with _counting, ExitStack() as taken:
+        for _ in range(PER_NODE * nodes + RESERVE):
             instance = libc.inotify_init1(os.O_CLOEXEC)
             if instance < 0:
                 return ctypes.get_errno() != errno.EMFILE
@@ -38,6 +43,7 @@ def exhausted(what: str) -> MachineLacks:
     """The error for a lab or a node that has no room."""
     return MachineLacks(
         f"too few inotify instances are free to start {what}: each node needs {PER_NODE}, "
+        f"{RESERVE} must stay free for this machine, "
         f"and all labs share a limit of {int(LIMIT.read_text())}",
         fix=f"stop another lab, or run this as root on the machine: {RAISE}",
     )

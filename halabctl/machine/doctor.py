@@ -19,6 +19,7 @@ from halabctl.host.images.root_file_system import Image
 from halabctl.host.isolation import cgroups
 from halabctl.host.permissions import Permission
 from halabctl.machine import programs, sudo
+from halabctl.run.other_labs import free_memory
 
 #: Group of programs (`halabctl.machine.programs`) -> the words with which a finding names it.
 NEEDED_BY = {
@@ -35,6 +36,9 @@ OVERHEAD = 128
 DISK = 2048
 #: Memory for three containers and the notebooks, in MiB.
 MEMORY = 2048
+#: The least memory with which containers start, in MiB: for the lab host and a kernel, and for each
+#: node. A lab of three nodes uses about 900 while it is graded (docs/speed.md).
+LEAST, PER_CONTAINER = 512, 128
 
 
 @dataclass(frozen=True)
@@ -77,11 +81,13 @@ def require_for_image(settings: Settings) -> None:
 
 
 def require_memory(settings: Settings) -> None:
-    """Raise MachineLacks if there is too little free memory for virtual machines.
+    """Raise MachineLacks if there is too little free memory for the nodes.
 
     Only for a lab that does not run: one that runs has its memory already.
     """
     _demand(_memory_of_machines(settings))
+    if settings.capabilities.shares_kernel:
+        _demand(list(_memory(settings, LEAST)))
 
 
 def _basics(settings: Settings, *, ask_sudo: bool = False) -> list[Finding]:
@@ -253,11 +259,13 @@ def _disk(settings: Settings) -> Iterator[Finding]:
         )
 
 
-def _memory(settings: Settings) -> Iterator[Finding]:
+def _memory(settings: Settings, wanted: int = MEMORY) -> Iterator[Finding]:
+    """Whether `wanted` MiB are free, or more if so many nodes cannot start with that."""
     if not settings.capabilities.makes_nodes:
         return
-    free = psutil.virtual_memory().available >> 20
-    yield Finding(f"{MEMORY} MiB of memory", free >= MEMORY, f"{free} MiB", "close other programs")
+    need, free = max(wanted, LEAST + settings.nodes * PER_CONTAINER), free_memory() >> 20
+    fix = "close other programs, or stop another lab; in a container or in WSL, give it more memory"
+    yield Finding(f"{need} MiB of memory", free >= need, f"{free} MiB", fix)
 
 
 def _image(settings: Settings) -> Iterator[Finding]:

@@ -31,16 +31,21 @@ CLEAN_UP = 120
 DOWN = 600
 
 
+def free_memory() -> int:
+    """The bytes that new programs can get."""
+    free = psutil.virtual_memory().available
+    for limit in LIMITS:
+        with suppress(OSError, ValueError):  # "max" is no limit
+            free = min(free, int(Path(limit).read_text()))
+    return free
+
+
 def labs_here(settings: Settings | None = None) -> int:
     """Return how many labs this machine holds side by side, by default of three containers."""
     each = MEMORY
     if settings and settings.capabilities.boots_kernel:
         each += settings.nodes * settings.memory << 20
-    free = psutil.virtual_memory().available
-    for limit in LIMITS:
-        with suppress(OSError, ValueError):  # "max" is no limit
-            free = min(free, int(Path(limit).read_text()))
-    memory = free // each
+    memory = free_memory() // each
     cores = len(os.sched_getaffinity(0)) / CORES
     return int(max(1, min(memory, cores, inotify.labs(settings.nodes if settings else 3))))
 

@@ -18,29 +18,32 @@ from collections.abc import Sequence
 from halab.core.errors import HalabError
 from tests.bench import page, table
 from tests.bench.measuring import Figures, conditions, halab
-from tests.bench.sections import SECTIONS, Section, image
+from tests.bench.sections import ON_REQUEST, SECTIONS, Section, image
 
 
 def arguments(argv: Sequence[str] | None = None) -> argparse.Namespace:
     """Parse the command line."""
-    about = [f"  {name:8}{section.__doc__}" for name, section in SECTIONS.items()]
+    known = SECTIONS | ON_REQUEST
+    about = [f"  {name:8}{section.__doc__}" for name, section in known.items()]
     parser = argparse.ArgumentParser(
         prog="python -m tests.bench",
         epilog="\n".join(["sections:", *about]),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    add("sections", nargs="*", metavar="SECTION", help="what to measure; by default everything")
+    add(
+        "sections", nargs="*", metavar="SECTION", help="what to measure; by default all but sixteen"
+    )
     add("--repeat", type=int, default=3, help="number of rounds; 0 with --image: only the image")
     add("--minutes", type=float, default=40, help="begin no round that would end later")
     add("--image", action="store_true", help="also build the image once, which takes minutes")
     add("--record", action="store_true", help="write the result and its page")
     chosen = parser.parse_args(argv)
     for name in chosen.sections:
-        if name not in SECTIONS:
-            parser.error(f'unknown section "{name}"; choose from {", ".join(SECTIONS)}')
+        if name not in known:
+            parser.error(f'unknown section "{name}"; choose from {", ".join(known)}')
     chosen.sections = chosen.sections or [*SECTIONS]
-    if chosen.record and set(chosen.sections) not in ({"chain"}, set(SECTIONS)):
+    if chosen.record and set(chosen.sections) - set(ON_REQUEST) not in ({"chain"}, set(SECTIONS)):
         parser.error('cannot record only these sections; name no section, or only "chain"')
     return chosen
 
@@ -97,7 +100,7 @@ def main() -> int:
     try:
         while rounds < chosen.repeat and in_time(rounds, time.monotonic() - start, chosen.minutes):
             for name in chosen.sections:
-                run(name, SECTIONS[name])
+                run(name, (SECTIONS | ON_REQUEST)[name])
             rounds += 1
         if chosen.image:
             run("image", image)
@@ -115,7 +118,7 @@ def main() -> int:
     if chosen.record:
         result = {"about": about, "failures": failures, "figures": figures}
         recorded = json.dumps(result, indent=1) + "\n"
-        if set(chosen.sections) == set(SECTIONS):
+        if set(chosen.sections) >= set(SECTIONS):
             page.RESULT.write_text(recorded)
         if "floor all" in figures:
             page.FLOOR.write_text(recorded)

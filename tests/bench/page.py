@@ -107,7 +107,7 @@ Some waits cannot be shorter:
 
 ## Measure it yourself
 
-Run these commands as root on an otherwise idle machine. All but the last two update both pages.
+Run these commands as root on an otherwise idle machine. All but the last three update both pages.
 
     make bench                                       # commands, baseline and chapters
     make bench IMAGE=1                               # also the image
@@ -117,6 +117,7 @@ Run these commands as root on an otherwise idle machine. All but the last two up
     .venv/bin/python -m tests.bench.classes --students 60 --labs 3
     make bench-profile
     make bench-pairs OTHER=../older                  # compare with another checkout
+    .venv/bin/python -m tests.bench sixteen          # 16 nodes, which `make bench` leaves out
     .venv/bin/python -m tests.bench --help           # sections and options
 """
 

@@ -33,8 +33,13 @@ def up() -> Iterator[tuple[str, float]]:
 
 def nodes() -> Iterator[tuple[str, float]]:
     """Start more nodes."""
-    for count in (5, 9, 16):
+    for count in (5, 9):
         yield from up_and_down(nodes=count)
+
+
+def sixteen() -> Iterator[tuple[str, float]]:
+    """Start 16 nodes; only if you name it, because they take 96 inotify instances."""
+    yield from up_and_down(nodes=16)
 
 
 def labs() -> Iterator[tuple[str, float]]:
@@ -153,3 +158,5 @@ SECTIONS: dict[str, Section] = {
     "reset": reset,
     "drill": drill,
 }
+#: What a round measures only if the command line names it.
+ON_REQUEST: dict[str, Section] = {"sixteen": sixteen}

@@ -27,6 +27,13 @@ def test_all_sections_are_measured_by_default() -> None:
     assert bench.arguments([]).sections == [*SECTIONS]
 
 
+def test_sixteen_nodes_start_only_on_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sections, "up_and_down", lambda nodes: [nodes])
+    assert (list(sections.nodes()), list(sections.sixteen())) == ([5, 9], [16])
+    assert "sixteen" not in bench.arguments([]).sections
+    assert bench.arguments(["sixteen"]).sections == ["sixteen"]
+
+
 def test_sections_can_be_chosen() -> None:
     chosen = bench.arguments(["up", "chain", "--repeat", "1"])
     assert (chosen.sections, chosen.repeat) == (["up", "chain"], 1)
@@ -108,7 +115,7 @@ def test_the_sections_measure_every_line_of_the_table(monkeypatch: pytest.Monkey
     for name in ("idle_machine", "plain_image"):
         monkeypatch.setattr(sections, name, lambda *given: 1)
     figures: dict[str, list[float]] = {}
-    for section in (*SECTIONS.values(), sections.image):
+    for section in (*SECTIONS.values(), sections.sixteen, sections.image):
         for name, _ in section():
             figures[name] = [1.0]
     assert {*table.LINES, "floor all"} <= set(figures)

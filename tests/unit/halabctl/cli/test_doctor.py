@@ -1,8 +1,10 @@
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from halab.core.errors import MachineLacks
 from halab.core.settings import load
 from halabctl.machine import doctor
 
@@ -94,3 +96,16 @@ def test_doctor_reports_what_the_kernel_refuses(
         "nft's filters on a bridge",
     }
     assert refused["access to /dev/fuse"].seen == "Operation not permitted"
+
+
+@pytest.mark.parametrize(
+    ("free", "limit", "nodes", "lacks"),
+    [(500, "max", 3, 896), (9000, 500 << 20, 3, 896), (1500, "max", 16, 2560), (1500, "max", 3, 0)],
+)
+def test_containers_need_free_memory(monkeypatch, tmp_path, free, limit, nodes, lacks) -> None:
+    monkeypatch.setattr("psutil.virtual_memory", lambda: SimpleNamespace(available=free << 20))
+    (tmp_path / "limit").write_text(str(limit))
+    monkeypatch.setattr("halabctl.run.other_labs.LIMITS", [tmp_path / "limit"])
+    refusal = pytest.raises(MachineLacks, match=f"lacks {lacks} MiB of memory")
+    with refusal if lacks else nullcontext():
+        doctor.require_memory(load(nodes=nodes))

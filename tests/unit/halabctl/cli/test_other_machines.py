@@ -21,7 +21,7 @@ from tests.needs import needs_mounts
 def test_a_low_limit_of_inotify_is_named_and_respected(settings, tmp_path, monkeypatch):
     monkeypatch.setattr(inotify, "LIMIT", tmp_path / "limit")
     inotify.LIMIT.write_text("128\n")
-    assert "enough for 7 labs" in [one.seen for one in doctor.examine(settings)]
+    assert "enough for 6 labs" in [one.seen for one in doctor.examine(settings)]
     inotify.LIMIT.write_text("20\n")
     assert other_labs.labs_here() == 1
 
@@ -50,8 +50,8 @@ def test_after_su_a_command_finds_the_programs_of_root():
 CROWDED = """
 import pathlib, subprocess, sys
 from halabctl.host.inotify import room_for
-pathlib.Path("/proc/sys/user/max_inotify_instances").write_text("25")
-print(room_for(3), room_for(3))
+pathlib.Path("/proc/sys/user/max_inotify_instances").write_text("41")
+print(room_for(3), room_for(4), room_for(5))  # five would leave only 11
 hold = "import ctypes; [ctypes.CDLL(None).inotify_init() for _ in range(18)]; input('.')"
 pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 with subprocess.Popen(["unshare", "-Ur", sys.executable, "-c", hold], **pipes) as lab:
@@ -62,9 +62,9 @@ with subprocess.Popen(["unshare", "-Ur", sys.executable, "-c", hold], **pipes) a
 
 
 @needs_mounts
-def test_the_inotify_instances_of_another_lab_count():
+def test_the_inotify_instances_of_another_lab_and_the_reserve_count():
     said = subprocess.check_output(["unshare", "-Ur", sys.executable, "-c", CROWDED], text=True)
-    assert said == "True True\nFalse True\n"
+    assert said == "True True False\nFalse True\n"
 
 
 def test_a_start_names_the_limit_of_inotify_but_what_runs_goes_on(settings, monkeypatch):
