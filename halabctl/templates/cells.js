@@ -86,6 +86,17 @@ function show(_, { notebook, cell, error }) {
 const SAVE_AFTER = 3000;
 const savers = new WeakMap(); // the model of a document -> its Saver
 
+/* Shows a line at the bottom of the page, and returns its element. Clicks reach what it covers. */
+const warnings = document.createElement("div");
+warnings.style.cssText = "position: fixed; inset: auto 0 24px; z-index: 1000; pointer-events: none";
+function warn(text) {
+  const line = Object.assign(document.createElement("div"), { className: "halab-warning", textContent: text });
+  line.setAttribute("role", "alert");
+  line.style.cssText = "padding: 8px; background: #b71c1c; color: white; font: bold 14px var(--jp-ui-font-family); text-align: center";
+  document.body.appendChild(warnings).append(line);
+  return line;
+}
+
 /* Saves one document. `context.save` leaves the checkpoint alone, and asks before it overwrites a file that has changed.
    Two saves at once would take each other for such a change, so Ctrl+S and Save All wait in the same queue. */
 class Saver {
@@ -95,9 +106,15 @@ class Saver {
     this.queue = Promise.resolve();
     this.next = null; // the save that has not begun yet
     this.timer = null;
+    this.writing = false;
     this.changed = false; // since the last save began
     this.paused = false; // the last save was cancelled, and its dialog must not come back at once
+    this.warning = null; // shown from a save that failed until one works
     context.save = () => this.save();
+    // JupyterLab opens a dialog for each save that fails, and has no public way to leave that out.
+    const showError = context._handleError?.bind(context);
+    context._handleError = async (...error) => this.warning && this.writing ? null : showError(...error);
+    context.disposed.connect(() => this.warning?.remove());
     context.model.contentChanged.connect(() => this.saveSoon());
     context.fileChanged.connect(() => { this.paused = false; }); // it was loaded anew
   }
@@ -124,11 +141,18 @@ class Saver {
       this.next = this.queue = this.queue.then(() => this.write());
       this.next.catch(error => { // JupyterLab has shown why. A save that waited for this one fails with it.
         this.paused = ["ModalCancelError", "ModalDuplicateError"].includes(error?.name);
+        if (!this.paused && !this.context.isDisposed) this.warnAndRetry();
         this.next = null;
         this.queue = Promise.resolve();
       });
     }
     return this.next;
+  }
+
+  warnAndRetry() {
+    this.warning ??= warn(`${this.context.path} is not saved. Keep this tab open: JupyterLab tries again, and this warning goes when a save works.`);
+    this.context.model.dirty = true;
+    this.saveSoon();
   }
 
   async write() {
@@ -137,7 +161,10 @@ class Saver {
     // Save All also saves pages that nobody edited, and halab may have rewritten them since.
     if (this.context.isDisposed || (!model.cells && !model.dirty)) return;
     this.changed = false;
-    await this.plainSave();
+    this.writing = true;
+    await this.plainSave().finally(() => { this.writing = false; });
+    this.warning?.remove();
+    this.warning = null;
     this.paused = false;
     if (this.changed && !this.context.isDisposed) model.dirty = true; // JupyterLab forgets what was typed meanwhile
   }

@@ -154,3 +154,31 @@ def test_an_older_copy_in_a_second_tab_asks_first(browser, desk, notebook):
     saved(second, path, "goes on")
     assert "newer" in path.read_text()
     second.page.context.close()
+
+
+@pytest.mark.parametrize("failure", ["full", "silent"])
+def test_a_save_that_fails_opens_one_dialog_and_warns_until_one_works(desk, notebook, failure):
+    path, refused = notebook(failure), []
+    saved(desk, path, "codemirror_mode")
+
+    def refuse(route):
+        if route.request.method != "PUT":
+            return route.continue_()
+        refused.append(route)
+        if failure == "silent":
+            return route.abort()
+        return route.fulfill(status=500, json={"message": "No space left on device"})
+
+    desk.page.route(f"**/api/contents/{path.name}*", refuse)
+    type_into(desk, "# my work")
+    dialog, warning = desk.page.locator(".jp-Dialog"), desk.page.locator(".halab-warning")
+    expect(dialog).to_contain_text("File Save Error")
+    dialog.locator(".jp-Dialog-button").click()
+    before = len(refused)
+    until(desk, lambda: len(refused) >= before + 2)
+    expect(dialog).to_have_count(0)
+    expect(warning).to_be_in_viewport()
+    expect(warning).to_contain_text(f"{path.name} is not saved")
+    desk.page.unroute_all()
+    saved(desk, path, "my work")
+    expect(warning).to_have_count(0)
