@@ -24,7 +24,7 @@ def filled(text: str, names: Mapping[str, object]) -> str:
 
 def advice(result: Result, cell: str) -> str:
     """What to do if the shell knows no command like the cell's very first word; else empty."""
-    first = re.search(r"(?m)^\s*([^#\s]\S*)", cell)
+    first = re.search(r"(?m)^[ \t]*([^#\s]\S*)", cell)
     if not first or f"{first[1]}: command not found" not in result.stdout:
         return ""
     return (

@@ -31,7 +31,7 @@ COMPLAINT = re.compile(
 )
 #: A question that got no answer.
 QUESTION = re.compile(r"(?i)(password|passphrase|username)( for [^\n:]*)?: |[\[(]y(es)?/no?\b")
-_COMMAND = r"(?m)^\s*(sudo +)?"
+_COMMAND = r"(?m)^[ \t]*(sudo +)?"
 #: Commands that leave no such trace, because they say nothing or a node lacks them.
 SILENT = re.compile(
     _COMMAND + r"((?P<shell>crm( configure| resource| node)?|ssh [\w.@-]+)|(?P<asks>read\b[^<\n]*)"

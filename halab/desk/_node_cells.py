@@ -15,6 +15,7 @@ from halab.core.command import Result
 from halab.core.errors import HalabError
 from halab.core.timeouts import seconds
 from halab.course import questions
+from halab.desk import _long_cells
 from halab.desk._no_terminal import SCREEN, WAITING
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -70,10 +71,14 @@ def running(lab: Lab) -> tuple[Node, ...]:
 
 def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
     """Run a script in a login shell, as `halab ssh` does: it finds programs in /usr/local/bin."""
-    script = f"{WATCHER}\nexec bash -c {shlex.quote(text)} < /dev/null 2>&1"
+    script = _long_cells.encoded(f"{WATCHER}\nexec {_long_cells.bash(text)} < /dev/null 2>&1")
+    # The script goes through the input, because sshd's command line is too short for a long one.
+    reader = f'LC_ALL=C read -r -N {len(script)} halab_script && eval "$halab_script"'
     with node.ssh._unreachable("this cell"), node.ssh._channel(float("inf")) as channel:
         # With 0, timeout(1) sets no limit. It only makes the process group.
-        channel.exec_command(ssh._login_line(node.ssh.root, script, 0))
+        channel.exec_command(ssh._login_line(node.ssh.root, reader, 0))
+        with suppress(OSError):  # the login shell has ended, and its exit status says more
+            channel.sendall(script)
         last_output, key_wait = time.monotonic(), seconds(KEY_WAIT)
         while not (finished := ssh._finished(channel)) and not ended.is_set():
             select.select([channel], [], [], 0.2)

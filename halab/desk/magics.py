@@ -21,6 +21,7 @@ import shlex
 from argparse import Namespace
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 
 from IPython.core.magic import Magics, cell_magic, magics_class
@@ -46,6 +47,8 @@ from halab.desk import (
     _directions,
     _file_cells,
     _guide,
+    _last_lines,
+    _long_cells,
     _no_terminal,
     _node_cells,
     _power_cells,
@@ -77,6 +80,8 @@ _TYPED = """{start}; halab_out=$(mktemp); {{ {command}
 WHOLE = "long-output.txt"
 #: What bash says about a command whose end is missing: a quote, `done`, the end of a here-document.
 UNFINISHED = re.compile(r"unexpected (EOF|end of file).*|delimited by end-of-file.*")
+#: The quote or the word that bash then names as missing.
+_WANTED = re.compile(r"(?:matching|wanted) `(.*)'")
 
 fails = argument(
     "--fails", action="store_true", help="the command must fail; print its exit status"
@@ -113,7 +118,8 @@ class LabMagics(Magics):
 
         def shell(text: str) -> str:
             # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
-            done = _run("host", lab.host.run, "exec bash -c %s", script(lab, text))
+            run = partial(lab.host.run, input=_long_cells.encoded(script(lab, text)))
+            done = _run("host", run, "exec bash -s")
             return _show_all(lab, {"host": done}, args.fails, text, named=False)
 
         self._execute(
@@ -188,16 +194,18 @@ class LabMagics(Magics):
         if args.file:
             self._write(lab, args, (lab.node(args.node),), cell, console=True)
             return
-        commands = console_commands(cell.translate(PASTED))
+        text = cell.translate(PASTED)
+        _long_cells.require_fit(len(text.splitlines()), "lines")
+        commands = console_commands(text)
         missing = _missing_end(commands[-1]) if commands else ""
         if missing:  # the console would wait for the rest
             start = commands[-1].splitlines()[0]
             raise CommandFailed(f"nothing was typed, because `{start}` has no end: {missing}")
         with lab.node(args.node).console() as console, self._try(lab, args, console.run):
             for command in commands:
-                print(f"root@console:~# {command}")
+                print(f"root@console:~# {shortened(command, 'the cell has them')}")
                 _no_terminal.warn_if_endless(command)
-                typed = _TYPED.format(start=_start(lab), command=command)
+                typed = _TYPED.format(start=_start(lab), command=_long_cells.for_terminal(command))
                 _show(_run(f"{args.node} console", console.run, typed), args.fails, command)
 
     def _write(
@@ -229,6 +237,7 @@ class LabMagics(Magics):
             print("This exercise gives no points and must cost none, so grading leaves it out.")
             return
         try:
+            _long_cells.require_fit(len(_long_cells.encoded(cell.translate(PASTED))), "bytes")
             with attempt, _repeats.of_answer(cell) if args.exercise else nullcontext():
                 if args.watch:
                     self._watched(lab, args.watch, cell, commands)
@@ -240,7 +249,8 @@ class LabMagics(Magics):
                 return
             if not is_practice or questions._interactive():
                 raise
-            print(f"This exercise gives no points, so we go on: {error.one_line}")
+            reason = _last_lines.removed(error.one_line)
+            print(f"This exercise gives no points, so we go on: {reason}")
 
     def _watched(self, lab: Lab, label: str, cell: str, commands: Callable[[str], str]) -> None:
         from halab.desk._watch import is_done, watched  # slow to import
@@ -357,7 +367,7 @@ def script(lab: Lab, cell: str) -> str:
     text = _no_terminal.ON_HOST + _text(lab, cell)
     if uri := _virsh.uri(lab.settings):  # with `host = "system"`, a cell lacks our environment
         text = f"export LIBVIRT_DEFAULT_URI={shlex.quote(uri)}; {text}"
-    return f"exec timeout {limit} bash -c {shlex.quote(text)} < /dev/null 2>&1"
+    return f"exec timeout {limit} {_long_cells.bash(text)} < /dev/null 2>&1"
 
 
 def _text(lab: Lab, cell: str) -> str:
@@ -375,14 +385,27 @@ def console_commands(cell: str) -> list[str]:
     """
     found = []
     command: list[str] = []
+    missing = ""
     for line in cell.splitlines():
+        goes_on = bool(command) and command[-1].endswith("\\")
         command.append(line)
-        if not line.endswith("\\") and not _missing_end("\n".join(command)):
+        if line.endswith("\\"):
+            continue
+        if goes_on or _may_change(line, missing):  # asking bash about each line would take minutes
+            missing = _missing_end("\n".join(command))
+        if not missing:
             found.append("\n".join(command).strip())
             command = []
     if command:
         found.append("\n".join(command).strip())
     return [command for command in found if command and not command.startswith("#")]
+
+
+def _may_change(line: str, missing: str) -> bool:
+    """False if a command still lacks the same end, or none, after this line."""
+    if wanted := _WANTED.search(missing):
+        return wanted[1] in line
+    return line.strip()[:1] not in ("", "#")
 
 
 def _missing_end(command: str) -> str:
@@ -456,6 +479,12 @@ def _show(result: Result, fails: bool, cell: str = "") -> None:
         print(text)
     if advice := _no_terminal.advice(result, cell):
         print(advice)
+    with _last_lines.added(cell, text):
+        _judge(result, fails, cell, gave_up)
+
+
+def _judge(result: Result, fails: bool, cell: str, gave_up: bool) -> None:
+    """Raise unless the exit status is as `fails` says. `gave_up`: a command wanted a terminal."""
     if gave_up and not result.ok and (not fails or result.status == TIMED_OUT):
         raise CommandFailed(f"{result.where}: a command of the cell needs a terminal")
     if result.status == TIMED_OUT:

@@ -155,8 +155,8 @@ def test_a_tool_that_reports_its_own_timeout_fails_as_usual() -> None:
 def test_an_interrupt_ends_a_cell_on_the_lab_host_with_all_its_processes(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def run(command: str, *args: str, timeout: float) -> Result:
-        return run_here("sh", "-c", quote(command, *args), timeout=0.5)
+    def run(command: str, *args: str, timeout: float, input: bytes) -> Result:
+        return run_here("sh", "-c", quote(command, *args), timeout=0.5, input=input)
 
     monkeypatch.setattr(lab.host, "run", run)
     monkeypatch.setattr(magics, "current", lambda: lab)
@@ -327,3 +327,15 @@ def test_a_node_from_a_variable_that_is_missing_is_named(shell, lab):
     shell.user_ns["lab"] = lab
     error = shell.run_cell("%%node {home.name}\ntrue").error_in_exec
     assert "{home.name} has no value yet" in str(error)
+
+
+@pytest.mark.parametrize(("status", "fails"), [(6, False), (0, True), (magics.TIMED_OUT, False)])
+@pytest.mark.parametrize("person", [True, False])
+def test_in_a_log_the_error_has_the_last_lines(monkeypatch, status, fails, person):
+    monkeypatch.setattr(magics.questions, "_interactive", lambda: person)
+    output = "early\n" + "x" * 9000 + "\n1\n2\n3\ncurl: (6) Could not resolve host\n"
+    with pytest.raises((CommandFailed, DeadlinePassed)) as caught:
+        magics._show(Result("n", "", status, output, ""), fails, "curl example.org")
+    (text,) = caught.value._render_traceback_()
+    assert ("curl example.org" in text) == ("Could not resolve host" in text) != person
+    assert "early" not in text and len(text) < 500

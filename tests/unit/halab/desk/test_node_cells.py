@@ -39,6 +39,10 @@ class Channel:
         argv = ["bash", "-c", line]
         self.process = subprocess.Popen(argv, env=self.env, start_new_session=True, **pipes)
 
+    def sendall(self, data):
+        self.process.stdin.write(data)
+        self.process.stdin.flush()
+
     def fileno(self):
         return self.process.stdout.fileno()
 
