@@ -131,9 +131,13 @@ def _failover(history: History) -> tuple[str | None, str | None, float]:
     return before[-1] if before else None, after, history.longest
 
 
-def _as_metadata(label: str, before: str | None, after: str | None, outage: float) -> object:
-    """What the client saw, for programs."""
+def _as_metadata(
+    label: str, before: str | None, after: str | None, outage: float, split_brain: bool = False
+) -> object:
+    """What the client saw, for programs. `split_brain`: two nodes held the address at once."""
     seen = {"label": label, "before": before, "after": after, "outage": outage}
+    if split_brain:
+        seen["split_brain"] = True
     return {"halab": {"watch": seen}}
 
 
@@ -150,7 +154,8 @@ def _show(watch: Watch, one: Experiment, label: str) -> None:
     if watch.probe or rows or goal:
         summary = Summary(headline(watch.history) if watch.probe else "", rows, goal)
         seen = _failover(watch.history) if watch.probe else watch.failover
-        display(summary, metadata=_as_metadata(label, *seen) if seen else None)
+        split_brain = bool(watch.probe and watch.history.watched and watch.history.doubles)
+        display(summary, metadata=_as_metadata(label, *seen, split_brain) if seen else None)
     if watch.probe and one.draws:
         from halab.desk import figures  # matplotlib is slow to import
 

@@ -34,6 +34,7 @@ from halab.host import _saved, student_side
 from halabctl.editions import lessons, student_edition
 from halabctl.run import checkpoints, health, papermill_engine
 from halabctl.run.early_end import EarlyEnd
+from halabctl.run.outcomes import OUT_OF_TIME
 
 if TYPE_CHECKING:
     from jupyter_client.asynchronous import AsyncKernelClient
@@ -48,7 +49,7 @@ _ON_NODES = 1800
 #: What a kernel imports while it waits for its chapter. A reset draws no figures.
 _FOR_A_RUN, _FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
 #: A run shows so many lines of `CHAPTER.error`.
-_MOST_LINES = 16
+_MOST_LINES = 28
 #: What a run says about a chapter, by its exit code.
 VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
 #: Errors of a cell that are the lab's although no class of `halab.core.errors` has that name: a
@@ -209,7 +210,9 @@ class Run:
         confined = _saved.confined(self.lab.settings.paths).exists()
         if not (confined or self.skips_lessons or self.report.chapter(name).checks):
             kind = end.judge(self.path)
-        why = f"{end.cell}: {error.ename}: {error.evalue}\n{end.finding}"
+        late = error.ename == "KeyboardInterrupt"
+        reason = OUT_OF_TIME if late else f"{error.ename}: {error.evalue}"
+        why = f"{end.cell}: {reason}\n{end.finding}"
         return self._ended_early(name, kind, why.strip())
 
     def _ended_early(self, name: str, kind: str, message: str) -> int:

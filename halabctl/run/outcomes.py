@@ -15,6 +15,9 @@ from halab.grading.report import OUTCOMES, Chapter, Check, Report
 if TYPE_CHECKING:
     import nbformat
 
+#: What a run adds to the output of a cell that it has interrupted.
+OUT_OF_TIME = "this cell ran out of time, so halab interrupted it"
+
 
 class Watched(BaseModel):
     """What the client of a `--watch` cell saw (`halab.desk._watch`), and that cell's id."""
@@ -23,6 +26,7 @@ class Watched(BaseModel):
     before: str | None
     after: str | None
     outage: float
+    split_brain: bool = False
     cell: str = ""
 
 
@@ -36,6 +40,7 @@ class Outcome:
     notebook: nbformat.NotebookNode | None = None
     seconds: float | None = None
     failovers: list[Watched] = field(default_factory=list)
+    split_brains: list[Watched] = field(default_factory=list)
 
     @property
     def ran(self) -> bool:
@@ -99,7 +104,9 @@ def _read_cell(cell: nbformat.NotebookNode, outcome: Outcome) -> None:
             if failed and "report" in data and outcome.chapter.checks and outcome.chapter.exit_code:
                 outcome.error = ""  # it would only repeat the verdicts
             seen = Watched(**data["watch"], cell=cell.get("id", ""))
-            if seen.before and seen.after and seen.before != seen.after:
+            if seen.split_brain:
+                outcome.split_brains.append(seen)
+            elif seen.before and seen.after and seen.before != seen.after:
                 outcome.failovers.append(seen)
 
 

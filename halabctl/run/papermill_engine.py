@@ -12,11 +12,14 @@ heading it calls `on_section`.
 from __future__ import annotations
 
 import re
+import time
 from typing import TYPE_CHECKING, Any
 
+from nbformat.v4 import new_output
 from papermill.engines import NBClientEngine, NotebookExecutionManager, papermill_engines
 
 from halab.core.long_texts import shortened
+from halabctl.run.outcomes import OUT_OF_TIME
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,6 +39,9 @@ class ExecutionManager(NotebookExecutionManager):
     halfway: Callable[[], object] = staticmethod(lambda: None)
     on_cell: Callable[[int, int], object] = staticmethod(lambda done, cells: None)
     on_section: Callable[[str], object] = staticmethod(lambda title: None)
+    #: Gives the seconds after which nbclient interrupts a cell.
+    deadline: Callable[[NotebookNode], int] | None = None
+    _began = 0.0
 
     def cell_start(self, cell: NotebookNode, cell_index: int | None = None, **kwargs: Any) -> None:
         """Note the start of a cell; at the middle one, call `halfway` first."""
@@ -44,15 +50,20 @@ class ExecutionManager(NotebookExecutionManager):
         if cell.cell_type == "markdown" and (titles := HEADING.findall(cell.source)):
             self.on_section(titles[-1].replace("`", ""))
         self.on_cell(cell_index or 0, len(self.nb.cells))
+        self._began = time.monotonic()
         super().cell_start(cell, cell_index, **kwargs)
 
     def cell_complete(
         self, cell: NotebookNode, cell_index: int | None = None, **kwargs: Any
     ) -> None:
-        """Note the end of a cell, and shorten what it printed if that is very long."""
+        """Note the end of a cell, shorten a very long output, and say if it ran out of time."""
         for output in cell.get("outputs", []):
             if output.output_type == "stream":
                 output.text = shortened(output.text, "run the cell in JupyterLab to see them")
+        limit = self.deadline(cell) if self.deadline and cell.cell_type == "code" else 0
+        if limit and time.monotonic() - self._began >= limit:  # `!sleep 999` then shows no error
+            text = f"\n{OUT_OF_TIME} after {limit} s\n"
+            cell.outputs.append(new_output("stream", name="stderr", text=text))
         super().cell_complete(cell, cell_index, **kwargs)
 
     def save(self, **kwargs: Any) -> None:
@@ -85,6 +96,7 @@ class PapermillEngine(NBClientEngine):
         """
         manager = ExecutionManager(nb, output_path, log_output, progress_bar, autosave_cell_every)
         manager.halfway, manager.on_cell, manager.on_section = halfway, on_cell, on_section
+        manager.deadline = kwargs.get("timeout_func")
         manager.notebook_start()
         try:
             cls.execute_managed_notebook(manager, kernel_name, log_output=log_output, **kwargs)

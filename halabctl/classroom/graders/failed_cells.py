@@ -10,7 +10,9 @@ from pydantic import BaseModel
 
 from halab.core.errors import StudentError
 from halab.course import chapters
+from halab.desk import _last_lines
 from halabctl.classroom.hand_ins import choosing, copies
+from halabctl.run.outcomes import OUT_OF_TIME
 
 #: Later errors mostly follow from the first ones.
 MAX_CELLS = 3
@@ -44,9 +46,11 @@ def _error(cell: NotebookNode) -> str:
     outputs = cell.get("outputs", [])
     printed = "".join(output.get("text", "") for output in outputs)
     last_lines = "\n".join(printed.splitlines()[-5:])[-MAX_CHARACTERS:]
+    if OUT_OF_TIME in last_lines:
+        return _shortened(last_lines)
     for output in outputs:
         if output.get("output_type") == "error":
-            error = f"{output.get('ename')}: {output.get('evalue')}"
+            error = _last_lines.removed(f"{output.get('ename')}: {output.get('evalue')}")
             return f"{_shortened(last_lines)}\n{_shortened(error)}".strip()
     # IPython reports a wrong `%%` line only on stderr.
     if "%%" in cell.source and [output.get("name") for output in outputs] == ["stderr"]:

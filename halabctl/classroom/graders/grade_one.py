@@ -55,6 +55,7 @@ EXECUTED, HELD_BACK, SCRATCH = "executed", "checks", "scratch"
 #: The check that the nodes have started. In this chapter, the student's notebook starts them.
 RUNNING = "01-environment/running"
 _NOT_COMPARED = "halab cannot look for changed programs on virtual machines"
+_OUT_OF_TIME = "the notebook ran out of time, so halab interrupted a cell and left out the rest"
 #: So much of an output counts, in bytes.
 MOST = 50_000_000
 
@@ -99,6 +100,8 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
         passed = None
         _fetch_packages(lab, chapter)
         _run_notebook(lab, chapter, job.notebooks[chapter])
+        if lab.timed_out:
+            outcome.notes.append(f"{chapter}: {_OUT_OF_TIME}")
         try:
             report = lab.grade(chapter, held_back)
         except StudentError as error:
@@ -171,6 +174,9 @@ def _run_notebook(lab: Commands, chapter: str, notebook: str) -> None:
 class Commands:
     """The commands of halab on one lab. Their output goes to `log` in a folder."""
 
+    #: True if the last command was interrupted at its limit.
+    timed_out = False
+
     def __init__(self, settings: dict[str, str], folder: Path) -> None:
         self.name, self.folder = settings["HALAB_NAME"], folder
         self.env = self._usual = {**os.environ, **settings}
@@ -202,9 +208,11 @@ class Commands:
                 stderr=subprocess.STDOUT,
                 preexec_fn=self._confine if confined else None,
             )
+            self.timed_out = False
             try:
                 process.wait(seconds(limit))
             except subprocess.TimeoutExpired:
+                self.timed_out = True
                 log.write(f"interrupted after {seconds(limit):g} s\n")
             finally:
                 _end(process)  # a command that still runs could start the lab again

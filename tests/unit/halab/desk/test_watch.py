@@ -2,6 +2,7 @@
 
 from contextlib import contextmanager
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -93,3 +94,14 @@ def test_a_practice_that_misses_its_goal_is_not_measured(monkeypatch) -> None:
 def test_the_summary_shows_a_command_as_code() -> None:
     html = _watch.Summary("", [], (False, "Run `a <b>` now."))._repr_html_()
     assert "✘ Run <code>a &lt;b&gt;</code> now.</p>" in html
+
+
+def test_a_split_brain_reaches_the_page_of_a_run(monkeypatch) -> None:
+    shown = []
+    monkeypatch.setattr(_watch, "display", lambda _, metadata: shown.append(metadata))
+    monkeypatch.setattr(_watch, "headline", lambda history: "")
+    for doubles in ([], ["a and b"]):
+        history = SimpleNamespace(watched=True, doubles=doubles, samples=[], longest=0.2)
+        watch = SimpleNamespace(guess=None, probe=True, history=history)
+        _watch._show(watch, Experiment(draws=False), "cut")
+    assert ["split_brain" in one["halab"]["watch"] for one in shown] == [False, True]

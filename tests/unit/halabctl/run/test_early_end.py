@@ -125,3 +125,8 @@ def test_a_hung_kernel_is_the_labs_fault_and_a_missing_address_the_students(
     seen.network.faults.return_value = {}
     monkeypatch.setattr(verdict, "current", lambda: seen)
     assert bool(verdict._network_faults()) == (code == 1)
+
+
+def test_a_run_says_that_a_cell_ran_out_of_time(world):
+    end(world, "KeyboardInterrupt")
+    assert "this cell ran out of time" in world.run._why(NAME)[0]

@@ -122,3 +122,16 @@ def test_an_exercises_check_does_not_repeat_the_verdicts(run, kind, is_repeated)
     text = (run.folder / "index.html").read_text()
     assert "the first line" in text
     assert ("the details" in text) == is_repeated
+
+
+def test_a_split_brain_is_no_failover(run):
+    path = run.folder / "05-apache.ipynb"
+    seen = {"label": "my cut", "before": "a", "after": "b", "outage": 0.2, "split_brain": True}
+    output = nbformat.v4.new_output(
+        "display_data", {"text/plain": ""}, metadata={"halab": {"watch": seen}}
+    )
+    cell = nbformat.v4.new_code_cell(outputs=[output])
+    nbformat.write(nbformat.v4.new_notebook(cells=[cell]), path)
+    page.write(run.folder, NAMES, print)
+    failovers, split_brains = (run.folder / "index.html").read_text().split("two nodes held the")
+    assert "my cut" in split_brains and "my cut" not in failovers

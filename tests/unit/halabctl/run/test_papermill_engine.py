@@ -1,13 +1,16 @@
 """The executed notebook is kept while it is made, and at its end, but not twice a cell."""
 
+from contextlib import ExitStack, suppress
 from datetime import timedelta
 
 import nbformat
+import papermill
 import pytest
 from nbformat import v4
 from papermill.iorw import write_ipynb
 
-from halabctl.run import papermill_engine
+from halabctl.classroom.graders.failed_cells import failed_cells
+from halabctl.run import chain, papermill_engine
 from halabctl.run.papermill_engine import ExecutionManager
 
 
@@ -86,3 +89,22 @@ def test_a_heading_names_the_section_but_a_comment_does_not(kept):
     keeper.on_section = titles.append
     run(keeper, 0.1)
     assert titles == ["Use crm"]
+
+
+@pytest.mark.parametrize("source", ["import time; time.sleep(60)", "!sleep 60"])
+def test_the_feedback_says_that_a_cell_ran_out_of_time(tmp_path, source):
+    tags = {"tags": ["raises-exception"]}
+    cells = [v4.new_code_cell(text, metadata=tags) for text in (source, "print('in time')")]
+    with ExitStack() as stack, suppress(papermill.PapermillExecutionError):
+        papermill.execute_notebook(
+            v4.new_notebook(cells=cells),
+            tmp_path / "out.ipynb",
+            km=chain.start_kernel(stack, imports="os"),
+            kernel_name="python3",
+            language="python",
+            engine_name=papermill_engine.NAME,
+            timeout_func=lambda cell: 3 if cell.source == source else 60,
+            interrupt_on_timeout=True,
+        )
+    (cell,) = failed_cells((tmp_path / "out.ipynb").read_bytes())
+    assert cell.error.endswith("this cell ran out of time, so halab interrupted it after 3 s")

@@ -190,7 +190,9 @@ def test_a_notebook_without_end_is_interrupted_and_graded(
         HALAB.replace("status = ", "'run' in argv and __import__('time').sleep(60)\nstatus = ")
     )
     monkeypatch.setattr(grade_one, "NOTEBOOK", 1)
-    assert points(grade_one.grade(tmp_path)) == {ONE: 1}
+    outcome = grade_one.grade(tmp_path)
+    assert points(outcome) == {ONE: 1}
+    assert outcome.notes[0].startswith(f"{ONE}: the notebook ran out of time")
     assert "interrupted after 1 s" in (tmp_path / "log").read_text()
 
 
