@@ -2,7 +2,7 @@
 
 All are Ed25519. `keys/` in the lab's folder belongs to the lab's owner, mode 0700. It contains
 `id_ed25519`, one `NODE.host` for each node, and `known_hosts` (sshd(8), "SSH_KNOWN_HOSTS FILE
-FORMAT").
+FORMAT"). Notebooks can write to this folder, and root reads it, so nothing here follows a link.
 """
 
 import os
@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import serialization as form
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from halab.core.errors import LabError
-from halab.core.files import write_text
+from halab.core.files import read_text, write_text
 from halab.core.settings import Identity
 
 
@@ -36,7 +36,7 @@ class Keys:
 
     def host(self, node: Identity) -> str:
         """The private host key of a node, in OpenSSH format."""
-        return self._key(f"{node.name}.host").read_text()
+        return _read(self._key(f"{node.name}.host"))
 
     def private_key(self, node: Identity) -> Path:
         """The private key with which halab logs in to this node."""
@@ -46,7 +46,7 @@ class Keys:
         """The file with which ssh and paramiko verify the nodes. Raises LabError."""
         text = "".join(self._known(node) for node in nodes)
         path = self.folder / "known_hosts"
-        if not path.exists() or path.read_bytes() != text.encode():
+        if path.is_symlink() or not path.is_file() or _read(path) != text:
             try:
                 # Atomically: another process may read it now.
                 write_text(path, text, mode=0o600, owner=self._owner)
@@ -68,7 +68,7 @@ class Keys:
 
     def _key(self, name: str) -> Path:
         path = self.folder / name
-        if not path.exists():
+        if not os.path.lexists(path):
             private = Ed25519PrivateKey.generate().private_bytes(
                 form.Encoding.PEM, form.PrivateFormat.OpenSSH, form.NoEncryption()
             )
@@ -91,10 +91,21 @@ def _unwritable(folder: Path, error: OSError) -> LabError:
     return LabError(f"keys cannot be written in {folder}: {error.strerror}", fix="halab up")
 
 
+def _read(path: Path) -> str:
+    """The text of a key's file. Raises LabError for a link, and for anything but a regular file."""
+    try:
+        return read_text(path)
+    except FileNotFoundError:  # the lab's keys go when the lab goes
+        raise
+    except OSError as error:
+        message = f"{path} is damaged: {'it is a link' if path.is_symlink() else error}"
+        raise LabError(message, fix="halab down, then halab up") from None
+
+
 def _public(path: Path) -> str:
     """The public line of the private key in a file. Raises LabError for a damaged file."""
     try:
-        return public(path.read_text())
+        return public(_read(path))
     except (ValueError, UnsupportedAlgorithm):
         message = f"{path} is damaged: it has no private key"
         raise LabError(message, fix="halab down, then halab up") from None

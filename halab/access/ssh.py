@@ -2,6 +2,7 @@
 
 import io
 import logging
+import os
 import select
 import shlex
 import socket
@@ -16,6 +17,7 @@ import paramiko
 from halab.access import _guard
 from halab.core.command import PATH, Result
 from halab.core.errors import DeadlinePassed, HostKeyRefused, LabError, Unreachable, UsageError
+from halab.core.files import open_file, read_text
 from halab.core.settings import Identity
 from halab.core.timeouts import seconds
 
@@ -80,7 +82,8 @@ class Ssh:
         if not self.node.machine:
             _guard.before_connecting(self.node.address)
         client = paramiko.SSHClient()
-        client.load_host_keys(str(self.known_hosts))
+        with open_file(self.known_hosts, os.O_RDONLY) as file:  # paramiko would follow a link
+            client.load_host_keys(f"/proc/self/fd/{file.fileno()}")
         client.set_missing_host_key_policy(paramiko.RejectPolicy())
         try:
             client.connect(
@@ -118,7 +121,9 @@ class Ssh:
 
     def _own_key(self) -> paramiko.PKey:
         try:
-            return paramiko.PKey.from_path(self.key)
+            if self.node.machine:
+                return paramiko.PKey.from_path(self.key)
+            return paramiko.Ed25519Key.from_private_key(io.StringIO(read_text(self.key)))
         except OSError as error:
             if not self.node.machine:  # the lab's own keys go when the lab goes
                 raise

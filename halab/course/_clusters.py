@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, LabError, UsageError
+from halab.core.files import read_text
 from halab.host import _saved
 from halab.host.broker import Client
 
@@ -84,7 +85,7 @@ def in_practice(lab: Lab) -> bool:
 def on_tour(lab: Lab) -> bool:
     """True if the lab has the tour's cluster, except for the command that is still building it."""
     with suppress(OSError, ValueError):
-        return in_practice(lab) and _tour_mark(lab).read_text() != os.environ.get(COMMAND)
+        return in_practice(lab) and read_text(_tour_mark(lab)) != os.environ.get(COMMAND)
     return False
 
 

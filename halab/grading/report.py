@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field, computed_field
 
 from halab.core._messages import with_functions
 from halab.core.errors import LabError
-from halab.core.files import write_text
+from halab.core.files import read_text, write_text
 from halab.core.template import render
 from halab.grading import _prose
 from halab.grading._parts import Parts
@@ -219,7 +219,7 @@ class Report(BaseModel):
     def load(cls, path: Path) -> "Report":
         """Read a report. Raises LabError if the file is missing or does not have this schema."""
         try:
-            return cls.model_validate_json(path.read_text())
+            return cls.model_validate_json(read_text(path))
         except (OSError, ValueError) as error:
             problem = str(error).splitlines()[0]
             raise LabError(f"{path} is not a report: {problem}", fix="halab check") from None

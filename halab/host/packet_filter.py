@@ -7,6 +7,7 @@ interface. Ours see a packet where it leaves the bridge: on a node's cable, or t
 from __future__ import annotations
 
 import json
+import re
 import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -55,7 +56,7 @@ def heal(host: Host) -> None:
         return
     for item in json.loads(answer.stdout)["nftables"]:
         name = item.get("table", {}).get("name", "")
-        if name.startswith(_PREFIX):
+        if re.fullmatch(rf"{_PREFIX}\w+", name):  # nft would parse a notebook's name as commands
             host.run("nft delete table netdev %s", name)
 
 

@@ -60,6 +60,7 @@ def test_it_sees_the_nodes_in_libvirt_and_their_processes(live: Live) -> None:
         ("virsh define /etc/hostname", "read only access"),
         ("virsh undefine pacemaker01", "read only access"),
         ("virsh suspend pacemaker01", "read only access"),
+        ("ls $HALAB_STATE/$HALAB_NAME/checkpoints", "Permission denied"),
         ("cat /proc/1/environ", "Permission denied"),
         ("ls /proc/1/root/", "Permission denied"),
         ("kill -KILL 1", "not permitted"),

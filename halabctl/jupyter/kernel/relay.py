@@ -174,7 +174,8 @@ def _refuse(error: HalabError) -> None:
             self.send_response(self.iopub_socket, "error", problem)
             return {"status": "error", "execution_count": 0, **problem}
 
-    IPKernelApp.launch_instance(kernel_class=Refusing, log_level="ERROR")
+    # This kernel runs as the user, often in a folder where notebooks can leave modules.
+    IPKernelApp.launch_instance(kernel_class=Refusing, log_level="ERROR", ignore_cwd=True)
 
 
 def serve(host: Host) -> None:

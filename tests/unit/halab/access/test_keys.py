@@ -115,3 +115,14 @@ def test_a_damaged_file_of_known_hosts_is_written_anew(keys: Keys, settings: Set
 def test_any_text_is_a_private_key_or_an_error(data: st.DataObject) -> None:
     with suppress(ValueError, UnsupportedAlgorithm):
         public(data.draw(damaged(PRIVATE)))
+
+
+@pytest.mark.parametrize("name", ["id_ed25519", "pacemaker01.host"])
+def test_a_link_in_place_of_a_key_is_not_followed(tmp_path, settings, name):
+    for folder in ("keys", "roots"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "keys" / name).symlink_to(Keys(tmp_path / "roots").user)
+    keys = Keys(tmp_path / "keys")
+    with pytest.raises(LabError, match="it is a link"):
+        keys.user_public()
+        keys.known_hosts(settings.identities)

@@ -80,7 +80,7 @@ def test_it_records_settings_image_versions_and_owner(
     assert (record.image_digest, record.accel) == ("abc", "tcg")
     assert record.versions["corosync"] == "3.1.9"
     modes = {path.name: path.stat().st_mode & 0o777 for path in host.folder.iterdir()}
-    private = dict.fromkeys(["desk", "keys", "locks", "progress"], 0o700)
+    private = dict.fromkeys(["checkpoints", "desk", "keys", "locks", "progress"], 0o700)
     assert modes == private | {"records": 0o755, "logs": 0o755}
 
 
