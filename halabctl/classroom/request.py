@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 from halab.core.errors import UsageError
 from halab.core.paths import IN_CHECKOUT
 from halab.course import chapters
+from halabctl.host import lent_folders
 from halabctl.host.isolation import student_mounts
 
 if TYPE_CHECKING:
@@ -86,6 +87,13 @@ class Request:
                 raise UsageError(
                     f"notebooks could read {path}, because they can read the course and the system",
                     fix="use a folder in your home, outside the checkout",
+                )
+        for path in filter(None, [self.out, self.checks]):
+            place = lent_folders.resolved(path / "file")
+            if any(place.is_relative_to(folder) for folder in lent_folders.recorded()):
+                raise UsageError(
+                    f"the notebooks of a lab can write to {path}",
+                    fix="use a folder that holds no notebooks or results of `halab run`",
                 )
         if self.gradebook and not find_spec("nbgrader"):
             install = "make setup" if IN_CHECKOUT else "pip install nbgrader"

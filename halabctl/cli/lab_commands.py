@@ -12,7 +12,6 @@ import click
 
 from halab.access import _guard, terminal
 from halab.core.errors import HalabError, UsageError
-from halab.core.files import full_path
 from halab.core.settings import CONSOLE_PASSWORD, load
 from halab.course import _clusters
 from halab.host import _saved, student_side
@@ -34,7 +33,7 @@ from halabctl.cli.lab_host_entry import (
     waiting,
 )
 from halabctl.folders import TEMPLATES
-from halabctl.host import ending
+from halabctl.host import ending, lent_folders
 from halabctl.host.images import package_requests
 from halabctl.jupyter.kernel import papermill_arguments, papermill_paths
 from halabctl.run import batch_reports
@@ -71,7 +70,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         host = Host(load())
         with host.locked(waiting):
             start_host(host, agreed=agreed)
-            own_folders.lend(host, course_folders(), [full_path(work)] if work else [])
+            own_folders.lend(host, course_folders(), [lent_folders.resolved(work)] if work else [])
             return _resume_inside(host) if empty else run_inside(host, "up")
     whole = False
     if _saved.stopped(lab.settings.paths).exists():

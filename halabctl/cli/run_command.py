@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -14,7 +15,7 @@ from rich.table import Table
 
 from halab.core.command import python
 from halab.core.errors import HalabError, UsageError
-from halab.core.files import caller, make_folder, refuse_untrusted
+from halab.core.files import caller, refuse_untrusted
 from halab.core.locks import only_one
 from halab.core.paths import RUNS
 from halab.core.timeouts import seconds
@@ -39,6 +40,7 @@ from halabctl.cli.lab_host_entry import (
     working,
 )
 from halabctl.cli.side_by_side import Cell, Part, SideBySide
+from halabctl.host import lent_folders
 from halabctl.host.broker import reference
 from halabctl.host.isolation import ownership, student_namespaces
 from halabctl.run import branching, other_labs, outcomes, page
@@ -77,8 +79,8 @@ def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
     if notebooks:
         _require_notebooks(notebooks, names)
     if request.results:  # the lab may fail before the first chapter
-        with as_owner():
-            page.forget(request.results)
+        with as_owner(), suppress(OSError), lent_folders.pinned(request.results) as folder:
+            page.forget(folder)
     if lab.host.inside:
         return _inside(lab, request, names), None
     if request.part and request.part.beside:
@@ -180,11 +182,11 @@ def _started(request: Request) -> tuple[Host, list[str]]:
 def _make_results_folder(results: Path) -> None:
     """Make the folder for the results. Raises UsageError."""
     try:
-        with as_owner():
-            make_folder(results)
+        with as_owner(), lent_folders.opened(results, make=True):
+            pass
     except OSError as error:
         message = f"--results: cannot make {results}: {error.strerror}"
-        raise UsageError(message, fix="name a folder that you can write to") from None
+        raise UsageError(message, fix="name a folder that you can write to, and no link") from None
 
 
 def _new_folder() -> Path:
@@ -198,7 +200,7 @@ def _new_folder() -> Path:
     except OSError as error:
         message = f"cannot make a folder in {RUNS}: {error.strerror}"
         raise UsageError(message, fix="name a folder of your own with --results") from None
-    return folder
+    return lent_folders.resolved(folder)
 
 
 def _newest_run() -> Path:

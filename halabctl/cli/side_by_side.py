@@ -10,8 +10,8 @@ import os
 import re
 import signal
 import subprocess
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,11 +20,12 @@ from pydantic import BaseModel, ValidationError
 
 from halab.core.command import python
 from halab.core.errors import LabError, StudentError, UsageError
-from halab.core.files import make_folder, remove_tree
+from halab.core.files import remove_tree
 from halab.core.timeouts import eventually
 from halab.course import _clusters, chapters
 from halab.grading.report import Chapter, Report, lab_facts
 from halabctl.cli.lab_host_entry import as_owner
+from halabctl.host import lent_folders
 from halabctl.run import other_labs
 
 if TYPE_CHECKING:
@@ -143,8 +144,8 @@ class SideBySide:
         name = f"branch-{branch.names[0][:2]}-pid{os.getpid()}"
         folder = self.folder / f".{name}"
         stack.callback(other_labs.remove, name)
-        with as_owner():
-            make_folder(folder)
+        with self._results() as results:
+            (results / folder.name).mkdir(0o755, exist_ok=True)
         stack.callback(self._take_results, branch, name, folder)
         other = f", with {chapters._as_text(branch.settings)}" if branch.settings else ""
         line(f"in a lab of its own{other}")
@@ -180,17 +181,23 @@ class SideBySide:
 
     # -- results --------------------------------------------------------------------------------
 
+    @contextmanager
+    def _results(self) -> Iterator[Path]:
+        """Work in the run's folder as its owner. A notebook could replace it by a link."""
+        with as_owner(), lent_folders.pinned(self.folder) as folder:
+            yield folder
+
     def _forget_earlier_results(self) -> None:
         """Remove what another run left in the folder about these chapters, as `chain.Run` does."""
-        path = self.folder / "report.json"
-        with as_owner():
+        with self._results() as results:
+            path = results / "report.json"
             earlier = Report.load(path) if path.exists() else self.report
             if earlier.lab == self.report.lab:
                 others = [one for one in earlier.chapters if one.name not in self.names]
                 self.report.chapters = others
             self.report.save(path)
             for name in self.names:
-                (self.folder / f"{name}.error").unlink(missing_ok=True)
+                (results / f"{name}.error").unlink(missing_ok=True)
 
     def _take_results(self, branch: Branch, lab: str, folder: Path) -> None:
         """Take the notebooks of another lab, and the verdicts that its machine's side gave."""
@@ -198,18 +205,18 @@ class SideBySide:
         if graded.exists():  # it also has the chapters that a reset ran again
             found = Report.load(graded).chapters
             self._elsewhere += [one for one in found if one.name in branch.names]
-        with as_owner():
+        with self._results() as results:
             for name in branch.names:
                 for file in (f"{name}.ipynb", f"{name}.error"):
-                    with suppress(FileNotFoundError):
-                        (folder / file).rename(self.folder / file)
-            remove_tree(folder)
+                    with suppress(FileNotFoundError), lent_folders.pinned(folder) as own:
+                        (own / file).rename(results / file)
+            remove_tree(results / folder.name)
 
     def _gather_verdicts(self) -> None:
         """Add the verdicts of the other labs to the run's report, and to the user's lab's own."""
-        path = self.folder / "report.json"
         others = Report(schema=1, lab=self.report.lab, chapters=self._elsewhere)
-        with as_owner():
+        with self._results() as results:
+            path = results / "report.json"
             both = [*Report.load(path).chapters, *others.chapters]
             self.report.chapters = sorted(both, key=lambda chapter: chapter.name)
             self.report.save(path)

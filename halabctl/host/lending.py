@@ -12,6 +12,7 @@ from halab.core.timeouts import seconds
 from halab.host.host_record import HostRecord
 from halab.host.lab_host import Host
 from halabctl.folders import PACKAGES
+from halabctl.host import lent_folders
 
 #: Root runs what lies in these folders.
 CODE = (*PACKAGES, CHECKS, PACKAGE.with_name("install"))
@@ -26,6 +27,7 @@ def share(host: Host, *folders: Path) -> None:
         for folder in folders:
             _refuse_to_lend(folder)
             _refuse_course(folder, host.record)
+        lent_folders.note(host.paths, folders)
         command = python(
             "halabctl.host.isolation.student_mounts", str(host.folder), host.student_mounts
         )
@@ -46,7 +48,7 @@ def _refuse_course(folder: Path, record: HostRecord) -> None:
 def _refuse_to_lend(folder: Path) -> None:
     """Raise UsageError when notebooks could change halab, or all of a user's files, in this folder.
 
-    A link could lead anywhere by the time that the folder is lent.
+    Also for a link, which `student_mounts` would not follow.
     """
     home = Path(caller().pw_dir)
     for kept, what in (

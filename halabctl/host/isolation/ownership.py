@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from halab.core.errors import MachineLacks
+from halabctl.host import lent_folders
 from halabctl.host.isolation import idmap, libc
 from halabctl.host.isolation.idmap import STUDENTS
 
@@ -31,22 +32,24 @@ def translated(folder: Path, user: int, group: int) -> int:
 def _translated(folder: Path, user: int, group: int) -> int:
     libc.unshare(libc.CLONE_FS | libc.CLONE_NEWNS)
     subprocess.run(["mount", "--make-rslave", "/"], check=True)
-    source = idmap.clone(folder)
+    with lent_folders.pinned(folder) as named:
+        source = idmap.clone(named)
     idmap.forbid_links(source)  # a notebook could lead bindfs out of the folder
-    idmap.attach(source, folder)
     ids = [f"--map={user}/{STUDENTS.outside}:@{group}/@{STUDENTS.outside}"]
     if mirrors(folder, user, group):  # bindfs runs as root, so it would see no file of the user
         ids = [f"--force-user={STUDENTS.outside}", f"--force-group={STUDENTS.outside}"]
         ids += [f"--create-for-user={user}", f"--create-for-group={group}"]
+    place = Path("/tmp")  # unlike the folder, it has a path that no notebook can change
+    idmap.attach(source, place)
     try:
-        command = ["bindfs", *ids, "-o", OPTIONS, str(folder), str(folder)]
+        command = ["bindfs", *ids, "-o", OPTIONS, str(place), str(place)]
         subprocess.run(command, check=True, capture_output=True, text=True)
     except FileNotFoundError:
         raise _refused(folder, "bindfs is not installed") from None
     except subprocess.CalledProcessError as error:
         raise _refused(folder, f"bindfs failed: {error.stderr.strip()}") from None
-    tree = idmap.clone(folder)
-    libc.unmount(folder)
+    tree = idmap.clone(place)
+    libc.unmount(place)
     return tree
 
 

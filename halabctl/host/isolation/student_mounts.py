@@ -29,6 +29,7 @@ from halab.core.paths import IN_CHECKOUT, ROOT, WRITABLE, LabPaths
 from halab.core.settings import Settings
 from halab.host.host_record import HostRecord
 from halab.host.student_side import HOME, MARK
+from halabctl.host import lent_folders
 from halabctl.host.isolation import idmap, libc, ownership
 from halabctl.host.isolation.idmap import STUDENTS, Ids
 from halabctl.host.isolation.student_namespaces import OPEN, SWITCH
@@ -84,7 +85,7 @@ def arrange(paths: LabPaths, record: HostRecord) -> None:
             if _others(folder, record):
                 replaced.append(folder)
             else:
-                kept[folder] = _lend(folder, record)
+                kept[folder] = _lend(folder.resolve(), record)
     if course := record.settings.get("course"):
         kept[Path(course)] = _read_only(Path(course), record)
     kept[paths.desk] = _lend_sockets(paths.desk, record)
@@ -153,10 +154,13 @@ def share(record: HostRecord, namespace: str, folders: Iterable[Path]) -> None:
     lent = {folder: _lend(folder, record) for folder in folders}
     mounts = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     libc.setns(mounts, libc.CLONE_NEWNS)
-    for folder, tree in list(lent.items()):
+    for folder, tree in sorted(lent.items()):
         if folder.is_mount() and _identity(folder.stat()) == _identity(os.fstat(tree)):
-            os.close(lent.pop(folder))  # it was lent before
-    _show(lent)
+            os.close(tree)  # it was lent before
+            continue
+        with lent_folders.opened(folder, make=True) as place:
+            os.fchdir(place)  # the side's /proc does not show this process
+            idmap.attach(tree, Path())
 
 
 def _identity(folder: os.stat_result) -> tuple[int, int, int]:
@@ -172,12 +176,12 @@ def _gid(record: HostRecord) -> int:
 def _lend(folder: Path, record: HostRecord) -> int:
     """Clone the mount of a folder that the side may write to. Its files stay the owner's.
 
-    Raises MachineLacks.
+    Raises MachineLacks; OSError if the path has a link.
     """
     owner = record.uid, _gid(record)
-    make_folder(folder, owner)
+    with lent_folders.pinned(folder, make=True, owner=owner) as source:
+        tree = idmap.clone(source)
     ownership.give_back(folder, *owner)
-    tree = idmap.clone(folder)
     if _map_owner(tree, record):
         return tree
     os.close(tree)

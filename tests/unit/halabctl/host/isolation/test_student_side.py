@@ -249,6 +249,14 @@ def test_a_folder_inside_a_shared_one_leaves_no_mount_on_the_machine(
     assert cell(f"touch {top}/runs/report").returncode == 0
 
 
+def test_no_folder_is_shared_through_a_link(supervisor: int, folder: Path) -> None:
+    (folder / "swapped").symlink_to(folder / "cache")
+    mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
+    command = python("halabctl.host.isolation.student_mounts", str(folder / "state/mine"), mounts)
+    done = subprocess.run([*command, str(folder / "swapped/image")], capture_output=True, text=True)
+    assert done.returncode == 1 and "Not a directory" in done.stderr
+
+
 def test_it_has_a_run_folder_and_a_home_to_write_to(cell: Cell) -> None:
     done = cell("set -e; touch /run/x /run/home/x; cat /run/halab/lab; ! touch /run/halab/lab")
     assert (done.returncode, done.stdout) == (0, "mine")
