@@ -53,3 +53,22 @@ def test_nohup_still_protects_it():
 
 def test_the_program_has_no_terminal_to_type_on():
     assert b"No such device" in pexpect.run(" ".join([*COMMAND, "cat /dev/tty"]))
+
+
+@pytest.mark.parametrize("stream", [1, 2])
+def test_the_program_cannot_read_the_keyboard_from_its_output(stream):
+    program = f"import os; print(os.isatty({stream})); os.read({stream}, 1)"
+    shell = pexpect.spawn(COMMAND[0], [*COMMAND[1:], sys.executable, "-c", program])
+    shell.expect("(?s)True.*Bad file descriptor")
+    shell.close()
+
+
+def test_typed_lines_arrive_on_a_terminal_of_the_programs_own():
+    script = f"tty; {' '.join(COMMAND)} sh -c 'tty; tr a-z A-Z; echo ended' | cat"
+    shell = pexpect.spawn("sh", ["-c", script])
+    shell.expect(r"(/dev/pts/\d+)\s+(/dev/pts/\d+)\s")
+    assert shell.match[1] != shell.match[2]
+    shell.sendline("typed")
+    shell.sendeof()
+    shell.expect(r"TYPED\s+ended")
+    shell.close()
