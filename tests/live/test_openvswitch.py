@@ -39,6 +39,11 @@ def test_no_switch_daemon_runs_on_the_machine(live):
     assert not list(Path("/var/lib/openvswitch").glob("conf.db"))
 
 
+def test_root_follows_no_link_among_the_switchs_sockets(live):
+    assert live.halab("exec", "--", "ln", "-s", "db.sock", "/run/openvswitch/link").ok
+    assert "symbolic links" in live.lab.host.run("stat -L /run/openvswitch/link").stderr
+
+
 def test_the_checks_of_chapter_01_notice_a_port_missing_on_the_switch(live):
     assert live.halab("check", "01").status == 0
     live.within(lambda: live.lab.host.check_output("ovs-vsctl del-port ubuntu_br pacemaker02"))
