@@ -33,7 +33,7 @@ from halab.host.lab_host import Host, readable
 from halab.lab.lab import Lab, current
 from halabctl.checker.busy import at_work
 from halabctl.cli import own_folders, own_session
-from halabctl.host import ending, inotify, system_host
+from halabctl.host import ending, inherited, inotify, system_host
 from halabctl.host.broker import reference
 from halabctl.host.broker.listener import peer
 from halabctl.host.engines.selection import engine_for
@@ -59,6 +59,8 @@ def handle_signals() -> None:
     """Let Ctrl-C and SIGTERM end this command in order, also if its parent ignores them."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, _interrupt)
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # while it is ignored, every program "succeeds"
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
 
 
 def end_at_once() -> None:
@@ -222,6 +224,7 @@ def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str])
     it (ioctl_tty(2), TIOCSTI). So nothing there gets ours, nor our keyring.
     If a stream is redirected, the command `apart` starts it in a session without a terminal.
     """
+    inherited.set_limits()
     command = host.command_inside(*python("halab", *argv), as_root=machine)
     if machine or not host.record.two_sides:
         return command
@@ -263,6 +266,8 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     settings = host.settings
     golden = Image(settings) if settings.capabilities.makes_nodes else None
     facts: dict[str, object] = {}
+    if not host.process:
+        inherited.require_limits()
     doctor.require(settings)
     _require_inotify(host)
     if host.process or host.survives:  # It keeps the image that it was started with.
@@ -404,13 +409,15 @@ def build(image: Image | MachineImage) -> None:
     """Build an image unless it is built: one changing line on a terminal, plain lines in a log."""
     if image.built:
         return
+    inherited.set_limits()
 
     def show_line(text: str) -> None:
         """Print what mmdebstrap says about its steps and errors."""
         if text.startswith(("I:", "E:")):
             screen.print(f"  {text}", markup=False)
 
-    building = f"building the image {image.folder.name}"
+    packed = isinstance(image, Image) and image.packed.exists()
+    building = f"{'unpacking' if packed else 'building'} the image {image.folder.name}"
     if not screen.is_interactive:
         screen.print(f"{building} (about a minute)")
         image.build(show_line)

@@ -34,6 +34,7 @@ from halab.host.broker import Client
 from halab.host.host_record import HostRecord
 from halab.host.lab_host import INSIDE, NAMESPACES, START_AFRESH, Host
 from halab.host.student_side import MARK
+from halabctl.host import inherited
 from halabctl.host.broker.listener import peer
 from halabctl.host.daemons import Daemons
 from halabctl.host.isolation import cgroups, idmap, student_namespaces
@@ -63,6 +64,7 @@ MACHINE = 9
 
 def main() -> None:
     """Be what the arguments ask for: the holder, a repair of the daemons, or process 1."""
+    inherited.reset()
     paths = LabPaths(Path(sys.argv[1]))
     match sys.argv[2:]:
         case ["hold", *lock]:
