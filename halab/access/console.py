@@ -11,6 +11,7 @@ import secrets
 import socket
 import sys
 import time
+from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, suppress
 from itertools import cycle
 
@@ -37,6 +38,9 @@ INTERRUPT = "\x03"
 _WAYS_OUT = (INTERRUPT, "\x1b\x1a", "\x14\x1a")
 #: Ctrl-D: the end of the input, for a program that asks on the terminal (termios(3), VEOF).
 _NO_ANSWER = "\x04"
+#: What does not come from the node: the rest of virsh's greeting, and the echo of our own keys
+#: (termios(3), ECHOCTL).
+_OUR_OWN = re.compile(r"\A is \^\].*|\^[CTZ\[]|[\x03\x14\x1a]|\x1b(?!\[)")
 
 
 def program(uri: str, name: str) -> list[str]:
@@ -48,11 +52,16 @@ class Console:
     """A root shell on a node's console (`halab.core.shell.Shell`); a context manager.
 
     Entering `connection` gives a socket that leads to `program`. Entering the console raises
-    Unreachable when it does not answer.
+    Unreachable when it does not answer, and that error ends with the text from `diagnose`.
     """
 
-    def __init__(self, name: str, connection: AbstractContextManager[socket.socket]) -> None:
-        self.name, self.connection = name, connection
+    def __init__(
+        self,
+        name: str,
+        connection: AbstractContextManager[socket.socket],
+        diagnose: Callable[[], str] = lambda: "",
+    ) -> None:
+        self.name, self.connection, self._diagnose = name, connection, diagnose
         self._open: fdspawn | None = None
         self._link = ExitStack()
         self._own_shell = False
@@ -65,9 +74,9 @@ class Console:
         try:
             self._login()
         except (pexpect.TIMEOUT, pexpect.EOF):
-            shown = (self._open.before or "").strip()[-400:] or "silence"
+            shown = _OUR_OWN.sub("", self._open.before or "").strip()[-400:] or "silence"
             self.__exit__()
-            message = f"{self.name} does not answer on its console: {shown}"
+            message = f"{self.name} does not answer on its console: {shown}{self._diagnose()}"
             raise Unreachable(message, fix=STATUS) from None
         except BaseException:  # such as an interrupt: a console serves one user at a time
             self.__exit__()

@@ -10,7 +10,7 @@ from halab.access.console import Console
 from halab.core import _facts, answers
 from halab.core.capabilities import NodeState
 from halab.core.command import Result, quote
-from halab.core.errors import DeadlinePassed, HostKeyRefused, LabError, Unreachable
+from halab.core.errors import DeadlinePassed, HalabError, HostKeyRefused, LabError, Unreachable
 from halab.core.settings import Identity
 from halab.core.timeouts import eventually, seconds, stays
 from halab.lab.disk_files import identity_files
@@ -96,7 +96,15 @@ class Node:
         """Open a root shell on the console: `with node.console() as shell: shell.run("hostname")`.
 
         Raises UsageError where there is no hypervisor."""
-        return Console(self.name, self.lab.engine.console(self.identity))
+        return Console(self.name, self.lab.engine.console(self.identity), self._diagnosis)
+
+    def _diagnosis(self) -> str:
+        """Lines for the end of an error, on what the node is doing instead of answering."""
+        try:
+            lines = self.lab.engine.diagnose(self.identity).splitlines()
+        except HalabError:  # it must not hide the error that it explains
+            return ""
+        return "".join(f"\n  {line}" for line in lines)
 
     @property
     def answers(self) -> bool:
@@ -129,6 +137,8 @@ class Node:
         except DeadlinePassed as passed:
             addresses = ", ".join(sorted(self.seen_addresses or ())) or "unknown"
             seen = f"{self.state}, addresses {addresses}"
+            if not self.lab.engine.runs(self.identity, "sshd"):  # or it has booted
+                seen += self._diagnosis()
             fix = "halab status" if self.identity.machine else f"halab console {self.name}"
             raise DeadlinePassed(passed.expected, seen, fix) from None
 

@@ -48,8 +48,9 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
 def _booted(node: Node, line: Callable[[str], None]) -> bool:
     try:
         node.wait_for_ssh()
-    except HalabError:
+    except HalabError as error:
         line(f"{node.name} runs, but does not answer SSH; `halab console {node.name}` reaches it")
+        line(f"  seen: {error.seen or error.expected}")
         return False
     line(f"{node.name} answers")
     return True

@@ -218,6 +218,12 @@ class Engine(ABC):
         Empty where only the node itself can tell."""
         return ""
 
+    def diagnose(self, node: Identity) -> str:
+        """Return lines on what the node's processes are doing, and the end of its log.
+
+        Empty where only the node itself can tell."""
+        return ""
+
     def _damaged(self, node: Identity, why: str) -> LabError:
         return LabError(
             f"the disk of {node.name} is damaged; halab has deleted nothing: {why.strip()[-400:]}",

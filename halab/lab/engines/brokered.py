@@ -155,6 +155,10 @@ class Brokered(Engine):
         """Return the rules in the node's kernel."""
         return self._broker.ask("packet_filter", str, node=node.name)
 
+    def diagnose(self, node: Identity) -> str:
+        """Return what the node's processes are doing, and the end of its log."""
+        return self._broker.ask("diagnose", str, node=node.name)
+
     def screenshot(self, node: Identity) -> bytes:
         """Return the node's screen as a PNG."""
         return base64.b64decode(self._broker.ask("screenshot", str, node=node.name))

@@ -277,6 +277,10 @@ class Verbs:
         """Return the rules in the node's kernel."""
         return self._engine.packet_filter(self._node(node))
 
+    def diagnose(self, node: str) -> str:
+        """Return what the node's processes are doing, and the end of its log."""
+        return self._engine.diagnose(self._node(node))
+
     def screenshot(self, node: str) -> str:
         """Return the node's screen as a PNG, in base64."""
         return base64.b64encode(self._engine.screenshot(self._node(node))).decode()

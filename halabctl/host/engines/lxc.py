@@ -11,6 +11,7 @@ import os
 import re
 import shlex
 import sys
+import textwrap
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
@@ -30,7 +31,7 @@ from halab.lab.engines._domains import (
 )
 from halab.lab.engines.base import Engine
 from halabctl.host import inotify
-from halabctl.host.engines import lxc_observer
+from halabctl.host.engines import diagnosis, lxc_observer
 from halabctl.host.isolation import cgroups, idmap
 
 if TYPE_CHECKING:
@@ -287,11 +288,13 @@ class Lxc(ContainerDomains, Engine):
                 eventually(lambda: self._monitored(node), within=0.5 * 2**attempt, every=0.02)
                 return
             except DeadlinePassed:
+                if attempt == STARTS - 1:
+                    seen = textwrap.indent(self.diagnose(node), "  ")
                 first = self._first_process(node) or ""
                 self.host.run(f"kill -KILL {first} %s", self.hypervisor.pid(node.name))
                 self.hypervisor.destroy(node.name)
         raise LabError(
-            f"libvirtd does not see the container of {node.name}, after {STARTS} starts",
+            f"libvirtd does not see the container of {node.name}, after {STARTS} starts\n{seen}",
             fix=RESTART,
         )
 
@@ -383,6 +386,10 @@ class Lxc(ContainerDomains, Engine):
         """Ask the kernel for the rules in the container's network namespace."""
         first = self._first_process(node)
         return self.host.run(f"nsenter -t {first} -n nft list ruleset").stdout if first else ""
+
+    def diagnose(self, node: Identity) -> str:
+        """Tell what the container's processes are doing, and quote libvirt's log."""
+        return diagnosis.diagnose(self.capabilities, node.name)
 
     def _first_process(self, node: Identity) -> str | None:
         """A shell expression for the container's first process; None when it is off.

@@ -24,7 +24,7 @@ from halab.lab.engines._domains import (
     architecture,
 )
 from halab.lab.engines.base import Engine
-from halabctl.host.engines import guest_agent
+from halabctl.host.engines import diagnosis, guest_agent
 from halabctl.host.images import accelerator
 from halabctl.host.images.machine_disk import MachineImage
 
@@ -217,6 +217,10 @@ class Vm(MachineDomains, Engine):
         return self.hypervisor.state(node.name)
 
     # -- observe --------------------------------------------------------------------------------
+
+    def diagnose(self, node: Identity) -> str:
+        """Tell what QEMU is doing, and quote libvirt's log."""
+        return diagnosis.diagnose(self.capabilities, node.name)
 
     def screenshot(self, node: Identity) -> bytes:
         """Return the machine's screen as a PNG; QEMU's own format is PPM."""

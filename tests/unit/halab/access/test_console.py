@@ -98,3 +98,17 @@ def test_a_program_that_ignores_interrupts_does_not_keep_the_console(console, mo
 def test_a_command_that_logs_out_is_not_waited_for(console: Console) -> None:
     with pytest.raises(Unreachable, match="closed while"):
         console.run("printf 'debian login: '; sleep 30", timeout=20)
+
+
+def test_a_silent_node_is_diagnosed_and_our_own_keys_are_not_quoted(monkeypatch):
+    # The terminal echoes, as that of a node does before anything reads from it.
+    silent = "stty -isig; echo 'Escape character is ^] (Ctrl + ])'; exec sleep 60"
+    monkeypatch.setattr(sys.modules[__name__], "SHELL", silent)
+    monkeypatch.setattr("halab.access.console.SILENT_POLLS", 1)
+    monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.06")
+    node = Console("pacemaker01", connection(), lambda: "\n  process init: stopped")
+    with pytest.raises(Unreachable) as raised, node:
+        pass
+    assert raised.value.expected == (
+        "pacemaker01 does not answer on its console: silence\n  process init: stopped"
+    )

@@ -66,6 +66,26 @@ def test_a_node_that_booted_without_its_address_is_not_waited_for(
     assert looks == [True]
 
 
+@pytest.mark.parametrize("broker_knows", [True, False])
+def test_a_node_that_does_not_boot_says_what_it_is_doing(lab, monkeypatch, broker_knows):
+    def diagnose(node):
+        if not broker_knows:
+            raise UsageError("unknown verb")
+        return "process libvirt_lxc: running, 99% of a core"
+
+    engine = SimpleNamespace(
+        addresses=lambda node: {},
+        runs=lambda node, program: False,
+        state=lambda node: "running",
+        diagnose=diagnose,
+    )
+    monkeypatch.setattr(Lab, "engine", engine)
+    monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.01")
+    with pytest.raises(DeadlinePassed, match="pacemaker01 answers SSH") as raised:
+        lab[1].wait_for_ssh()
+    assert ("\n  process libvirt_lxc: running" in str(raised.value)) is broker_knows
+
+
 def test_a_node_that_is_asked_for_its_files_gets_them_by_path(lab: Lab) -> None:
     assert set(lab[1].identity_files) == {
         "/etc/hostname",

@@ -29,6 +29,7 @@ RESULTS: dict[str, object] = {
     "runs": None,
     "own_files": ["/etc/hosts"],
     "packet_filter": "table ip x {}",
+    "diagnose": "process libvirt_lxc: running",
     "screenshot": b"\x89PNG",
     "observer": ["cat"],
     "console_program": ["cat"],
@@ -118,6 +119,7 @@ def test_what_the_engine_sees_arrives_unchanged(lab: Lab) -> None:
     assert lab.engine.runs(node.identity, "sshd") is None
     assert node.own_files == ["/etc/hosts"]
     assert lab.engine.packet_filter(node.identity) == "table ip x {}"
+    assert lab.engine.diagnose(node.identity) == "process libvirt_lxc: running"
     assert lab.engine.screenshot(node.identity) == b"\x89PNG"
 
 
