@@ -1,9 +1,9 @@
 """The files of the container image agree with each other, and with the page that explains them."""
 
 import json
-import os
 import re
 import shlex
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -47,9 +47,9 @@ def test_the_devcontainer_installs_git_and_make() -> None:
     assert re.search(rf"ARG {name}\nRUN sh \S+/install-packages.sh \${name} ", CONTAINERFILE)
 
 
-@pytest.mark.parametrize("rebuilt", [True, False])
+@pytest.mark.parametrize(("rebuilt", "editor"), [(True, True), (False, True), (True, False)])
 def test_the_devcontainer_opens_the_welcome_page_and_says_if_its_image_is_old(
-    tmp_path: Path, rebuilt: bool
+    tmp_path: Path, rebuilt: bool, editor: bool
 ) -> None:
     texts = dict.fromkeys(("checkout/halab", "image/halab", "checkout/halabctl"), "new")
     for folder, text in (texts | {"image/halabctl": "new" if rebuilt else "old"}).items():
@@ -59,22 +59,25 @@ def test_the_devcontainer_opens_the_welcome_page_and_says_if_its_image_is_old(
         "python": f"echo {tmp_path}/image/halab",
         "sudo": "",
         "halab": "echo Open this address:; echo http://127.0.0.1:8888/lab",
-        "code": 'echo "opened $*"',
     }
+    if editor:
+        programs["code"] = 'echo "opened $*"'
+    (tmp_path / "diff").symlink_to(shutil.which("diff"))
     for name, script in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
     attach = (ROOT / ".devcontainer" / "attach").read_text()
     assert "/opt/halab/bin/python" in attach
     done = subprocess.run(
-        ["sh", "-c", attach.replace("/opt/halab/bin", str(tmp_path))],
+        ["/bin/sh", "-c", attach.replace("/opt/halab/bin", str(tmp_path))],
         cwd=tmp_path / "checkout",
-        env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
+        env={"PATH": str(tmp_path)},
         capture_output=True,
         text=True,
         check=True,
     )
-    assert done.stdout.endswith("http://127.0.0.1:8888/lab\nopened work/welcome.md\n")
+    opened = "opened work/welcome.md\n" if editor else ""
+    assert done.stdout.endswith(f"http://127.0.0.1:8888/lab\n{opened}")
     assert ("Rebuild Container" in done.stdout) is not rebuilt
 
 
