@@ -12,6 +12,7 @@ from threading import Event
 from typing import TypeVar
 
 from halab.core import _facts, answers
+from halab.core._truth import accepts
 from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.settings import load
 
@@ -78,7 +79,7 @@ def eventually(
         begun = time.monotonic()
         try:
             value = poll()
-            if until(value):
+            if accepts(until, value):
                 return value
             last = value
         except retry as error:
@@ -113,7 +114,7 @@ def stays(
         raise ValueError("samples must be at least 1")
     value = poll()
     for _ in range(samples - 1):
-        if not holds(value):
+        if not accepts(holds, value):
             break
         Event().wait(every)
         _facts.forget()

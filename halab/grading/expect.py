@@ -11,6 +11,8 @@ Each raises `Mismatch`, the student's result, when the condition does not hold. 
 call `says`, which turns the wrong answer into the verdict's first sentence, or into a `Finding`
 with its own advice. `hinted` adds the cause where a check can find it.
 
+The result of a command holds if the command succeeded, and several answers hold if all of them do.
+
 A node that does not answer is the lab's failure (`LabError`); one is never reported as the other.
 Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
 """
@@ -24,6 +26,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from halab.access.addresses import Sight
 from halab.cluster.errors import Unobserved
+from halab.core._truth import accepts, is_true
+from halab.core.command import Result
 from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
 from halab.core.timeouts import eventually, stays
 from halab.grading import _finding, settled
@@ -125,7 +129,7 @@ def require(
     says: Callable[[], Finding | str | None] | None = None,
 ) -> None:
     """Raise Mismatch unless `holds` is true."""
-    if not holds:
+    if not is_true(holds):
         raise Mismatch._about(expected, observed, command)._explain(says)
 
 
@@ -185,7 +189,7 @@ def require_steady(
 ) -> None:
     """Ask `samples` times; raise Mismatch with the first answer for which `holds` is false."""
     answer = stays(ask, holds, samples=samples)
-    if not holds(answer):
+    if not accepts(holds, answer):
         raise Mismatch._about(expected, answer, command)._explain(says, answer)
 
 
@@ -216,7 +220,7 @@ def require_on_every_node(
     def ask_all() -> dict[str, T | StudentError]:
         nonlocal wrong
         answers = lab.each(lambda node: attempt(node, ask))
-        wrong = {name: answer for name, answer in answers.items() if answer != want}
+        wrong = {name: answer for name, answer in answers.items() if not _is(answer, want)}
         return _collapsed(wrong) if len(wrong) == len(lab.nodes) else wrong
 
     try:
@@ -235,6 +239,11 @@ def require_on_every_node(
         if not mismatch.unobserved:
             _explain_first(mismatch, lab, wrong, says)
         raise
+
+
+def _is(answer: object, want: object) -> bool:
+    """Whether an answer is the wanted one. For yes or no, a command's success counts."""
+    return (answer.ok if isinstance(answer, Result) and isinstance(want, bool) else answer) == want
 
 
 def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | None) -> None:
@@ -265,9 +274,10 @@ def attempt(node: Node, ask: Callable[[Node], T]) -> T | StudentError:
     """`ask(node)`, or the StudentError that it raised; a node without power gives one too."""
     try:
         if node.state != "running":
-            return Unobserved(f"{node.name} is powered on", node.state)
+            raise Unobserved(f"{node.name} is powered on", node.state)
         return ask(node)
     except StudentError as error:
+        vars(error)["_in_place_of_answer"] = True  # so that `require` does not take it as a yes
         return error
 
 
