@@ -1,4 +1,4 @@
-"""The lines that mark a solution in a cell, and nbgrader's other secret parts.
+"""The lines that mark a solution in a cell, and the secret parts of nbgrader and otter.
 
 A marker may have any case, blanks and signs. Where the markers of a cell leave a doubt, the whole
 cell counts as a solution, so a slip never shows one.
@@ -38,6 +38,23 @@ TRANSLATED = re.compile(
 #: The blocks of this form in an init script and in grub.cfg.
 FOREIGN = ("INIT INFO", "ETC GRUB D")
 HERE_DOCUMENT = re.compile(r"""(?ms)(?<!<)<<-?[ \t]*['"\\]?(\w+)\b[^\n]*\n.*?^[ \t]*\1$""")
+#: otter's mark at the end of a line, also after the comment signs of other languages.
+LINE_MARK = re.compile(
+    r"(#|//|--\s|;|%|<!--|/\*)\s*SOLUTION(?![\w=/.-]\S)(?![\w=])"
+    r"|\S\s+(#+|//)\s*(?i:solution(\s+no\s+prompt)?)\s*$"
+)
+#: The other marks with which otter keeps lines from students.
+IGNORED = re.compile(r"#\s*(IGNORE\s*$|(?i:begin\s*ignore\s*$))|^\s*(?i:##\s*ignore\s*##)")
+#: What makes the text below it secret in Markdown: otter's words, and sphinx-exercise's directive.
+TEXT_HEADING = re.compile(
+    r"(?i)\s*((\*\*|__|<strong>|<b>)solution:?(\*\*|__|</strong>|</b>)|[`:]{3,}\s*\{solution)"
+)
+#: The same in other cells, for a solution and for a hidden test.
+CODE_HEADING = re.compile(
+    r"(?i)\s*(#+\s*(solution|hidden(\s*tests?)?)[\s#]*(:|$)|hidden:\s*true\s*$)"
+)
+#: Jupyter Book's tags for a cell that readers do not see (myst-nb, "Hide cell contents").
+REMOVING = {"REMOVE-CELL", "REMOVE_CELL", "REMOVE-INPUT", "REMOVE_INPUT"}
 
 
 def part(*kinds: str) -> re.Pattern[str]:
@@ -99,7 +116,8 @@ def tidy(notebook: NotebookNode, complete: bool = True) -> dict[int, str]:
             unclosed = index if edges[-1] == "BEGIN" else None
         try:
             cell.source = tidy_text(lines)
-            if complete:
+            if complete and not is_removed(cell):
+                refuse_foreign_marks(cell)
                 require_solution(cell)
         except ValueError as slip:
             slips[index] = str(slip)
@@ -149,6 +167,40 @@ def refuse_unknown_pair(text: str) -> None:
                 )
 
 
+def refuse_foreign_marks(cell: NotebookNode) -> None:
+    """Raise ValueError if students would see what a tidy cell marks in otter's way."""
+    # A part keeps its lines, so that their numbers stay right.
+    text = part(*KINDS).sub(lambda found: BEGIN + "\n" * found[0].count("\n"), cell.source)
+    lines = text.split("\n")
+    heading = TEXT_HEADING if cell.cell_type == "markdown" else CODE_HEADING
+    is_otters = cell.cell_type == "raw" or "```otter" in text
+    for number, line in enumerate(lines, 1):
+        if found := heading.match(line):
+            below = "\n".join([line[found.end() :], *lines[number:]]).lstrip(": \t\n")
+            if below.startswith(BEGIN):  # it only announces our markers
+                continue
+        plain = re.sub(r"`[^`]*`", "", line)
+        has_tests = is_otters and words(line) == ["BEGIN", "TESTS"]
+        if found or has_tests or LINE_MARK.search(plain) or IGNORED.search(plain):
+            raise ValueError(
+                f"line {number} has the mark of a solution or another secret; put that part "
+                f"between {BEGIN} and {END}, or take the mark away if students may see it"
+            )
+
+
+def is_removed(cell: NotebookNode) -> bool:
+    """True if no edition has this cell. Code that a book leaves out may be a setup, so it stays."""
+    if cell.metadata.get("nbgrader", {}).get("remove"):
+        return True
+    return cell.cell_type != "code" and not REMOVING.isdisjoint(tags(cell))
+
+
+def names_solution(name: str) -> bool:
+    """True for a tag, a key or a path such as `solution-cell`, but not for `no-solution`."""
+    found = set(words(name))
+    return bool(found & {"SOLUTION", "SOLUTIONS"}) and not found & {"NO", "WITHOUT"}
+
+
 def require_solution(cell: NotebookNode) -> None:
     """Raise ValueError if a cell's metadata promise a solution, and no markers enclose one."""
     for found in part("SOLUTION").finditer(cell.source):
@@ -156,7 +208,7 @@ def require_solution(cell: NotebookNode) -> None:
             return
     about = cell.metadata.get("halab")
     is_exercise = isinstance(about, dict) and "exercise" in about
-    if is_exercise or "SOLUTION" in tags(cell):
+    if is_exercise or any(map(names_solution, tags(cell))):
         raise ValueError(f"its solution does not stand between {BEGIN} and {END}")
     if cell.metadata.get("nbgrader", {}).get("solution"):
         hide(cell)  # nbgrader, too, takes the whole cell as the solution

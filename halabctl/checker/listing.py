@@ -1,11 +1,15 @@
-"""The pytest plugin that lists checks without running them, and selects all cases of a check."""
+"""The pytest plugin that examines and lists checks, and selects all cases of a check."""
 
+import inspect
 import json
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from halabctl.checker import plugin
+from halab import _checks
+from halabctl.checker import markers, plugin, source_slips
+from halabctl.checker.slips import Harmless, at
 
 #: The name of a module that does not load -> why.
 errors: dict[str, str] = {}
@@ -27,16 +31,61 @@ def pytest_exception_interact(node: pytest.Item | pytest.Collector, call: pytest
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Write the list, if asked to. Let `unit` stand for `unit[a]` and `unit[b]`."""
-    if path := config.getoption("--halab-list"):
+    """Write the list if asked to, or refuse slips. Let `unit` stand for `unit[a]` and `unit[b]`."""
+    path = config.getoption("--halab-list")
+    modules = [file for file in map(Path, config.args) if not _checks.is_ours(file)]
+    found = [slip for module in modules for slip in source_slips.of(module)]
+    found += in_markers(items)
+    if path and not errors:  # in a run, such a check is skipped: it may need a held-back one
+        found += in_needs(items)
+    slips = [slip for slip in dict.fromkeys(found) if not isinstance(slip, Harmless)]
+    if path:
         checks = [(plugin.id_of(item), plugin.mark_of(item)) for item in items]
-        path.write_text(json.dumps({"checks": checks, "errors": errors}, default=plain))
+        warnings = [slip for slip in found if isinstance(slip, Harmless)]
+        listed = {"checks": checks, "errors": errors, "slips": slips, "warnings": warnings}
+        path.write_text(json.dumps(listed, default=plain))
         pytest.exit("listed", returncode=0)
+    if slips:
+        items.clear()  # or the report would still take them
+        raise pytest.UsageError("\n".join(slips))
     ids = [plugin.id_of(item) for item in items]
     wanted = []
     for name in config.option.halab_only:
         wanted += [one for one in ids if one.startswith(f"{name}[")] or [name]
     config.option.halab_only = wanted
+
+
+def in_markers(items: list[pytest.Item]) -> Iterator[str]:
+    """The slips in the names and markers of these checks, each with its file and line."""
+    first: dict[str, pytest.Item] = {}
+    for item in items:
+        name, slips = plugin.id_of(item), list(markers.slips(item))
+        if first.setdefault(name, item) is not item:
+            file, line = place(first[name])
+            slips.append(f"two checks have the same name: {name}; see {file.name}, line {line}")
+        yield from (at(*place(item), slip) for slip in slips)
+
+
+def in_needs(items: list[pytest.Item]) -> Iterator[str]:
+    """The checks that never run, because nothing can meet their `needs`."""
+    needs = {plugin.id_of(item): plugin._needs(item) for item in items}
+    for item in items:
+        name = plugin.id_of(item)
+        known = [one for one in needs if one.startswith(name.partition("/")[0])]
+        names = [one.partition("/")[2].removeprefix("held-back/") for one in known]
+        for needed in plugin.mark_of(item).get("needs", ()):
+            if needed not in names:
+                slip = f'{item.name} needs "{needed}", but the checks are {", ".join(names)}'
+                yield at(*place(item), slip)
+        # A held-back check may need the public one of its own name.
+        if name in plugin._reached(needs[name] - {name} or needs[name], needs):
+            yield at(*place(item), f"{item.name} needs itself, directly or not, so it never runs")
+
+
+def place(item: pytest.Item) -> tuple[Path, int]:
+    """The file and the first line of a check."""
+    code = getattr(inspect.unwrap(getattr(item, "function", place)), "__code__", None)
+    return (Path(code.co_filename), code.co_firstlineno) if code else (item.path, 1)
 
 
 def plain(value: object) -> object:

@@ -34,7 +34,6 @@ An exception is never a pass, and a check that never returns is an error.
 
 import re
 import signal
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import nullcontext
 from functools import cache, partial
@@ -57,7 +56,7 @@ from halab.grading.report import SIGNS, Check, Report, lab_facts
 from halab.host import student_side
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
-from halabctl.checker import attempts, runner, verdict
+from halabctl.checker import attempts, markers, runner, verdict
 from halabctl.checker.image_shell import ImageShell
 from halabctl.checker.look import gather
 
@@ -206,10 +205,6 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     _verdicts.clear()
     _causes.clear()
     _shown.clear()
-    counts = Counter(id_of(item) for item in session.items)
-    twice = sorted(name for name, count in counts.items() if count > 1)
-    if twice:
-        raise pytest.UsageError(f"two checks have the same name: {', '.join(twice)}")
     path = session.config.getoption("--halab-report")
     if path:
         again = session.config.getoption("--halab-again")
@@ -449,7 +444,7 @@ def _points(item: pytest.Item, verdict: str, share: float) -> float:
 def mark_of(item: pytest.Item) -> dict:
     """The arguments of a check's marker."""
     mark = item.get_closest_marker("check")
-    return dict(mark.kwargs) if mark else {}
+    return markers.arguments(mark) if mark else {}
 
 
 def _held_back(item: pytest.Item) -> bool:

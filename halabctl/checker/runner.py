@@ -257,8 +257,12 @@ def _files(names: Iterable[str], more: Path | None) -> list[Path]:
             f"{more} has no checks: no test_NN_*.py in it",
             fix="name the modules like those in checks/",
         )
-    added = [path.resolve() for name in names for path in more.glob(f"test_{name[:2]}_*.py")]
-    return files + sorted(added)
+    return files + sorted(path for name in names for path in _held_back(name, more))
+
+
+def _held_back(chapter: str, more: Path) -> list[Path]:
+    """The modules in an instructor's folder that have the number of this chapter."""
+    return sorted(path.resolve() for path in more.glob(f"test_{chapter[:2]}_*.py"))
 
 
 def _module(chapter: str) -> Path:

@@ -10,12 +10,14 @@ import pytest
 
 from halab import _checks
 from halab.cluster.errors import Unobserved
+from halab.core._truth import NoCondition
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
 from halab.grading._parts import Parts, Row
 from halab.grading._secrets import from_prose
 from halab.grading.expect import Mismatch, describe
 from halab.grading.report import _CRASHED
 from halab.lab.lab import Lab, current
+from halabctl.checker.returns import Returned
 from halabctl.folders import PACKAGES
 
 
@@ -51,6 +53,8 @@ def of(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
         return "error", 0, f"the lab, not you: {error}"
     if isinstance(error, Overrun):
         return "error", 0, f"the checker, not you: {error}"
+    if isinstance(error, Returned):
+        return "error", 0, f"the checker, not you: {_CRASHED} {error.place}: {error}"
     crash = f"{type(error).__name__}: {error}"
     return "error", 0, f"the checker, not you: {_place(item, call.excinfo)}{crash}"
 
@@ -91,6 +95,8 @@ def _place(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> str
             line, words = f"{path.name}, line {entry.lineno + 1}", _CRASHED
         elif any(map(path.is_relative_to, PACKAGES)):  # the lab may be at fault: try again
             words = "halab crashed in a call from"
+    if isinstance(error.value, NoCondition):
+        words = _CRASHED
     return f"{words} {line}: " if line else ""
 
 

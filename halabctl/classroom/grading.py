@@ -21,6 +21,7 @@ from halabctl.classroom.records.class_record import MOVED, ClassRecord
 from halabctl.classroom.records.counting import remark
 from halabctl.classroom.records.results import Results
 from halabctl.classroom.request import Progress, Request, Terminal
+from halabctl.editions import examination
 
 
 def grade(request: Request, terminal: Terminal) -> int:
@@ -29,6 +30,8 @@ def grade(request: Request, terminal: Terminal) -> int:
     book = _gradebook(request, terminal)
     grading = Grading(request, terminal)
     grading.check_chapters()
+    if request.hand_ins or request.regrade or request.again:  # old results must always open
+        examination.examine_teachers_checks(grading.due, request.checks)
     book = book and grading.checked(book)
     if request.dry_run:
         if request.regrade:

@@ -15,7 +15,7 @@ import click
 from halab.core import _course
 from halab.core.command import python
 from halab.core.errors import UsageError
-from halab.core.files import full_path, write_text
+from halab.core.files import write_text
 from halab.core.locks import only_one
 from halab.course import _clusters, _texts
 from halab.desk._narration import narrated
@@ -33,7 +33,7 @@ from halabctl.cli.lab_host_entry import (
     start_and_rerun_inside,
     started_host,
 )
-from halabctl.host import container
+from halabctl.host import container, lent_folders
 from halabctl.run import exchange
 
 if TYPE_CHECKING:
@@ -83,7 +83,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
             f"warning: JupyterLab listens on {address}, so other machines can reach it. Anyone who "
             "learns the token in its address can run programs on this machine."
         )
-    folder = full_path(folder)
+    folder = lent_folders.resolved(folder)
     up = python("halab", "up", "--empty", "--work", str(folder))
     screen.print("starting the lab …")
     started = subprocess.run(up, check=False)
@@ -154,8 +154,8 @@ def run(
     screen.stderr = as_json
     request = run_command.Request(
         asked=chapters._chosen(first, last, listed),
-        notebooks=full_path(notebooks) if notebooks else None,
-        results=full_path(results) if results else None,
+        notebooks=lent_folders.resolved(notebooks) if notebooks else None,
+        results=lent_folders.resolved(results) if results else None,
         labs=labs,
         as_json=as_json,
         part=run_command.Part.model_validate_json(part) if part else None,
@@ -228,11 +228,20 @@ def check(
     names = [named(name, known) for name in chapters]
     if more and not more.is_dir():
         raise UsageError(f"--checks: no such folder: {more}", fix="name an existing folder")
+    if more and lent_folders.contain(lent_folders.resolved(more / "test.py")):
+        raise UsageError(
+            f"--checks: notebooks can write to {more}, and root would run its code",
+            fix="keep your checks in a folder that holds no notebooks or results",
+        )
     lab = current()
+    names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
     if not lab.host.inside:
+        if more or _course.own_folders():
+            from halabctl.editions import examination
+
+            examination.examine_teachers_checks(names, more)
         return rerun_inside(machine=lab.settings.capabilities.private_host)
     _clusters.refuse_tour(lab)
-    names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
     with narrated("checking"), runner.temporary_folder() as folder:
         path, kept = folder / "report.json", folder / "answers"
         if student_side.here():
@@ -264,7 +273,10 @@ def _refuse_own_checker(more: Path | None, verbose: bool, evidence: Path | None)
 
 def _write(path: Path, text: str) -> None:
     """Write a file of the report. A link that a notebook put there is replaced, not followed."""
-    if path.is_file() or not path.exists():
+    if lent_folders.contain(place := lent_folders.resolved(path)):
+        with lent_folders.pinned(place.parent) as folder:
+            write_text(folder / place.name, text)
+    elif path.is_file() or not path.exists():
         write_text(path, text)
     else:
         path.write_text(text)  # such as /dev/stdout
@@ -275,6 +287,7 @@ def _refuse_output(path: Path, taken: dict[Path, Callable]) -> None:
 
     `taken`: the files of its other forms.
     """
+    lent_folders.resolved(path)
     if path in taken:
         raise UsageError(f"two forms of the report cannot share {path}", fix="name another FILE")
     if not (path.parent.is_dir() and os.access(path.parent, os.W_OK)):
@@ -472,7 +485,20 @@ def student(
         written, start = write_student(folder, only=only), "README.md"
         repository.make(folder, github, pass_points, only)
     screen.print(f"{len(written)} files in {folder}; begin with {start}", markup=False)
+    _list_other_files(folder / "source" if course else folder)
     return 0
+
+
+def _list_other_files(edition: Path) -> None:
+    """Say what students get besides notebooks: a check may name a file that is secret."""
+    from halab.course._markers import names_solution
+
+    paths = [path.relative_to(edition) for path in sorted(edition.rglob("*")) if path.is_file()]
+    others = [str(path) for path in paths if path.suffix != ".ipynb" and ".git" not in path.parts]
+    if others:
+        click.echo("\n  ".join(["besides the notebooks, students get:", *others]))
+    for name in filter(names_solution, others):
+        click.echo(f"warning: students get {name}, because your chapter names it", err=True)
 
 
 def _write_editions(
@@ -490,6 +516,8 @@ def _write_editions(
         own = folder / results.folder_name(one.id)
         write_student(own, Variant.of(one.id), only)
         repository.make(own, github, pass_points, only)
+        if one is students[-1]:
+            _list_other_files(own)
     return len(students)
 
 

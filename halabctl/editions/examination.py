@@ -2,8 +2,8 @@
 
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator
-from difflib import get_close_matches
+from collections.abc import Iterable, Iterator
+from pathlib import Path
 
 from nbformat import NotebookNode
 from nbformat.validator import iter_validate
@@ -11,17 +11,15 @@ from nbformat.validator import iter_validate
 from halab.core import _course
 from halab.core._course import Record
 from halab.core.errors import UsageError
+from halab.core.paths import NOTEBOOKS
 from halab.course import _markers, _notebook_file, chapters, exercises
-from halabctl.checker import runner
-from halabctl.editions import maximum_points, picture_files
+from halabctl.checker import runner, source_slips
+from halabctl.checker.slips import FIX, Harmless, misspelt
+from halabctl.editions import maximum_points, needed_files, picture_files
 from halabctl.editions.maximum_points import Checks
 
 CALL = re.compile(r"""(?m)^[^#\n]*halab\.(begin|tools|check|points)\(\s*["']([^"']+)["']""")
-MARK_ARGUMENTS = ("points", "needs", "hint", "more", "read", "partial", "level")
-
-
-class Harmless(str):
-    """A slip with which the chapter works and shows no solution. It gives only a warning."""
+HEADING = re.compile(r"(?im)^(#+ *|\*\*)(model |sample )?(solution|answer)s?[ \d.:]*(\*\*|$)")
 
 
 def placed(place: str, slips: Iterable[str]) -> Iterator[str]:
@@ -42,28 +40,44 @@ def examine(names: list[str]) -> None:
                 f"{record.notebook} has no valid name for a chapter",
                 fix="after its number, use at most 60 of the characters a-z, A-Z, 0-9, - and _",
             )
+    examine_checks(names)
     checks = maximum_points.checks(names)
     slips: list[str] = []
     for record in records:
         own = {key: mark for key, mark in checks.items() if key.startswith(f"{record.name}/")}
-        slips += placed(str(runner._module(record.name)), in_checks(own))
         slips += in_chapter(record, own)
     if slips:
         fix = "correct this, and run the command again; see docs/chapters.md"
         raise UsageError("\n".join(slips), fix=fix)
 
 
-def in_checks(checks: Checks) -> Iterator[str]:
-    """The slips in the markers of a chapter's checks."""
-    names = [check.partition("/")[2] for check in checks]
-    for name, mark in zip(names, checks.values(), strict=True):
-        for slip in misspelt(mark, MARK_ARGUMENTS):
-            yield Harmless(f"test_{name}: {slip}")
-        needs = mark.get("needs", [])
-        if not isinstance(needs, list):
-            yield f"test_{name}: needs takes a list, such as [{needs!r}]"
-        elif unknown := [needed for needed in needs if needed not in names]:
-            yield f'test_{name} needs "{unknown[0]}", but the checks are {", ".join(names)}'
+def examine_teachers_checks(names: list[str], more: Path | None) -> None:
+    """Like `examine_checks`, but save the time for chapters that have only our own checks."""
+    own = _course.own_folders()
+    if own or more:
+        added = [name for name in names if more and runner._held_back(name, more)]
+        examine_checks([n for n in names if n in added or runner._module(n).parent in own], more)
+
+
+def examine_checks(names: list[str], more: Path | None = None) -> None:
+    """Raise UsageError for the slips in the checks of these chapters, and warn of harmless ones.
+
+    `more` is a folder of held-back checks.
+    """
+
+    def modules(chosen: list[str]) -> list[Path]:
+        held_back = [path for name in chosen if more for path in runner._held_back(name, more)]
+        return [*map(runner._module, chosen), *held_back]
+
+    found = maximum_points.listed(modules(names))
+    warnings = list(found["warnings"])
+    for folder in [*_course.own_folders(), *([more.resolve()] if more else [])]:
+        used = [path for path in modules([*chapters.names(), *names]) if path.parent == folder]
+        warnings += source_slips.of_other_files(folder, used)
+    for warning in warnings:
+        maximum_points.warn_once(warning)
+    if found["slips"]:
+        raise UsageError("\n".join(found["slips"]), fix=FIX)
 
 
 def in_chapter(record: Record, checks: Checks) -> Iterator[str]:
@@ -80,7 +94,11 @@ def in_chapter(record: Record, checks: Checks) -> Iterator[str]:
         file = record.code.with_name(runner._module(record.name).name)
         yield f"{file} {'has no checks' if file.exists() else 'is missing'}"
     for index, cell in enumerate(notebook.cells):
-        slips = [doubts[index]] if index in doubts else list(in_cell(record, cell, names))
+        slips = [doubts[index]] if index in doubts else []
+        if not (slips or _markers.is_removed(cell)):
+            slips += in_cell(record, cell, names)
+            if record.folder != NOTEBOOKS:
+                slips += [*needed_files.slips(record, cell, code), *perhaps_secret(cell)]
         if "exercise" in cell.metadata.get("halab", {}):
             slips += in_exercise(record, notebook.cells[index:], checks)
             if names[index] in names[:index]:
@@ -112,6 +130,20 @@ def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iter
             yield f'it has --exercise {option[1]}, but its metadata name the exercise "{own}"'
 
 
+def perhaps_secret(cell: NotebookNode) -> Iterator[Harmless]:
+    """A warning if students get a cell that may be meant for the teacher alone."""
+    shown = _markers.part(*_markers.KINDS).sub("", cell.source)
+    if shown != cell.source:
+        return
+    tags = sorted(_markers.REMOVING.intersection(_markers.tags(cell)))
+    if tags or (cell.cell_type == "markdown" and HEADING.search(shown)):
+        sign = f"the tag {tags[0].lower()}" if tags else "the heading of a solution"
+        yield Harmless(
+            f"students get this cell, although it has {sign}; if it is secret, add "
+            '"nbgrader": {"remove": true} to its metadata'
+        )
+
+
 def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> Iterator[str]:
     """The slips in the description of the first of these cells; the others follow it."""
     about = cells[0].metadata.halab
@@ -123,6 +155,8 @@ def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> It
         return
     if cells[0].cell_type != "code":
         yield "an exercise must be a code cell"
+    if _markers.is_removed(cells[0]):
+        yield 'students need this exercise; take "remove" out of its metadata'
     if not exercises._NAME.fullmatch(marker.exercise):
         yield "an exercise's name has 1 to 54 of the characters a-z, A-Z, 0-9, - and _"
     if marker.kind == "practice" and marker.checks:
@@ -137,10 +171,3 @@ def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> It
             text = f'unknown check "{check}"; the checks of this chapter are {names}'
             # Earlier releases passed over a full id, if the exercise had a check to run.
             yield Harmless(text) if check == full and known & set(ids.values()) else text
-
-
-def misspelt(given: Collection[str], known: Collection[str]) -> Iterator[str]:
-    """The keys that nearly are known ones. Any other key is its author's own note."""
-    for key in given:
-        if key not in known and (near := get_close_matches(key.lower(), known, cutoff=0.75)):
-            yield f'unknown key "{key}"; did you mean "{near[0]}"?'

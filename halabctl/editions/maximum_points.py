@@ -6,10 +6,12 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from halab import _checks
+from halab.core import _course
 from halab.core.errors import HalabError, UsageError
 from halab.core.paths import NOTEBOOKS
 from halab.course import chapters
-from halabctl.checker import runner
+from halabctl.checker import runner, slips
 
 #: The id of a check -> the arguments of its marker.
 Checks = dict[str, dict[str, Any]]
@@ -34,27 +36,32 @@ def warn_once(text: str) -> None:
 
 
 def checks(names: list[str]) -> Checks:
-    """The checks of these chapters. Raises UsageError if they do not load."""
-    files = tuple(file for file in map(runner._module, names) if file.exists())
+    """The checks of these chapters. Raises UsageError if they do not load, or have no sum."""
+    found = listed([runner._module(name) for name in names])
+    if not all(isinstance(mark.get("points", 1), int | float) for _, mark in found["checks"]):
+        raise UsageError("\n".join(found["slips"]), fix=slips.FIX)
+    return dict(found["checks"])
+
+
+def listed(modules: list[Path]) -> dict[str, Any]:
+    """The checks of these modules, with slips and warnings. Raises UsageError as `checks`."""
+    files = tuple(file for file in modules if file.exists())
     if not files:
-        return {}
+        return {"checks": [], "slips": [], "warnings": []}
     for file in files:
         runner._refuse_package(file.parent)
     code = [path for file in files for path in file.parent.glob("*.py") if path.is_file()]
-    listed = collected(files, hash(tuple(path.read_bytes() for path in code)))
+    found = collected(files, hash(tuple(path.read_bytes() for path in code)))
     for file in files:
-        if why := listed["errors"].get(file.name):
-            raise UsageError(f"{file} does not load: {why}", fix="correct it")
-    found: Checks = {}
-    for check, mark in listed["checks"]:
-        file = runner._module(check.partition("/")[0])
-        worth = mark.get("points", 1)
-        if check in found:
-            raise UsageError(f"{file}: two checks have the name {check}", fix="rename one")
-        if not (isinstance(worth, (int, float)) and worth >= 0):
-            raise UsageError(f"{file}: {check} has points={worth!r}", fix="give a number from 0 on")
-        found[check] = mark
+        if why := found["errors"].get(file.name):
+            lines = [f"{file} does not load: {why}", *found.get("slips", ())]
+            raise UsageError("\n".join(lines), fix="correct it")
     return found
+
+
+def is_held_back(module: Path) -> bool:
+    """Whether a module of checks lies outside the course and the teacher's chapters."""
+    return _checks.top_of(module) not in (runner.CHECKS, *_course.own_folders())
 
 
 @cache
@@ -62,7 +69,8 @@ def collected(files: tuple[Path, ...], version: int) -> dict[str, Any]:
     """What `halabctl.checker.listing` says about these modules. `version` is for the cache."""
     with runner.temporary_folder() as folder:
         path = folder / "checks.json"
-        argv = runner._command(list(files), folder / "report.json", None, ())
+        held_back = files[-1].parent if is_held_back(files[-1]) else None
+        argv = runner._command(list(files), folder / "report.json", held_back, ())
         argv.append(f"--halab-list={path}")
         _, output = runner._pytest(argv, runner.DEADLINE, verbose=False)
         if path.exists():

@@ -4,6 +4,7 @@ A teacher's folder may hold anything, so we take only the files that the chapter
 """
 
 import ast
+import codecs
 import os
 import re
 from importlib.util import decode_source
@@ -38,6 +39,8 @@ its file, and put it into `own-chapters/incidents`.
 """
 #: nbgrader leaves notebooks in a subfolder out of a release, so they travel under another name.
 RENAME = 'for file in own-chapters/*.ipynb.txt; do mv "$file" "${file%.txt}"; done\n'
+#: otter's mark of a solution in Markdown.
+TEXT_MARK = re.compile(r"^\W*\*\*SOLUTION:?\*\*")
 
 
 def of(record: Record, released: NotebookNode) -> dict[str, bytes]:
@@ -67,14 +70,36 @@ def of(record: Record, released: NotebookNode) -> dict[str, bytes]:
     return found
 
 
+def marked_lines(content: bytes) -> dict[int, str]:
+    """Number -> text of the lines that mark a solution, or stand between two markers."""
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = content.decode("utf-16" if is_wide else "utf-8", errors="replace")
+    forms = (_markers.INSIDE, _markers.LINE_MARK, TEXT_MARK)
+    found, inside = {}, False
+    for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
+        edge = _markers.marker(line)
+        if inside or edge or any(form.search(line) for form in forms):
+            found[number] = line
+        inside = edge[0] == "BEGIN" if edge else inside
+    return found
+
+
 def refuse_markers(path: Path, content: bytes) -> None:
-    """Raise UsageError if a file that students get has a marked solution."""
-    for line in content.decode(errors="replace").splitlines():
-        if _markers.marker(line) or _markers.INSIDE.search(line):
-            raise UsageError(
-                f"students need {path}, but it has the marker of a solution: {line.strip()[:60]}",
-                fix="keep solutions in the notebook, or in the function `solutions`",
-            )
+    """Raise UsageError if what students get of a file has a marked solution."""
+    original = path.read_bytes()
+    lines = marked_lines(original)
+    if content != original:  # it has lost `solutions`, and with that its comments
+        kept = {ast.dump(one) for one in ast.parse(content).body}
+        shown: set[int] = set()
+        for one in ast.parse(original).body:
+            if ast.dump(one) in kept:
+                shown.update(range(one.lineno, (one.end_lineno or 0) + 1))
+        lines = {number: line for number, line in lines.items() if number in shown}
+    for number, line in lines.items():
+        raise UsageError(
+            f"students need {path}, but line {number} is marked as a solution: {line.strip()[:60]}",
+            fix="keep solutions in the notebook, or in the function `solutions`",
+        )
 
 
 def named_files(code: ast.AST, folder: Path) -> list[Path]:

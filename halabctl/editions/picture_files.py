@@ -12,6 +12,7 @@ from nbformat import NotebookNode
 
 from halab.core.files import make_folder, write_bytes
 from halab.course import _markers, chapters
+from halabctl.editions import own_files
 
 SUFFIXES = (".svg", ".png", ".apng", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".bmp", ".ico")
 #: Code and comments show no picture.
@@ -46,6 +47,8 @@ def slip(folder: Path, picture: str) -> str:
         return "is missing"
     if real.suffix.lower() not in SUFFIXES:  # it may be the chapter with its solutions
         return f"must end with one of {', '.join(SUFFIXES)}"
+    if real.suffix.lower() == ".svg" and (lines := own_files.marked_lines(real.read_bytes())):
+        return f"has the marker of a solution in line {min(lines)}"
     return ""
 
 
@@ -60,11 +63,10 @@ def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
 
 
 def drop_attachments(cell: NotebookNode) -> None:
-    """Remove the attachments that only a solution shows."""
-    shown = unquote(_markers.part(*_markers.KINDS).sub("", cell.source))
-    for name in list(cell.get("attachments", ())):
-        link = f"attachment:{unquote(name)}"
-        if link in unquote(cell.source) and link not in shown:
+    """Remove the attachments of a cell with a solution, except those that students see."""
+    text, secrets = _markers.part(*_markers.KINDS).subn("", cell.source)
+    for name in list(cell.get("attachments", ())) if secrets else ():
+        if f"attachment:{unquote(name)}" not in unquote(html.unescape(text)):
             del cell.attachments[name]
 
 

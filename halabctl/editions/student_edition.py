@@ -211,11 +211,23 @@ def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.
     cells = []
     for cell in made.cells:
         cells += [cell, *checks.get(cell.id, [])]
-    made.cells = cells
-    code = [cell for cell in cells if cell.cell_type == "code" and cell.source.strip()]
+    removed = {cell.id for cell in cells if _markers.is_removed(cell)}
+    removed |= {f"pcs-{id}" for id in removed}
+    made.cells = [cell for cell in cells if cell.id not in removed]
+    for cell in [made, *made.cells]:
+        _drop_solution_notes(cell.metadata)
+    code = [cell for cell in made.cells if cell.cell_type == "code" and cell.source.strip()]
     if code and "only=" not in code[-1].source:
         code[-1].source = code[-1].source.replace("halab.check(", "halab.points(")
     return made
+
+
+def _drop_solution_notes(metadata: dict) -> None:
+    """Remove an author's notes with a solution, and otter's tests, from metadata."""
+    for notes in (metadata, metadata.get("halab", {})):
+        for key in list(notes):
+            if key == "otter" or _markers.names_solution(key):
+                del notes[key]
 
 
 def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbformat.NotebookNode:

@@ -20,6 +20,7 @@ from typing import TypeVar
 import nbformat
 
 from halab.core import _course
+from halab.core.errors import UsageError
 from halab.core.files import caller, make_folder
 from halab.core.paths import CHECKS, IN_CHECKOUT, NOTEBOOKS, ROOT, WRITABLE
 from halab.course import chapters
@@ -58,7 +59,7 @@ def confine(host: Host) -> None:
         _move_to_memory(host, folder)
     _within(mounts, partial(_hide, [host.paths.desk, *_rest_of_checkout(host)]))
     _within(mounts, _protect_system)
-    _within(mounts, partial(_replace_notebooks, _without_solutions()))
+    _within(mounts, partial(_replace_notebooks, _without_solutions(), _data()))
 
 
 @contextmanager
@@ -149,9 +150,23 @@ def _without_solutions() -> dict[Path, str]:
     return files
 
 
-def _replace_notebooks(files: dict[Path, str]) -> None:
+@cache
+def _data() -> dict[Path, bytes]:
+    """Path -> content of the files that an edition has because a teacher's code names them."""
+    files: dict[Path, bytes] = {}
+    for name, record in _course.records().items():
+        if record.folder != NOTEBOOKS:
+            released = student_edition.student_chapter(student_edition.read(name), name)
+            with suppress(UsageError):  # then no student has got them either
+                named = own_files.of(record, released)
+                files |= {record.folder / path: content for path, content in named.items()}
+    return files
+
+
+def _replace_notebooks(files: dict[Path, str], data: dict[Path, bytes]) -> None:
     """Cover the folders of the chapters with ones that have only these files."""
     _hide(sorted({path.parent for path in files}))
-    for path, text in files.items():
-        path.write_text(text)
+    for path, content in (data | {path: text.encode() for path, text in files.items()}).items():
+        make_folder(path.parent)
+        path.write_bytes(content)
         path.chmod(0o644)

@@ -101,7 +101,8 @@ def real(tmp_path, monkeypatch):
 @pytest.fixture
 def desk(real, monkeypatch):
     """Saves the start of pytest."""
-    monkeypatch.setattr(maximum_points, "checks", lambda names: {"50-motd/warning": {"points": 3}})
+    listed = {"checks": [("50-motd/warning", {"points": 3})], "slips": [], "warnings": []}
+    monkeypatch.setattr(maximum_points, "listed", lambda modules: listed)
     return real
 
 

@@ -1,0 +1,74 @@
+"""Find the files that a chapter needs beside its notebook. An edition has only its pictures."""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from glob import glob
+from urllib.parse import unquote
+
+from nbformat import NotebookNode
+
+from halab.core._course import Record
+from halab.core.paths import NOTEBOOKS
+from halab.course import _markers, chapters
+from halabctl.checker.slips import Harmless
+from halabctl.editions import picture_files
+
+#: The forms of a link (CommonMark, "Links"), and of HTML's.
+LINKS = (
+    re.compile(rf"\]\(\s*{picture_files.TARGET}"),
+    re.compile(rf"(?m)^ *\[[^\]^]+\]:\s*{picture_files.TARGET}(?= *$| +[\"'(])"),
+    re.compile(r"""(?i)<\w[^>]*?\s(?:href|src|data)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))"""),
+)
+#: A text in quotes, or a word with a dot or a slash in it.
+QUOTED, WORD = re.compile(r"""["']([^"'\n]+)["']"""), re.compile(r"[\w*./-]*[./][\w*./-]*\w")
+#: Python that reads a file.
+READS = re.compile(r"""\b(?:open|read_\w+)\(\s*["']([\w./ -]+)["']\s*(?:\)|,\s*(?:"r|'r|enc))""")
+
+
+def slips(record: Record, cell: NotebookNode, code: str) -> Iterator[Harmless]:
+    """A warning for each file that this cell needs and students lack. `code`: of all cells."""
+    if cell.cell_type == "markdown":
+        for path in linked(_markers.part(*_markers.KINDS).sub("", cell.source)):
+            if path not in pages():
+                yield Harmless(
+                    f"the link to {path} leads nowhere in an edition; copy that file into the "
+                    "edition, or link to a URL"
+                )
+    elif cell.cell_type == "code":
+        for path in opened(record, cell.source, code):
+            yield Harmless(
+                f"neither an edition nor `halab grade` has {path} beside the notebook; let a cell "
+                f"write it, or let {record.code.name} read it from Path(__file__).parent"
+            )
+
+
+def pages() -> set[str]:
+    """What an edition may have besides pictures."""
+    names = {f"{name}.ipynb" for name in chapters.names()}
+    return {"README.md", *names, *(page.name for page in NOTEBOOKS.glob("*.md"))}
+
+
+def linked(text: str) -> list[str]:
+    """The relative paths that a text of Markdown links to, without its pictures."""
+    text, found = picture_files.QUOTED.sub("", text), set()
+    for form in LINKS:
+        for groups in form.findall(text):
+            path = unquote(re.split("[?#]", "".join(groups))[0])
+            if path and not re.match(r"(?i)[a-z][a-z0-9+.-]*:|/", path):
+                found.add(os.path.normpath(path))
+    return sorted(found - set(picture_files.named(text)))
+
+
+def opened(record: Record, source: str, code: str) -> list[str]:
+    """The relative paths in a code cell that are in the teacher's folder, or that it only reads."""
+    source = re.sub(r"(?m)^\s*#.*", "", source)
+    found = {path for path in READS.findall(source) if code.count(path) == 1}
+    for path in QUOTED.findall(source) + WORD.findall(source):
+        with suppress(ValueError):  # no file has this name
+            is_path = re.match(r"(\.\.?/)*\w", path) and not re.search(r"[\[?]", path)
+            if is_path and glob(path, root_dir=record.folder):
+                found.add(path)
+    paths = {os.path.normpath(path) for path in found if not path.startswith("/")}
+    return sorted(paths - pages())

@@ -1,0 +1,120 @@
+"""The marks of otter, nbgrader and Jupyter Book, and the files beside a teacher's notebook."""
+
+import nbformat
+import pytest
+from click.testing import CliRunner
+from nbformat.v4 import new_code_cell, new_markdown_cell, new_raw_cell
+
+from halabctl.classroom.graders import sandbox
+from halabctl.cli.course_commands import student
+from halabctl.editions import student_edition
+from tests.unit.halabctl.editions import test_examination
+from tests.unit.halabctl.editions.test_examination import SOLVED
+
+real, desk = test_examination.real, test_examination.desk
+REMOVE = {"nbgrader": {"remove": True}}
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        new_code_cell('loop = "SECRET"  # SOLUTION'),
+        new_code_cell("%%nodes\necho `date` SECRET #SOLUTION NO PROMPT"),
+        new_code_cell("SECRET  # solution"),
+        new_code_cell("SELECT SECRET; -- SOLUTION"),
+        new_code_cell(f"{SOLVED}\nSECRET  # SOLUTION"),
+        new_code_cell("# BEGIN SOLUTION NO PROMPT\nSECRET\n# END SOLUTION"),
+        new_code_cell("## Solution ##\nSECRET"),
+        new_code_cell("# HIDDEN\nSECRET"),
+        new_code_cell("## Hidden Test ##\nSECRET"),
+        new_code_cell('""" # BEGIN TEST CONFIG\nhidden: true\n""" # END TEST CONFIG\nSECRET'),
+        new_code_cell("SECRET  # IGNORE"),
+        new_code_cell("# BEGIN IGNORE\nSECRET\n# END IGNORE"),
+        new_code_cell("SECRET", metadata={"tags": ["otter_assign_solution_cell"]}),
+        new_raw_cell("# BEGIN TESTS"),
+        new_markdown_cell("**SOLUTION:** SECRET"),
+        new_markdown_cell("Why?\n\n<strong>Solution</strong>\n\nSECRET"),
+        new_markdown_cell("```{solution} why\nSECRET\n```"),
+    ],
+)
+def test_a_foreign_mark_is_refused(desk, cell):
+    desk.notebook.cells.insert(5, cell)
+    desk.refuses("cell 6")
+
+
+def test_a_mark_that_shows_nothing_is_accepted(desk):
+    desk.cell.source = "# Solution:\n" + SOLVED.replace("SECRET", "SECRET  # SOLUTION")
+    desk.notebook.cells[3].source = f"[It](#solution) has `# SOLUTION`.\n**Solution:**\n\n{SOLVED}"
+    desk.notebook.cells.insert(5, new_code_cell("a; SOLUTION=1  # a solution  # type: ignore"))
+    desk.edition()
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        new_code_cell("%%node pacemaker01\ncrm node standby SECRET", metadata=REMOVE),
+        new_markdown_cell("**Solution:** SECRET ![](a.svg)", metadata=REMOVE),
+        new_markdown_cell("SECRET", metadata={"tags": ["remove-cell"]}),
+        new_raw_cell("SECRET", metadata={"tags": ["remove_cell"]}),
+        new_code_cell("", metadata={"solution": "SECRET", "halab": {"my_solution": "SECRET"}}),
+        new_markdown_cell(
+            SOLVED.replace("SECRET", "a"), attachments={"old.png": {"image/png": "SECRET"}}
+        ),
+    ],
+)
+def test_what_is_for_the_teacher_stays_behind(desk, cell):
+    (desk.folder / "a.svg").write_text("SECRET")
+    desk.notebook.metadata["otter"] = {"tests": "SECRET"}
+    desk.notebook.cells.insert(5, cell)
+    desk.edition()
+    student_edition.write_course(desk.out / "course", ["50-motd"])
+    assert desk.text().count("SECRET") == 1  # nbgrader's source has the exercise's solution
+
+
+def test_a_removed_cell_may_be_the_place_of_a_check_but_no_exercise(desk):
+    desk.notebook.cells.insert(5, new_code_cell("SECRET", id="wait", metadata=REMOVE))
+    desk.cell.metadata.halab.after = "wait"
+    desk.cell.metadata.update(REMOVE)
+    desk.refuses("students need this exercise")
+    made = nbformat.read(desk.out / desk.path.name, as_version=4)
+    assert "check-motd" in [cell.id for cell in made.cells]
+
+
+def test_code_that_a_book_leaves_out_stays_with_a_warning(desk, capsys):
+    desk.notebook.cells.insert(5, new_code_cell("set_up()", metadata={"tags": ["remove-cell"]}))
+    desk.edition()
+    assert "set_up()" in desk.text() and "the tag remove-cell" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("line", ["A = 'SECRET'  # SOLUTION", SOLVED.replace("SEC", "A = SEC")])
+def test_a_mark_counts_although_the_module_loses_its_comments(desk, line):
+    (desk.folder / "chapter_50.py").write_text(f"{line}\ndef solutions(s): return 1")
+    desk.refuses(r"chapter_50.py, but line \d is marked")
+
+
+def test_marks_around_the_function_with_the_solutions_are_accepted(desk):
+    code = SOLVED.replace("SECRET", "def solutions(s): return 'SECRET'  # SOLUTION")
+    (desk.folder / "chapter_50.py").write_text(f"{code}\nA = 1")
+    desk.edition()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_a_marked_file_is_refused(desk, encoding):
+    (desk.folder / "chapter_50.py").write_text("A = 'a.conf'")
+    (desk.folder / "a.conf").write_text("a\r\nSECRET # SOLUTION\r\n", encoding=encoding)
+    desk.refuses("a.conf, but line 2")
+
+
+def test_the_command_names_what_students_get_and_what_they_lack(desk):
+    for name in ("solution/report.service", "data/jobs.csv"):
+        (desk.folder / name).parent.mkdir()
+        (desk.folder / name).write_text("text")
+    (desk.folder / "chapter_50.py").write_text("A = 'solution/report.service'")
+    desk.notebook.cells[3].source = "[a](handout.pdf) [b](map.md#a) [c](https://example.org/c)"
+    desk.notebook.cells.insert(5, new_code_cell("open('data/jobs.csv'); open('new.txt', 'w')"))
+    desk.save()
+    said = CliRunner().invoke(student, [str(desk.out), "--chapters", "50"])
+    assert "\n  .course/solution/report.service\n" in said.stdout
+    link, data, secret = [line for line in said.stderr.splitlines() if "warning" in line]
+    assert "handout.pdf" in link and "data/jobs.csv" in data and "report.service" in secret
+    assert sandbox._data.__wrapped__()[desk.folder / "solution/report.service"] == b"text"
