@@ -130,6 +130,8 @@ def enter(*, machine: bool = False) -> Lab:
         as_root()
         touch(lab.host)
         command = _command_inside(lab.host, *sys.argv[1:], machine=machine, apart=_RELAYED)
+        if lab.host.record.two_sides and not machine:  # our caller may have left us open files
+            os.closerange(3, os.sysconf("SC_OPEN_MAX"))
         os.execvp(command[0], command)
     _clusters.enter(lab)
     return lab
@@ -194,7 +196,8 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     package_requests.serve(host)
     command = _command_inside(host, *argv, machine=machine, apart=_SETSID)
-    with subprocess.Popen(command, pass_fds=host.lock) as nsenter:
+    hide = own_session.hide_keyboard if command[0] == _SETSID[0] else None
+    with subprocess.Popen(command, pass_fds=host.lock, preexec_fn=hide) as nsenter:
         received = forward_signals(nsenter.pid)
         status = nsenter.wait()
     if signal.SIGINT in received:

@@ -307,11 +307,10 @@ def _copy_etc() -> None:
 
 def _give_switch() -> None:
     """Make the folders of Open vSwitch's daemons, which run on the student's side."""
-    sockets, database = student_namespaces.SWITCH
-    database.mkdir(parents=True, exist_ok=True)
-    _run("mount", "-t", "tmpfs", "-o", "mode=755", "halab", str(database))
-    for folder in (sockets, database):
-        folder.mkdir(exist_ok=True)
+    for folder in student_namespaces.SWITCH:
+        folder.mkdir(parents=True, exist_ok=True)
+        # Root connects to the sockets in there, and a notebook could replace them by links.
+        _run("mount", "-t", "tmpfs", "-o", "mode=755,nosymfollow", "halab", str(folder))
         os.chown(folder, idmap.STUDENTS.outside, idmap.STUDENTS.outside)
 
 
