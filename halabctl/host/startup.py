@@ -114,6 +114,8 @@ def _start_again(host: Host, owner: pwd.struct_passwd) -> None:
     versions = record.versions | {"kernel": platform.release()}
     group = grp.getgrgid(owner.pw_gid).gr_name
     news = {"versions": versions, "uid": owner.pw_uid, "group": group, "gid": owner.pw_gid}
+    # A teacher's folder leaves no trace on the nodes, so it may change between two starts.
+    news["settings"] = record.settings | host.settings.model_dump(mode="json", include={"course"})
     _save(host, record.model_copy(update=news), owner)
     _saved.stopped(host.paths).touch()
     _launch(host)

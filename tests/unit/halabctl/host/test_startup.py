@@ -239,3 +239,12 @@ def test_nodes_of_this_machines_own_outlive_the_first_process_and_their_disks_st
     assert launched == [host] and (host.folder / "disk").exists()
     known = damage in ("none", "of version 0.1")
     assert (host.record.instance == about["instance"]) == known
+
+
+@pytest.mark.usefixtures("about")
+def test_a_stopped_lab_starts_with_the_course_that_is_asked_for(host, monkeypatch, tmp_path):
+    for step in ("_require_keys_and_image", "_launch"):
+        monkeypatch.setattr(startup, step, lambda host: None)
+    monkeypatch.setattr(ending, "stop", lambda host: None)
+    startup._start_again(Host(host.settings.model_copy(update={"course": tmp_path})), ME)
+    assert host.record.settings["course"] == str(tmp_path)
