@@ -92,8 +92,8 @@ class Request:
             place = lent_folders.resolved(path / "file")
             if any(place.is_relative_to(folder) for folder in lent_folders.recorded()):
                 raise UsageError(
-                    f"the notebooks of a lab can write to {path}",
-                    fix="use a folder that holds no notebooks or results of `halab run`",
+                    f"the notebooks of a running lab can write to {path}",
+                    fix="end that lab with `halab stop`, or use another folder",
                 )
         if self.gradebook and not find_spec("nbgrader"):
             install = "make setup" if IN_CHECKOUT else "pip install nbgrader"

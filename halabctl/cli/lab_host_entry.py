@@ -200,7 +200,7 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     with subprocess.Popen(command, pass_fds=host.lock, preexec_fn=hide) as nsenter:
         received = forward_signals(nsenter.pid)
         status = nsenter.wait()
-    if signal.SIGINT in received:
+    if signal.SIGINT in received or (received and status < 0):
         # nsenter ignores the signal, so its status does not say that the command ended by it.
         return INTERRUPTED
     if status < 0 or host.process is None:

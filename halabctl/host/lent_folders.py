@@ -10,7 +10,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from halab.core.errors import LabError, UsageError
-from halab.core.paths import WRITABLE, LabPaths
+from halab.core.paths import MARK, WRITABLE, LabPaths
+from halab.core.process import Process
 from halab.core.records import read_record, write_record
 from halab.core.settings import load
 
@@ -30,8 +31,15 @@ def _lent_to(paths: LabPaths) -> list[Path]:
 
 
 def recorded() -> list[Path]:
-    """The folders that any lab of this machine was lent."""
-    return [folder for lab in load().state.glob("*") for folder in _lent_to(LabPaths(lab))]
+    """The folders that the running labs of this machine were lent."""
+    found = []
+    for paths in map(LabPaths, load().state.glob("*")):
+        with suppress(LabError):
+            process = read_record(paths.process_record, Process, fix="")
+            # A lab host cannot see the processes of the machine.
+            if MARK.exists() or (process and process.alive):
+                found += _lent_to(paths)
+    return found
 
 
 def _writable() -> list[Path]:

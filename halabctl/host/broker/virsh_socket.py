@@ -99,6 +99,7 @@ class VirshSocket(Broker):
             why = "notebooks have read only access to the lab's nodes"
             if self.nodes:
                 why += ", besides `virsh start` and `virsh destroy` without options"
+            why += ", and none to the rest of libvirt"
         return failure(call, power_proxy.REFUSED, f"operation forbidden: {why}")
 
     def node_to_switch(self, call: Message) -> str | None:

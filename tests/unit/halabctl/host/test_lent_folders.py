@@ -1,9 +1,13 @@
 """Outside the student's side, halab follows no link that a notebook could have made."""
 
+import os
+
 import pytest
 from click.testing import CliRunner
 
 from halab.core.errors import UsageError
+from halab.core.process import Process
+from halab.core.records import write_record
 from halabctl.cli import course_commands
 from halabctl.host import lent_folders
 
@@ -17,6 +21,7 @@ def work(tmp_path, settings, monkeypatch):
     (tmp_path / "work/latest").symlink_to("run")
     (tmp_path / "own-link").symlink_to("work")
     settings.paths.records.mkdir(parents=True)
+    write_record(settings.paths.process_record, Process.of(os.getpid()))
     lent_folders.note(settings.paths, [tmp_path / "work"])
     monkeypatch.setattr(lent_folders, "load", lambda: settings)
     return tmp_path / "work"
@@ -49,6 +54,12 @@ def test_a_pinned_folder_stays_the_same_when_a_link_takes_its_name(work):
         (work / "out").rename(work / "run")
         (folder / "report").touch()
     assert (work / "moved/report").exists() and not list((work.parent / "home").iterdir())
+
+
+def test_a_stopped_lab_has_no_folders(work, settings):
+    assert lent_folders.recorded() == [work]
+    settings.paths.process_record.unlink()
+    assert lent_folders.recorded() == []
 
 
 def test_a_report_replaces_a_link_to_a_device(work):
