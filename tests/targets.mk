@@ -44,6 +44,10 @@ test-laptop: ## run chapters 01 and 02 as a user with sudo, on an emulated stock
 	@sh install/setup qemu-system-x86
 	$(PY) -m pytest $(SLOWEST) tests/install/test_laptop.py -m slow
 
+test-engines: ## start the course with `docker run`, Compose, the devcontainer and Podman, on an emulated stock Debian 13
+	@sh install/setup qemu-system-x86 slirp4netns
+	$(PY) -m pytest $(SLOWEST) tests/install/test_engines.py -m slow
+
 test-guest: ## run chapters 01 to 05 in the QEMU guest as a user without any privilege, then kill the guest under an open JupyterLab
 	@sh install/setup chromium && $(DOCKER)
 	$(PY) -m pytest $(SLOWEST) tests/install/test_guest.py -m slow
@@ -142,6 +146,7 @@ bench-profile: ## show which programs use the processors while halab works (take
 	$(PY) -m tests.bench.profiles
 
 .PHONY: test-all lint test-unit test-lengthy test-live test-part test-first-run test-install
-.PHONY: test-routes test-laptop test-guest test-class test-vm incidents-vm mutants-vm journeys-vm
+.PHONY: test-routes test-laptop test-engines test-guest test-class test-vm
+.PHONY: incidents-vm mutants-vm journeys-vm
 .PHONY: soak nbval exercises journeys twice mutants incidents exam further real-servers pcs
 .PHONY: upstream proof drills bench bench-pairs bench-class bench-preview bench-profile

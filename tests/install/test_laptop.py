@@ -5,37 +5,18 @@ Unlike a container, this machine has Debian's own kernel, systemd, cgroup v2, Ap
 """
 
 import json
-import os
-import platform
-import shlex
-import shutil
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from halab.core.files import remove_tree
 from halab.core.settings import Settings
 from halabctl.host.images.machine_disk import MachineImage
 from halabctl.host.images.root_file_system import Image
-from install.guest import qemu
-from install.guest.qemu import QEMU
-from tests.install.debian import bootstrap
+from tests.install import laptop
+from tests.install.laptop import boot, read
 
-PACKAGES = (
-    "linux-image-cloud-amd64 systemd-sysv udev dbus libpam-systemd kmod apparmor sudo git make"
-).split()
-PREPARE = """\
-useradd --create-home --shell /bin/bash student
-echo 'student ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/student
-echo laptop > /etc/hostname
-echo '127.0.0.1 localhost laptop' >> /etc/hosts
-chown -R student: /srv/project.git
-runuser -l student -c 'git clone /srv/project.git ha-workbook'
-runuser -l student -c 'HALAB_ENGINE={engine} make -C ha-workbook setup'
-"""
 #: What the user types. It ends at the first command that fails.
 SESSION = """\
 cd ha-workbook
@@ -61,46 +42,19 @@ timeout 1800 .venv/bin/halab exec --root -- .venv/bin/python -m tests.install.fi
 """
 #: QEMU emulates AMD's extensions for virtual machines, and not Intel's.
 WITH_SVM = "Nehalem,vendor=AuthenticAMD,+svm,+npt"
-UNIT = """\
-[Unit]
-Requires=multi-user.target
-After=multi-user.target
-SuccessAction=poweroff
-FailureAction=poweroff
-[Service]
-Type=oneshot
-ExecStart=runuser -l student -c 'sh -ex /srv/session'
-StandardOutput=journal+console
-"""
-#: A login prompt would take the console from the session.
-KERNEL_OPTIONS = (
-    f"root=/dev/vda rw {qemu.KERNEL_OPTIONS} {qemu.EMULATED} "
-    "systemd.unit=session.service systemd.mask=serial-getty@ttyS0.service"
-)
 
 
 @pytest.fixture
 def folder() -> Iterator[Path]:
-    """Room for some GB. pytest would keep its own folder, which may also lie in memory."""
-    if os.geteuid() != 0 or platform.machine() != "x86_64" or not shutil.which(QEMU):
-        pytest.skip(f"needs root on amd64, and {QEMU}")
-    made = Path(tempfile.mkdtemp(prefix="halab-laptop-", dir="/var/tmp"))
-    made.chmod(0o755)  # apt downloads as a user of its own
-    yield made
-    remove_tree(made)
+    with laptop.room() as made:
+        yield made
 
 
 def install(project: Path, root: Path, session: str = SESSION, engine: str = "lxc") -> None:
     """Make the machine's file system, with the user's checkout and the images of the nodes."""
-    prepare = PREPARE.format(engine=engine)
-    hooks = (
-        "upload /etc/hosts /etc/hosts",  # it may name this machine's mirror
-        f"copy-in {shlex.quote(str(project))} /srv",
-        f'chroot "$1" sh -ec {shlex.quote(prepare)}',
-    )
-    bootstrap("trixie", root, PACKAGES, *hooks)
+    setup = f"runuser -l student -c 'HALAB_ENGINE={engine} make -C ha-workbook setup'"
+    laptop.install(project, root, setup)
     (root / "srv/session").write_text(session)
-    (root / "etc/systemd/system/session.service").write_text(UNIT)
     image = Image(Settings())
     images = [image, MachineImage(image)] if engine == "vm" else [image]
     cache = root / "var/cache/halab"
@@ -108,20 +62,6 @@ def install(project: Path, root: Path, session: str = SESSION, engine: str = "lx
     for one in images:
         one.build()
         subprocess.run(["cp", "--archive", one.folder, cache], check=True)
-
-
-def boot(root: Path, disk: Path, console: Path, cpu: str = "Nehalem", cores: int = 2) -> None:
-    """Copy a file system to a disk, and run a machine on it until it powers off."""
-    subprocess.run(["mkfs.ext4", "-q", "-d", root, disk, "30G"], check=True)
-    argv = qemu.machine(cpu=cpu, cores=cores)
-    argv += ["-serial", f"file:{console}", "-drive", f"file={disk},if=virtio,format=raw"]
-    argv += ["-kernel", f"{root}/vmlinuz", "-initrd", f"{root}/initrd.img"]
-    subprocess.run([*argv, "-append", KERNEL_OPTIONS], stdin=subprocess.DEVNULL, check=True)
-
-
-def read(disk: Path, name: str) -> str:
-    """A file in the user's home folder; empty if it is missing."""
-    return subprocess.check_output(["debugfs", "-R", f"cat /home/student/{name}", disk], text=True)
 
 
 @pytest.mark.slow
