@@ -6,7 +6,7 @@ cell counts as a solution, so a slip never shows one.
 
 import re
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 
 from nbformat import NotebookNode
@@ -53,6 +53,12 @@ TEXT_HEADING = re.compile(
 CODE_HEADING = re.compile(
     r"(?i)\s*(#+\s*(solution|hidden(\s*tests?)?)[\s#]*(:|$)|hidden:\s*true\s*$)"
 )
+#: The forms of these headings that nobody writes as plain words. Others count in otter's notebooks.
+SURE_HEADING = re.compile(
+    r"\W*(<\w+>)?(SOLUTION|HIDDEN)|(?i:\s*##\s*(solution|hidden\s*test)\s*##|.*\{solution)"
+)
+#: What only a notebook for otter has.
+OTTERS = re.compile(r"(?m)^\W*(BEGIN (QUESTION|ASSIGNMENT|TEST CONFIG)|ASSIGNMENT CONFIG)\s*$")
 #: Jupyter Book's tags for a cell that readers do not see (myst-nb, "Hide cell contents").
 REMOVING = {"REMOVE-CELL", "REMOVE_CELL", "REMOVE-INPUT", "REMOVE_INPUT"}
 
@@ -99,13 +105,14 @@ def is_near(word: str, known: Iterable[str], cutoff: float) -> bool:
     return bool(get_close_matches(word, alike, cutoff=cutoff))
 
 
-def tidy(notebook: NotebookNode, complete: bool = True) -> dict[int, str]:
+def tidy(notebook: NotebookNode, complete: bool = True, foreign: bool = True) -> dict[int, str]:
     """Give all markers their usual form. Return the index of each doubtful cell -> its slip.
 
-    In a `complete` chapter, each exercise has its solution.
+    In a `complete` chapter, each exercise has its solution. `foreign`: other tools' marks count.
     """
     slips = {}
     unclosed = None
+    for_otter = "otter" in notebook.metadata or any(OTTERS.search(c.source) for c in notebook.cells)
     for index, cell in enumerate(notebook.cells):
         lines = re.split(r"\r\n?|\n", cell.source)
         edges = [found[0] for found in map(marker, lines) if found]
@@ -117,7 +124,8 @@ def tidy(notebook: NotebookNode, complete: bool = True) -> dict[int, str]:
         try:
             cell.source = tidy_text(lines)
             if complete and not is_removed(cell):
-                refuse_foreign_marks(cell)
+                if foreign:
+                    refuse_foreign_marks(cell, for_otter)
                 require_solution(cell)
         except ValueError as slip:
             slips[index] = str(slip)
@@ -167,8 +175,21 @@ def refuse_unknown_pair(text: str) -> None:
                 )
 
 
-def refuse_foreign_marks(cell: NotebookNode) -> None:
+def refuse_foreign_marks(cell: NotebookNode, for_otter: bool) -> None:
     """Raise ValueError if students would see what a tidy cell marks in otter's way."""
+    for place, is_sure in foreign_marks(cell):
+        if is_sure or for_otter:
+            raise ValueError(
+                f"{place} marks a solution or another secret; put that part "
+                f"between {BEGIN} and {END}, or take the mark away if students may see it"
+            )
+
+
+def foreign_marks(cell: NotebookNode) -> Iterator[tuple[str, bool]]:
+    """Each mark that may mean a secret outside our markers, and whether it surely does."""
+    for tag in tags(cell):
+        if BEGIN not in cell.source and (names_solution(tag) or tag in ("ANSWER", "ANSWERS")):
+            yield f'the tag "{tag.lower()}"', words(tag)[-2:] == ["SOLUTION", "CELL"]
     # A part keeps its lines, so that their numbers stay right.
     text = part(*KINDS).sub(lambda found: BEGIN + "\n" * found[0].count("\n"), cell.source)
     lines = text.split("\n")
@@ -181,10 +202,11 @@ def refuse_foreign_marks(cell: NotebookNode) -> None:
                 continue
         plain = re.sub(r"`[^`]*`", "", line)
         has_tests = is_otters and words(line) == ["BEGIN", "TESTS"]
-        if found or has_tests or LINE_MARK.search(plain) or IGNORED.search(plain):
-            raise ValueError(
-                f"line {number} has the mark of a solution or another secret; put that part "
-                f"between {BEGIN} and {END}, or take the mark away if students may see it"
+        is_sure = bool(has_tests or LINE_MARK.search(plain) or IGNORED.search(plain))
+        if found or is_sure:
+            yield (
+                f'line {number} ("{line.strip()[:60]}")',
+                is_sure or bool(SURE_HEADING.match(line)),
             )
 
 
@@ -208,7 +230,7 @@ def require_solution(cell: NotebookNode) -> None:
             return
     about = cell.metadata.get("halab")
     is_exercise = isinstance(about, dict) and "exercise" in about
-    if is_exercise or any(map(names_solution, tags(cell))):
+    if is_exercise or "SOLUTION" in tags(cell):
         raise ValueError(f"its solution does not stand between {BEGIN} and {END}")
     if cell.metadata.get("nbgrader", {}).get("solution"):
         hide(cell)  # nbgrader, too, takes the whole cell as the solution

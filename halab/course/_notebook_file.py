@@ -38,7 +38,7 @@ def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
             stub = "(?m)^([ \t]*)" + STUB.replace("\n", r"\n\1")
             for cell in notebook.cells:
                 cell.source = re.sub(stub, rf"\1{marked}", cell.source)
-        slips = _markers.tidy(notebook)
+        slips = _markers.tidy(notebook, foreign=not is_handed_out(notebook))
         described = [cell.metadata.get("halab") for cell in notebook.cells]
         names = [about.get("exercise") for about in described if isinstance(about, dict)]
         for index, cell in enumerate(notebook.cells):

@@ -29,7 +29,7 @@ def main() -> int:
     import pytest
 
     from halab import _checks
-    from halabctl.checker import collection, evidence, listing, plugin, returns
+    from halabctl.checker import collection, evidence, judging, listing, plugin, returns
 
     for name in PRELOADED:
         import_module(name)
@@ -38,7 +38,8 @@ def main() -> int:
     _checks.offer_bare_names(*(Path(os.path.abspath(folder)) for folder in folders))
     # From here on Python compiles each module itself: a .pyc file may not match its source.
     sys.pycache_prefix = os.devnull
-    return pytest.main(arguments, plugins=[collection, listing, plugin, evidence, returns])
+    plugins: list[object] = [collection, listing, plugin, evidence, returns, judging]
+    return pytest.main(arguments, plugins=plugins)
 
 
 def _import_halab() -> None:

@@ -17,6 +17,12 @@ ANSWERS = "several answers are always true here; put them into all(), a dictiona
 FUNCTION = "a function is always true; call it"
 GENERATOR = "a generator is always true; put it into all() or any()"
 PAIR = "a tuple is always true; write `assert condition, message` without parentheses"
+CONSTANT = "a constant is always true; write the whole condition, without quotes"
+NEVER_NONE = "the result of a command is never None, True or False; use its .ok"
+#: What a result says about its command.
+OUTCOME = ("ok", "status", "stdout", "stderr")
+#: Calls that raise nothing if the student's cluster is wrong.
+QUIET = ("run", "node", "print", "sleep")
 #: The usual names of objects whose methods somebody may forget to call.
 CLASSES = {"lab": Lab, "node": Node, "stdout": str, "stderr": str}
 
@@ -61,6 +67,11 @@ class Scope:
                 return FUNCTION if cls and callable(getattr(cls, name, None)) else ""
             case ast.Starred(value=several) | ast.Subscript(several, ast.Constant() | ast.Name()):
                 return RESULT if self.kind(several, depth) == RESULTS else ""
+            case ast.NamedExpr(value=value):
+                return self.kind(value, depth)
+            case ast.Compare(left, [ast.IsNot() | ast.NotEq()], [ast.Constant(None | False)]):
+                is_command = isinstance(left, ast.Call) and self.kind(left, depth) == RESULT
+                return NEVER_NONE if is_command else ""
             case ast.GeneratorExp():
                 return GENERATOR
             case ast.Tuple(elts=[_, *_]):
@@ -98,7 +109,7 @@ class Scope:
                 return "" if any(map(is_no_node, made)) else RESULT
             case ast.Call(ast.Attribute(attr="each"), [ask]):
                 answer = ask.body if isinstance(ask, ast.Lambda) else ast.Call(ask, [], [])
-                return self.several([answer], depth) or ANSWERS
+                return self.several([answer], depth)
             case ast.Call(ast.Attribute(owner, "values" | "items")):
                 return self.kind(owner, depth)
         return ""
@@ -111,6 +122,8 @@ class Scope:
                     yield from test.values if isinstance(test, ast.BoolOp) else [test]
                 case ast.While(test=test) | ast.UnaryOp(ast.Not(), test):
                     yield test
+                case ast.BoolOp(ast.Or(), [*_, ast.Dict() | ast.List() | ast.Constant()]):
+                    pass  # a default
                 case ast.BoolOp(values=values):
                     yield from values[:-1]
                 case ast.comprehension(ifs=tests):
@@ -126,29 +139,123 @@ class Scope:
 
     def slips(self) -> Iterator[tuple[int, str]]:
         """Each line with a condition that decides nothing, and what is wrong with it."""
-        tests = list(self.conditions())
-        parts = [node for test in tests for node in ast.walk(test)]
-        # As in `if result and result.ok`: the real condition follows.
-        read = {last_name(node.value) for node in parts if isinstance(node, ast.Attribute)}
-        code = list(own_nodes(self.code))
-        # As in `assert answers and all(answers)`: the test is whether there are any.
-        looked_into = {
-            last_name(part)
-            for node in code
-            if isinstance(node, ast.Call | ast.For | ast.comprehension)
-            for part in ast.walk(getattr(node, "iter", node))
-        }
-        for test in tests:
-            slip, name = self.kind(test), test.id if isinstance(test, ast.Name) else None
-            if slip and not (slip in (RESULTS, ANSWERS) and name in looked_into):
-                yield test.lineno, Harmless(slip) if name in read else slip
-        can_fail = any(isinstance(node, ast.Assert | ast.Raise) or judges(node) for node in code)
-        for node in code:
-            if isinstance(node, ast.Expr) and is_verdict(node.value):
-                slip = "nothing uses this value; write assert, require or raise before it"
-                is_pause = last_name(node.value) == "stays"
-                if not is_pause or getattr(self.code, "name", "").startswith("test"):
-                    yield node.lineno, Harmless(slip) if can_fail else slip
+        guarding = guards(self.code)
+        alone = [one.test for one in own_nodes(self.code) if isinstance(one, ast.Assert)]
+        for test in self.conditions():
+            if (slip := self.kind(test)) and getattr(test, "target", test) not in guarding:
+                yield test.lineno, slip
+            elif slip == RESULT and test in alone:
+                yield test.lineno, Harmless(slip)
+        code = list(effective(self.code))
+        for node in own_nodes(self.code):
+            match node:
+                case (
+                    ast.Assert(ast.BoolOp(ast.Or(), [*_, last]))
+                    | ast.Call(ast.Name("require"), [ast.BoolOp(ast.Or(), [*_, last]), *_])
+                    | ast.Assert(last)
+                    | ast.Call(ast.Name("require") | ast.Attribute(attr="require"), [last, *_])
+                ) if isinstance(last, ast.Constant | ast.JoinedStr):
+                    value = getattr(last, "value", "a text")
+                    if value and value is not True:
+                        yield node.lineno, CONSTANT
+        actions = [one.value for one in code if isinstance(one, ast.Expr)]
+        can_fail = self.asserts() or any(
+            isinstance(one, ast.Call) and last_name(one) not in QUIET and not is_verdict(one)
+            for one in actions
+        )
+        is_check = getattr(self.code, "name", "").startswith("test")
+        unused = [one for one in actions if is_verdict(one)]
+        for one in unused:
+            slip = "nothing uses this value; write assert, require or raise before it"
+            if is_check or last_name(one) != "stays":
+                yield one.lineno, Harmless(slip) if can_fail else slip
+        if is_check and not unused and isinstance(self.code, ast.FunctionDef):
+            yield from _without_failure(self.code, code)
+
+    def asserts(self, depth: int = 0) -> bool:
+        """Whether this function, or one of the teacher's that it calls, can raise a finding."""
+        for node in effective(self.code):
+            if isinstance(node, ast.Assert | ast.Raise) or judges(node):
+                return True
+            if isinstance(node, ast.Call) and depth < 3:
+                for function in self.functions.get(ast.unparse(node.func), ()):
+                    if Scope(function, self.functions).asserts(depth + 1):
+                        return True
+        return False
+
+
+def _without_failure(check: ast.FunctionDef, code: list[ast.AST]) -> Iterator[tuple[int, str]]:
+    """The slip of a check that passes whatever the cluster does. `code` is its effective code."""
+    for node in code:
+        is_call = isinstance(node, ast.Call) and last_name(node) not in QUIET
+        if is_call or isinstance(node, ast.Assert | ast.Raise | ast.Return):
+            return
+    fixtures = [one.arg for one in check.args.args if one.arg != "self"]
+    decorators = [ast.unparse(one) for one in check.decorator_list]
+    elsewhere = any(re.search("needs|fixture", one) or "check" not in one for one in decorators)
+    has_assert = any(
+        isinstance(one, ast.Assert) or judges(one)
+        for one in ast.walk(check)
+        if one not in check.decorator_list
+    )
+    if not elsewhere and (fixtures == ["lab"] or has_assert):
+        slip = (
+            f"nothing can make {check.name} fail; let an assert or require run, and not be caught"
+        )
+        # `run` fails on a node that is down, which may be all that the check asks.
+        reaches = not has_assert and any(last_name(one) == "run" for one in code)
+        yield check.lineno, Harmless(slip) if reaches else slip
+
+
+def effective(function: ast.AST) -> Iterator[ast.AST]:
+    """The code of a function and of the inner ones that it uses, unless it drops their errors."""
+    used = {one.id for one in ast.walk(function) if isinstance(one, ast.Name)}
+    waiting: list[ast.AST] = list(getattr(function, "body", ()))
+    for node in waiting:
+        if isinstance(node, ast.FunctionDef) and node.name not in used and not node.decorator_list:
+            continue
+        yield node
+        dropped = node.body if isinstance(node, ast.Try) and _drops_errors(node) else []
+        waiting += [one for one in ast.iter_child_nodes(node) if one not in dropped]
+
+
+def _drops_errors(attempt: ast.Try) -> bool:
+    for handler in attempt.handlers[:1]:
+        name = last_name(handler.type) if handler.type else "Exception"
+        only_asserts = all(isinstance(one, ast.Assert) for one in attempt.body)
+        return name in ("Exception", "BaseException") or (name == "AssertionError" and only_asserts)
+    return False
+
+
+def guards(function: ast.AST) -> set[ast.Name]:
+    """The names that only ask whether there is a value, as the first in `assert r and r.ok`.
+
+    Later code looks into that value. A message does not count, nor output that nothing asserts.
+    """
+    code = list(own_nodes(function))
+    aside: set[ast.AST] = set()
+    asserted: set[ast.AST] = set()
+    for node in code:
+        if isinstance(node, ast.Assert):
+            aside.update(ast.walk(node.msg) if node.msg else ())
+            asserted.update(ast.walk(node.test))
+        elif isinstance(node, ast.BoolOp) or judges(node):
+            asserted.update(ast.walk(node))
+        elif isinstance(node, ast.Return) and isinstance(node.value, ast.Name):
+            aside.add(node.value)
+        elif isinstance(node, ast.Call) and last_name(node) == "print":
+            aside.update(ast.walk(node))
+        elif isinstance(node, ast.Attribute) and node.attr in ("stdout", "stderr"):
+            aside.update({node.value} - asserted)
+    names = [one for one in code if isinstance(one, ast.Name) and one not in aside]
+    names.sort(key=lambda one: (one.lineno, one.col_offset))
+    found = set()
+    previous: dict[str, ast.Name] = {}
+    for name in names:
+        if name.id in previous and isinstance(name.ctx, ast.Load):
+            found.add(previous[name.id])
+        previous[name.id] = name
+    return found
 
 
 def is_no_node(made: ast.expr | None) -> bool:
@@ -178,7 +285,9 @@ def judges(node: ast.AST | None) -> bool:
         return False
     name = last_name(node)
     is_wait = isinstance(node.func, ast.Attribute) and last_name(node.func.value) == "until"
-    return is_wait or name.startswith("require") or name in ("eventually", "check", "raises")
+    return (
+        is_wait or name.startswith("require") or name in ("eventually", "check", "raises", "fail")
+    )
 
 
 def _common(kinds: list[str]) -> str:

@@ -46,11 +46,17 @@ def slips(item: pytest.Item) -> Iterator[str]:
         name = mark.name.lower()
         if mark.name == "check":
             yield from _in_arguments(mark)
+        elif str(mark.kwargs.get("reason")).startswith("got empty parameter set"):
+            yield Harmless("its list of parameters is empty, so nobody can earn its points")
         elif name in ("skip", "xfail"):
             yield Harmless(f"the marker {name} does not take a check out of the maximum")
         elif "points" in (name, *mark.kwargs) or get_close_matches(name, ["check"], cutoff=0.75):
             text = f'unknown marker "{mark.name}"; write @pytest.mark.check(points=…)'
             yield Harmless(text) if item.get_closest_marker("check") else text
+    if isinstance(item, pytest.Function):
+        known = {"request", *item._fixtureinfo.name2fixturedefs}
+        for name in sorted(set(item.fixturenames) - known):
+            yield f'unknown fixture "{name}"; halab has the fixtures lab and cib'
     own = [arguments(mark) for mark in item.own_markers if mark.name == "check"]
     for key in DECIDING:
         if any(key in other and other[key] != own[0].get(key) for other in own[1:]):

@@ -11,11 +11,10 @@ from typing import Any
 
 import pytest
 
-from halab.core._truth import NoCondition, is_true
-from halab.core.command import Result
+from halab.core._truth import NoCondition, is_answer, is_true
 from halab.grading.expect import Finding
 from halabctl.checker import conditions, source_slips
-from halabctl.checker.slips import last_name
+from halabctl.checker.slips import last_name, own_nodes
 
 #: Functions that return None if they find nothing.
 SEARCHES = ("search", "match", "fullmatch", "find", "findtext", "get", "next", "where", "ask")
@@ -41,6 +40,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> Iterator[None]:
 def _guarded(check: Callable, code: CodeType) -> Callable:
     function = source_slips.definition(code)
     returns = source_slips.returns(function) if function else []
+    functions = source_slips.functions_of(Path(code.co_filename)) if returns else {}
     line = code.co_firstlineno
 
     def note_line(frame: FrameType, event: str, value: object) -> None:
@@ -57,8 +57,8 @@ def _guarded(check: Callable, code: CodeType) -> Callable:
         finally:
             sys.setprofile(before)
         ended = next((one for one in returns if one.lineno <= line <= (one.end_lineno or 0)), None)
-        is_last = not function or ended is function.body[-1]
-        if not _passes(value, ended.value if ended else None, is_last):
+        scope = conditions.Scope(function or ast.Pass(), functions)
+        if not _passes(value, ended, scope):
             error = Returned(f"it returned {value!r:.80}; use assert or require in place of return")
             error.place = f"{Path(code.co_filename).name}, line {line}"
             raise error
@@ -66,17 +66,37 @@ def _guarded(check: Callable, code: CodeType) -> Callable:
     return guarded
 
 
-def _passes(value: object, source: ast.expr | None, is_last: bool) -> bool:
-    """Whether a value, which this expression gave, can only mean that the check has passed."""
-    if conditions.judges(source):
+def _passes(value: object, ended: ast.Return | None, scope: conditions.Scope) -> bool:
+    """Whether a value, which this statement returned, can only mean that the check has passed."""
+    source = ended.value if ended else None
+    code = list(own_nodes(scope.code))
+    tests = [one.test for one in code if isinstance(one, ast.Assert)]
+    tests += [
+        one.args[0]
+        for one in code
+        if isinstance(one, ast.Call) and conditions.judges(one) and one.args
+    ]
+    name = source.id if isinstance(source, ast.Name) else None
+    if name and any(last_name(part) == name for test in tests for part in ast.walk(test)):
+        return True
+    origins = [one for one in scope.values.get(name or "", [source]) if one]
+    if any(conditions.judges(one) or last_name(one) == "check_output" for one in origins):
         return True
     if value is None:
-        return not (source and last_name(source) in SEARCHES)
+        return not any(last_name(one) in SEARCHES for one in origins)
     try:
-        if isinstance(value, Finding | BaseException) or not is_true(value):
-            return False
+        holds = is_true(value)
     except NoCondition:
         return False
+    if isinstance(value, Finding | BaseException) or (value and not holds):
+        return False
+    if is_answer(value):
+        return holds
     # In one branch of several, a text or a list may as well be a complaint.
-    is_branch = not is_last or isinstance(source, ast.IfExp | ast.BoolOp)
-    return isinstance(value, bool | Result) or not is_branch
+    branches = [one for one in code if isinstance(one, ast.If | ast.ExceptHandler)]
+    if isinstance(source, ast.IfExp | ast.BoolOp) or any(
+        ended in list(ast.walk(one)) for one in branches
+    ):
+        return False
+    # So may a number or a list, if the check has no other way to fail.
+    return scope.asserts() or (holds and not isinstance(value, int | list | set | dict))

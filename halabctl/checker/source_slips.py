@@ -44,7 +44,7 @@ def of(module: Path) -> Iterator[str]:
     files = _with_helpers(module)
     code = [node for file in files for node in ast.walk(tree(file))]
     for file in files:
-        functions = _functions(file)
+        functions = functions_of(file)
         found: list[tuple[int, str]] = []
         for node in ast.walk(tree(file)):
             if isinstance(node, Function):
@@ -53,6 +53,8 @@ def of(module: Path) -> Iterator[str]:
                 found += _in_check(node) if is_check else ()
             if isinstance(node, ast.Module | ast.ClassDef):
                 found += _twice(node)
+            if isinstance(node, ast.Expr) and _is_marker(node.value, tree(file)):
+                found.append((node.lineno, "this marker marks nothing; write @ before it"))
         found += _never_run(tree(file), code) if file == module else ()
         yield from (at(file, line, slip) for line, slip in sorted(set(found)))
 
@@ -82,7 +84,7 @@ def _with_helpers(module: Path) -> list[Path]:
     return files
 
 
-def _functions(file: Path) -> dict[str, list[ast.FunctionDef]]:
+def functions_of(file: Path) -> dict[str, list[ast.FunctionDef]]:
     """The teacher's functions by the names that they have in this file, such as `facts.active`."""
     nodes = list(ast.walk(tree(file)))
     found = defaultdict(list)
@@ -131,12 +133,27 @@ def _twice(scope: ast.Module | ast.ClassDef) -> Iterator[tuple[int, str]]:
             seen[name] = node
 
 
-def _marked(module: ast.Module) -> list[Definition]:
-    """The functions and classes with the marker of a check, also under another name."""
-    names = {"check"}
+def _is_marker(node: ast.expr, module: ast.Module) -> bool:
+    """Whether this is the marker of a check, also under another name, and given no function."""
+    if isinstance(node, ast.Call):
+        if any(isinstance(one, ast.Name) for one in node.args):
+            return False
+        node = node.func
+    name = ast.unparse(node)
+    return name.endswith("mark.check") or name in _aliases(module)
+
+
+def _aliases(module: ast.Module) -> set[str]:
+    names: set[str] = set()
     for node in module.body:
         if isinstance(node, ast.Assign) and "mark.check" in ast.unparse(node.value):
             names |= set(map(last_name, node.targets))
+    return names
+
+
+def _marked(module: ast.Module) -> list[Definition]:
+    """The functions and classes with the marker of a check, also under another name."""
+    names = {"check", *_aliases(module)}
     found = [node for node in ast.walk(module) if isinstance(node, Definition)]
     return [node for node in found if names & set(map(last_name, node.decorator_list))]
 

@@ -19,7 +19,11 @@ from halabctl.editions import maximum_points, needed_files, picture_files
 from halabctl.editions.maximum_points import Checks
 
 CALL = re.compile(r"""(?m)^[^#\n]*halab\.(begin|tools|check|points)\(\s*["']([^"']+)["']""")
-HEADING = re.compile(r"(?im)^(#+ *|\*\*)(model |sample )?(solution|answer)s?[ \d.:]*(\*\*|$)")
+#: The title of a section, of a box of Jupyter Book's, or of a fold.
+HEADING = re.compile(
+    r"(?im)(^#+ *|^\*\*|^ *[`:]{3,} *\{[\w-]+\} *|<summary>\s*(<\w+>)?)"
+    r"(show )?(the )?(model |sample )?(solution|answer)s?[ \d.:]*(\*\*|</|$)"
+)
 
 
 def placed(place: str, slips: Iterable[str]) -> Iterator[str]:
@@ -133,13 +137,15 @@ def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iter
 def perhaps_secret(cell: NotebookNode) -> Iterator[Harmless]:
     """A warning if students get a cell that may be meant for the teacher alone."""
     shown = _markers.part(*_markers.KINDS).sub("", cell.source)
-    if shown != cell.source:
-        return
-    tags = sorted(_markers.REMOVING.intersection(_markers.tags(cell)))
-    if tags or (cell.cell_type == "markdown" and HEADING.search(shown)):
-        sign = f"the tag {tags[0].lower()}" if tags else "the heading of a solution"
+    signs = [place for place, _ in _markers.foreign_marks(cell)]
+    if shown == cell.source:
+        tags = sorted(_markers.REMOVING.intersection(_markers.tags(cell)))
+        signs += [f"the tag {tag.lower()}" for tag in tags]
+        if cell.cell_type == "markdown" and (found := HEADING.search(shown)):
+            signs.append(f'the heading "{found[0].strip()}"')
+    for sign in signs[:1]:
         yield Harmless(
-            f"students get this cell, although it has {sign}; if it is secret, add "
+            f"students get this cell, although {sign} may mark a secret; if so, add "
             '"nbgrader": {"remove": true} to its metadata'
         )
 

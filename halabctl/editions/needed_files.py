@@ -37,6 +37,12 @@ def slips(record: Record, cell: NotebookNode, code: str) -> Iterator[Harmless]:
                     "edition, or link to a URL"
                 )
     elif cell.cell_type == "code":
+        for name in re.findall(r"(?m)^\s*(?:from|import) (\w+)", cell.source):
+            if (record.folder / f"{name}.py").is_file() and not cell.source.startswith("%%node"):
+                yield Harmless(
+                    f"`import {name}` fails for students, because {name}.py is not beside their "
+                    f"notebook; import it in {record.code.name}, and use it through halab.tools"
+                )
         for path in opened(record, cell.source, code):
             yield Harmless(
                 f"neither an edition nor `halab grade` has {path} beside the notebook; let a cell "

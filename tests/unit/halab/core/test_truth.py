@@ -28,6 +28,7 @@ def test_only_what_is_true_holds(judge):
     for value in (GOOD, [GOOD], {"a": True}, (True, ""), [0], "no", CommandFailed("as wanted")):
         judge(value)
     wrong = [BAD, [GOOD, BAD], {"a": [BAD]}, {"a": False}.values(), (False, "why"), [], UNANSWERED]
+    wrong += [{"a": False, "b": None}, [True, None], (None, "why"), {"a": [True, False]}]
     for value in wrong:
         with pytest.raises((expect.Mismatch, DeadlinePassed)):
             judge(value)
@@ -37,6 +38,7 @@ def test_only_what_is_true_holds(judge):
 
 
 def test_a_result_itself_stays_true_and_a_wait_may_ask_for_a_failure():
+    assert eventually(lambda: [BAD], within=0) == [BAD]
     assert bool(BAD) and eventually(lambda: BAD, lambda seen: not seen.ok, within=0) is BAD
 
 

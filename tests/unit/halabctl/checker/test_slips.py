@@ -44,6 +44,55 @@ def test_a_returned_success_still_passes(write, path):
     assert graded(write, path, text).points == len(values)
 
 
+@pytest.mark.parametrize(
+    "verdict, bodies",
+    [
+        (
+            "failed",
+            [
+                "ok = {'a': BAD.ok}; assert ok, f'seen {ok}'",
+                "ok = {'a': BAD.ok}; assert all(ok)",
+                "assert all([GOOD.ok, BAD])",
+                "assert all(map(lambda one: one, [BAD]))",
+                "assert (r := (lambda: BAD)()), r.stderr",
+                "require_soon(lambda: [BAD], within=0)",
+            ],
+        ),
+        ("error", ["return BAD.status", "return ['a']", "m = re.search('a', 'b'); return m"]),
+        (
+            "passed",
+            [
+                "assert GOOD.ok; return GOOD.stdout",
+                "r = BAD; assert r and not r.ok; return r",
+                "return helper()",
+                "with open(__file__): assert GOOD; return 'ok'",
+                "require_soon(lambda: [r for r in (GOOD, BAD) if not r.ok], within=0)",
+            ],
+        ),
+    ],
+)
+def test_a_value_is_judged_wherever_it_comes_from(write, path, verdict, bodies):
+    text = "def helper(): assert GOOD.ok; return []\n"
+    text += "".join(f"def test_{n}():\n    {one}\n" for n, one in enumerate(bodies))
+    assert [one.verdict for one in graded(write, path, text).checks] == [verdict] * len(bodies)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "@check(2)\ndef test_a(lab): pass",
+        "@check(2)\ndef test_a(): BAD.ok",
+        "def test_a():\n  try: assert BAD.ok\n  except Exception: pass",
+        "def test_a():\n  def inner(): assert BAD.ok",
+        "pytest.mark.check(points=5)\ndef test_a(): assert GOOD.ok",
+        "def test_a(labs): assert labs",
+    ],
+)
+def test_a_check_that_cannot_judge_is_refused(write, path, text):
+    with pytest.raises(UsageError, match=r"test_02_corosync.py, line [67]: "):
+        graded(write, path, text)
+
+
 def test_a_marker_with_one_meaning_is_accepted(write, path):
     text = """
 @check(3)
@@ -122,6 +171,11 @@ def test_a_check_that_would_vanish_is_refused(tmp_path, text):
         "for result in [one.run('false') for one in lab]: assert result",
         "if not node.run('false'): pytest.fail('no')",
         "node.run('false').ok",
+        "r = node.run('a'); assert r.ok; r = node.run('b'); assert r",
+        "r = node.run('a'); assert r; print(r.stdout)",
+        "assert node.name == 'a' or 'b'",
+        "require('node.run(1).ok')",
+        "assert node.run('a') is not None",
     ],
 )
 def test_a_condition_that_cannot_fail_is_refused(tmp_path, body):
@@ -138,6 +192,8 @@ def test_a_condition_that_cannot_fail_is_refused(tmp_path, body):
         "def test_a(ops): a = [op.name == 'b' for op in ops]; assert a and all(a)",
         "def find(): return 1, 2\ndef test_a(text): assert text.find('a') and text.active",
         "def test_a(node):\n  with connect(node) as link: assert link.run('SELECT 1')",
+        "def test_a(lab): a = lab.each(lambda n: n.check_output('x')) or {}; assert a",
+        "def test_a(n): r = n.run('a'); assert r and r.ok",
         "def test_a(n): require(n.run('a')); return True",
         "if A:\n  def test_a(): pass\nelse:\n  def test_a(): pass",
         "def make():\n  @mark.check\n  def one(): pass\n  return one\ntest_a = make()",

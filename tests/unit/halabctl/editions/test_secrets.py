@@ -5,6 +5,7 @@ import pytest
 from click.testing import CliRunner
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_raw_cell
 
+from halab.course import _notebook_file
 from halabctl.classroom.graders import sandbox
 from halabctl.cli.course_commands import student
 from halabctl.editions import student_edition
@@ -33,13 +34,47 @@ REMOVE = {"nbgrader": {"remove": True}}
         new_code_cell("SECRET", metadata={"tags": ["otter_assign_solution_cell"]}),
         new_raw_cell("# BEGIN TESTS"),
         new_markdown_cell("**SOLUTION:** SECRET"),
-        new_markdown_cell("Why?\n\n<strong>Solution</strong>\n\nSECRET"),
         new_markdown_cell("```{solution} why\nSECRET\n```"),
     ],
 )
 def test_a_foreign_mark_is_refused(desk, cell):
     desk.notebook.cells.insert(5, cell)
     desk.refuses("cell 6")
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        new_markdown_cell("**Solution:** restart the daemon"),
+        new_markdown_cell("Why?\n\n<strong>Solution</strong>\n\nBecause"),
+        new_markdown_cell(":::{admonition} Solution\na\n:::"),
+        new_markdown_cell("```{dropdown} Solution\na\n```"),
+        new_markdown_cell("<details><summary>Solution</summary>a</details>"),
+        new_code_cell("# Solution: use a second ring"),
+        new_code_cell("%%nodes\n# hidden\nhidden: true"),
+        new_code_cell("a", metadata={"tags": ["solution-hint"]}),
+        new_code_cell("a", metadata={"tags": ["Answer"]}),
+        new_code_cell("import helper"),
+    ],
+)
+def test_a_doubt_gives_a_warning(desk, cell, capsys):
+    (desk.folder / "helper.py").write_text("A = 1")
+    desk.notebook.cells.insert(5, cell)
+    desk.edition()
+    assert "cell 6" in capsys.readouterr().err
+
+
+def test_plain_words_are_a_mark_in_a_notebook_for_otter(desk):
+    desk.notebook.metadata["otter"] = {}
+    desk.notebook.cells.insert(5, new_markdown_cell("**Solution:** SECRET"))
+    desk.refuses("cell 6.*Solution:")
+
+
+def test_what_was_handed_out_stays_as_it_is(tmp_path):
+    cells = [new_code_cell("a  # SOLUTION")]
+    made = nbformat.v4.new_notebook(cells=cells, metadata={"halab": {"solutions": False}})
+    nbformat.write(made, tmp_path / "50-a.ipynb")
+    assert _notebook_file.load(tmp_path / "50-a.ipynb") == (made, {})
 
 
 def test_a_mark_that_shows_nothing_is_accepted(desk):
