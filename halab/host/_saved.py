@@ -31,6 +31,8 @@ CLUSTER, ABOUT = "cluster.json", "about.json"
 INCIDENT = "halab incident"
 #: The maker of a cluster of halab's that no running command may remove without a copy.
 EARLIER = "earlier"
+#: So many of a student's clusters stay, and so many of halab's beside them.
+MOST, MOST_OF_HALAB = 10, 3
 
 
 class Cluster(BaseModel):
@@ -154,6 +156,12 @@ def replaced(paths: LabPaths) -> list[Replaced]:
         if folder.name.isdigit():
             found.append(about or Replaced(number=int(folder.name), by="?", time="?"))
     return sorted(found, key=lambda one: one.number)
+
+
+def oldest(clusters: list[Replaced], *, keep: int, spare: int = 0) -> list[Replaced]:
+    """Those that must go so that only `keep` stay. The one with the number `spare` is none."""
+    others = [one for one in clusters if one.number != spare]
+    return others[: max(len(clusters) - keep, 0)]
 
 
 def has_disks(paths: LabPaths) -> bool:

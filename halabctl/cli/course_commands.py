@@ -390,7 +390,8 @@ def reset(chapter: str) -> int:
 
 @click.command()
 @click.argument("number", required=False, type=int)
-def restore(number: int | None) -> int:
+@click.option("--copy", is_flag=True, hidden=True, help="how a chapter starts from a kept cluster")
+def restore(number: int | None, copy: bool = False) -> int:
     """Bring back a cluster that a reset or a run has replaced.
 
     Without NUMBER, this is your cluster that was replaced last; if you have none, it is halab's
@@ -399,12 +400,12 @@ def restore(number: int | None) -> int:
     Example: halab restore
     """
     lab = current()
-    number = exchange.choose(lab, number)
+    number = (number or 0) if copy else exchange.choose(lab, number)
     if not lab.host.inside:
         return start_and_rerun_inside()
     with only_run(lab):
-        exchange.restore(lab, number, printer())
-    screen.print(f"cluster {number} is back")
+        (exchange.start_from if copy else exchange.restore)(lab, number, printer())
+    screen.print("the copy has booted" if copy else f"cluster {number} is back")
     _mention_kernels(lab)
     return 0
 

@@ -60,6 +60,14 @@ def restore(lab: Lab, number: int, line: Line) -> None:
     booting.resume(lab, line)
 
 
+def start_from(lab: Lab, number: int, line: Line) -> None:
+    """The same with a copy of that cluster; 0 stands for the present one. Raises LabError."""
+    about = {"number": number, "chapters": _close(lab)}
+    for text in _present_broker(lab).ask("bring_cluster_copy", list[str], **about):
+        line(text)
+    booting.resume(lab, line)
+
+
 def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
     if _made_by_this_command(lab) or on_tour(lab):
         lab.down()

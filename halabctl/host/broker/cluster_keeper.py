@@ -18,11 +18,12 @@ from pydantic import BaseModel
 
 from halab.core.capabilities import NodeState
 from halab.core.command import run_here
-from halab.core.errors import HalabError, LabError, unknown
+from halab.core.errors import HalabError, LabError, UsageError, unknown
 from halab.core.files import remove_tree, write_text
 from halab.core.records import write_record
+from halab.core.timeouts import seconds
 from halab.host import _saved
-from halab.host._saved import ABOUT, CLUSTER, Cluster, Replaced
+from halab.host._saved import ABOUT, CLUSTER, MOST, MOST_OF_HALAB, Cluster, Replaced
 from halab.host.network import Network
 from halab.lab import _incident_record
 from halabctl.host.broker.fence_daemon import KEY, FenceDaemon
@@ -33,10 +34,10 @@ if TYPE_CHECKING:
 
 #: Seconds between two records. A crash loses what changed on the lab host during this time.
 EVERY = 5
-#: So many of a student's clusters stay, and so many of halab's beside them.
-MOST, MOST_OF_HALAB = 10, 3
 #: The bytes from which on halab's clusters go, and a hand-in can set no more clusters aside.
 LARGEST = 10 * 10**9
+#: Seconds that the copy of a cluster may take.
+COPYING = 300
 #: The tables of faults are of other families, and must not come back.
 RULES = "list ruleset ip; list ruleset ip6; list ruleset inet"
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
@@ -186,11 +187,7 @@ class Keeper:
                 raise unknown("cluster", str(number), [str(one) for one in known])
             kept = self._move_out(by, chapters, spare=number)
             folder = _saved.replaced_folder(self._paths) / str(number)
-            _saved.stopped(self._paths).touch()
-            (self._paths.records / CLUSTER).unlink(missing_ok=True)
-            with suppress(FileNotFoundError):
-                (folder / CLUSTER).rename(self._paths.records / CLUSTER)
-            _move_all(folder / "nodes", self._paths.nodes)
+            self._move_in(folder)
             self._move_bookmark(number, 0)
             remove_tree(folder)
             self.mark(known[number].maker)
@@ -198,6 +195,37 @@ class Keeper:
                 return []
             dropped = self._drop_oldest(kept) if kept.maker else []
             return [_is_kept(kept), *dropped]
+
+    def bring_copy(self, number: int, chapters: int = 0) -> list[str]:
+        """The same with a copy, so that the cluster stays kept. 0 stands for the present one."""
+        with self.lock:
+            if _saved.confined(self._paths).exists():
+                raise UsageError("halab copies no cluster while it grades a hand-in")
+            known = [one.number for one in _saved.replaced(self._paths)]
+            if number not in known and (number or not _saved.has_disks(self._paths)):
+                raise unknown("cluster", str(number), [str(one) for one in known])
+            kept = self._move_out("halab restore", chapters, spare=number)
+            number = number or (kept.number if kept else 0)
+            top = _saved.replaced_folder(self._paths)
+            copy = top / "new"
+            remove_tree(copy)
+            command = ("cp", "--archive", "--reflink=auto", str(top / str(number)), str(copy))
+            done = run_here(*command, timeout=seconds(COPYING))
+            if done.ok:
+                self._move_in(copy)
+            remove_tree(copy)
+            if not done.ok:
+                problem = f"cluster {number} is kept, but its copy failed: {done.stderr.strip()}"
+                raise LabError(problem, fix=f"free some disk space, or `halab restore {number}`")
+            return [_is_kept(kept), *self._drop_oldest(kept, spare=number)] if kept else []
+
+    def _move_in(self, folder: Path) -> None:
+        """Give an empty lab the disks and the record in this folder."""
+        _saved.stopped(self._paths).touch()
+        (self._paths.records / CLUSTER).unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            (folder / CLUSTER).rename(self._paths.records / CLUSTER)
+        _move_all(folder / "nodes", self._paths.nodes)
 
     def _move_out(self, by: str, chapters: int, spare: int = 0) -> Replaced | None:
         """Leave the lab without nodes and without a fence device. Returns what was kept."""
@@ -282,13 +310,13 @@ class Keeper:
         for node in self._settings.identities:  # a container holds the mounts of the others
             self._engine.detach_disk(node)
 
-    def _drop_oldest(self, new: Replaced) -> list[str]:
+    def _drop_oldest(self, new: Replaced, spare: int = 0) -> list[str]:
         """Remove the clusters beyond the limit. A new one pushes out only those of its own kind."""
         kind = [one for one in self._removable() if bool(one.maker) == bool(new.maker)]
         most, whose = (MOST_OF_HALAB, "that halab made") if new.maker else (MOST, "of yours")
         unused = _saved.untouched(self._paths).exists()  # our notebooks can repeat all of them
         lines = []
-        for one in kind[: -1 if unused else -most]:
+        for one in _saved.oldest(kind, keep=1 if unused else most, spare=spare):
             remove_tree(_saved.replaced_folder(self._paths) / str(one.number))
             if not unused:
                 lines.append(

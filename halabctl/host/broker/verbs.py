@@ -221,6 +221,10 @@ class Verbs:
         """Exchange the cluster for one that was set aside."""
         return self.keeper.bring_back(number, chapters, by)
 
+    def bring_cluster_copy(self, number: int, chapters: Count) -> list[str]:
+        """Keep the cluster, and go on with a copy of it or of one that was set aside."""
+        return self.keeper.bring_copy(number, chapters)
+
     def mark_cluster(self, maker: Annotated[str, Field(pattern=r"^[a-z0-9]{0,32}$")]) -> None:
         """Note which command has made the cluster; none for a student's."""
         self.keeper.mark(maker)

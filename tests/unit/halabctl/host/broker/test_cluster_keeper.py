@@ -203,3 +203,27 @@ def test_the_bookmark_follows_its_cluster(keeper, engine):
         keeper.bring_back(number)
         keeper.resume()
         assert _saved.bookmark(paths).read_text() == text and _saved.last_boot(paths) != boot
+
+
+def test_a_copy_leaves_its_cluster_kept_even_if_that_is_the_oldest(keeper, engine):
+    for number in range(1, 11):
+        build(engine, f"cluster {number}")
+        keeper.set_aside("halab reset")
+    build(engine, "present")
+    assert "was removed" in keeper.bring_copy(1)[-1]
+    assert len(keeper.resume().nodes) == 3 and disks(engine) == ["cluster 1"] * 3
+    assert numbers(engine) == [1, *range(3, 12)]
+    build(engine, "changed")
+    keeper.bring_back(1)
+    assert disks(engine) == ["cluster 1"] * 3
+
+
+def test_the_present_cluster_can_be_copied_but_not_by_a_hand_in(keeper, engine):
+    with pytest.raises(UsageError, match="unknown cluster"):
+        keeper.bring_copy(0)
+    build(engine, "mine")
+    keeper.bring_copy(0)
+    assert (disks(engine), numbers(engine)) == (["mine"] * 3, [1])
+    _saved.confined(engine.host.paths).touch()
+    with pytest.raises(UsageError, match="hand-in"):
+        keeper.bring_copy(1)
