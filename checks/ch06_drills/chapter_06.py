@@ -42,7 +42,7 @@ HAS_WORK = IN_CIB + "migration-threshold"
 def missing(lab: Lab) -> dict[str, object]:
     """The migration threshold, unless there is one."""
     limit = effective.meta(lab.nodes[0], "WebSite", "migration-threshold")
-    return {} if limit else {"migration-threshold": limit}
+    return {} if limit else {"WebSite": "has no migration-threshold"}
 
 
 def start_over(lab: Lab) -> None:

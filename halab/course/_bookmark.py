@@ -1,7 +1,7 @@
 """How far a person has come with the lab's cluster. No check reads this.
 
 The bookmark belongs to the cluster: it is set aside with it, and comes back with it
-(`halabctl.host.broker.cluster_keeper`). A cluster that halab has built has none.
+(`halabctl.host.broker.cluster_keeper`). For a cluster that halab has built, it says how far.
 """
 
 from contextlib import suppress
@@ -29,6 +29,12 @@ class Bookmark(BaseModel):
     cell: str = ""
     #: The chapters that have changed this cluster before.
     earlier: list[str] = []
+    #: The last chapter that halab has run on it. This counts until a person enters a chapter.
+    built: str = ""
+    #: The chapter for which halab has built or copied it, until a person enters one.
+    made_for: str = ""
+    #: The chapters with `anytime` that have changed it. They do not move the place.
+    visits: list[str] = []
     #: `_saved.last_boot` when the bookmark last moved.
     boot: str = ""
     #: (chapter, cell) of what must still run, because the student has gone back.
@@ -37,6 +43,24 @@ class Bookmark(BaseModel):
     guess: dict[str, JsonValue] = {}
     guess_for: str = ""
     outages: dict[str, float] = {}
+
+    @property
+    def reached(self) -> str:
+        """The chapter that has last changed the cluster, in a person's hands or in halab's."""
+        return self.chapter or self.built
+
+    @property
+    def whose(self) -> str:
+        """The cluster in words, as in "This lab has …"."""
+        if own := [name for name in (self.chapter, *self.visits) if name]:
+            return f"your cluster of chapter {' and chapter '.join(own)}"
+        if self.made_for:
+            return f"the cluster that halab built for chapter {self.made_for}"
+        return (
+            f"the cluster that halab built up to chapter {self.built}"
+            if self.built
+            else "no cluster"
+        )
 
     @property
     def number(self) -> int:
@@ -48,9 +72,9 @@ class Bookmark(BaseModel):
 
     def has_left(self, chapter: str) -> bool:
         """True if the cluster has been through this chapter, and is now in another."""
-        if self.chapter in ("", chapter):
+        if self.reached in ("", chapter):
             return False
-        way = [record.name for record in chapters._way_to(self.chapter)]
+        way = [record.name for record in chapters._way_to(self.reached)]
         return chapter in self.earlier or chapter in way
 
     def has_passed(self, step: Step) -> bool:
@@ -80,11 +104,23 @@ class Bookmark(BaseModel):
 def ahead_of(chapter: str, mark: Bookmark, lab: Lab) -> str:
     """The chapter to which the cluster has moved on from this one, or UNKNOWN; else empty."""
     if mark.has_left(chapter):
-        return mark.chapter
+        return mark.reached
     if chapters._records()[chapter].optional:
         return ""
-    reached = mark.chapter or _on_the_disks(lab)
+    reached = mark.reached or _on_the_disks(lab)
     return reached if reached == UNKNOWN or reached > chapter else ""
+
+
+def from_the_nodes(lab: Lab, mark: Bookmark) -> Bookmark | None:
+    """A bookmark for what the nodes show, unless `mark` says the same. None if they are silent."""
+    if all(node.state == "absent" for node in lab):
+        return mark
+    reached = _on_the_disks(lab) or chapters.names()[0]
+    if reached == UNKNOWN:
+        return mark if mark.reached else None
+    if reached == mark.reached:
+        return mark
+    return Bookmark(chapter=reached, cell=UNKNOWN, visits=mark.visits)
 
 
 def _on_the_disks(lab: Lab) -> str:
@@ -116,11 +152,14 @@ def can_begin(chapter: str, lab: Lab) -> bool:
     return False
 
 
-def read(paths: LabPaths) -> Bookmark:
-    """The cluster's bookmark; an empty one if it is missing or damaged, or its chapter is gone."""
+def read(paths: LabPaths, number: int = 0) -> Bookmark:
+    """The bookmark of the lab's cluster, or of the kept one with this number.
+
+    It is empty if it is missing or damaged, or if its chapter is gone.
+    """
     with suppress(HalabError, OSError):
-        found = read_record(_saved.bookmark(paths), Bookmark, fix="")
-        if found and found.chapter in chapters.names():
+        found = read_record(_saved.bookmark(paths, number), Bookmark, fix="")
+        if found and found.reached in ("", *chapters.names()):
             return found
     return Bookmark()
 

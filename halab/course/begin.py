@@ -19,6 +19,7 @@ from halab.course import (
     _bookmark,
     _clusters,
     _packages,
+    _switch,
     _texts,
     chapters,
     exercises,
@@ -34,6 +35,7 @@ SLOW = (
     "These machines are slow, because they are emulated: whatever the text gives in seconds "
     "takes several times as long here."
 )
+#: Only programs of earlier releases use this text.
 PRACTICE = (
     "This lab has the cluster of an incident. halab.incident.leave() brings your own cluster "
     "back, and keeps this one among yours, for `halab restore`."
@@ -49,12 +51,12 @@ def begin(
 ) -> Lab:
     """Return the lab (`halab.lab`), once it is in the state that this chapter begins with.
 
-    `name`, `engine` and `nodes` override the settings. If the lab has the result of this chapter
-    already, or if its machines are slow, a line says so. A chapter that a person has begun on this
+    `name`, `engine` and `nodes` override the settings. If the lab's cluster does not fit, a person
+    is offered one that does (`halab.course._switch`). A chapter that a person has begun on this
     cluster goes on in any state.
 
-    Raises UsageError for an unknown chapter, NotThere with the way out when the lab is in another
-    state.
+    Raises UsageError for an unknown chapter, and if the person keeps another chapter's cluster.
+    Raises NotThere with the way out when the cluster lacks something.
     """
     try:
         return _begin(chapter, name, engine, nodes)
@@ -63,6 +65,8 @@ def begin(
 
 
 def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None) -> Lab:
+    from halab.course.questions import _interactive  # IPython is slow to import
+
     *before, own = chapters._way_to(str(chapter))
     exercises._kernel.chapter = own.name
     lab = current(name, engine=engine, nodes=nodes)
@@ -74,13 +78,13 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     _end_tour(lab)
     if own.optional and _batch.on_own_cluster(lab):
         raise _batch.WOULD_UNDO
+    if _interactive():
+        _switch.ask(lab, own.name, _halab)
     _clusters.take_over(lab)
     if _goes_on(lab, own.name):
         return lab
     if own.optional and not before:  # no chapter has made its nodes
         lab.up()
-    if _clusters.in_practice(lab):
-        _messages.tell(PRACTICE)
     if own.rebuilds and _packages.begun(lab, own):
         down = prerequisites._how_to_start(lab, own)
         step = f"Its cluster is down. First {down}. Then go on" if down else "Go on"
@@ -88,6 +92,9 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
         return lab
     for record in before:
         _require(lab, prerequisites._result_of(record), chapters.number(record.name), chapter)
+    if not _interactive() and _saved.maker(lab.settings.paths):
+        built = own.after if own.anytime else own.name
+        _bookmark.write(lab.settings.paths, _bookmark.Bookmark(built=built or ""))
     if before:
         _mutual_ssh.allow(lab)
     _packages.offer(lab, own)
@@ -146,7 +153,12 @@ def tools(chapter: str) -> ModuleType:
 def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
     """Raise NotThere unless the lab has the result of chapter `number`."""
     try:
-        eventually(lambda: needed.missing(lab), lambda missing: not missing, within=3)
+        eventually(
+            lambda: needed.missing(lab),
+            lambda missing: not missing,
+            within=3,
+            retry=(StudentError,),
+        )
     except DeadlinePassed as passed:
         ways = [f'halab.reset("{chapter}") in a cell (it keeps your cluster for `halab restore`)']
         seen = describe(passed.seen)
@@ -216,8 +228,11 @@ def reset(chapter: str) -> None:
         print(f"Now open chapter {chapter}, and run it from its top.")
 
 
-def _halab(*words: str) -> int:
-    """Run a command of halab from a cell, show its lines, and return its exit status."""
+def _halab(*words: str, quiet: bool = False) -> int:
+    """Run a command of halab from a cell, show its lines, and return its exit status.
+
+    With `quiet`, its lines are steps, which fold away. Only those of an error stay.
+    """
     from IPython.display import display  # slow to import
 
     _batch.admit(current())  # also refuses a notebook outside the lab host
@@ -239,7 +254,10 @@ def _halab(*words: str) -> int:
                     display(text := _texts.Text(json.loads(line[1:])))
                     for image in text.images():
                         display(image, raw=True)
+                elif quiet and not line.startswith(("halab: ", "Traceback")):
+                    _steps.say(line.strip())
                 else:
+                    quiet = False
                     word = _messages.sentence if line[:7] == "halab: " else _messages.in_notebook
                     print(word(line), end="", flush=True)
         except KeyboardInterrupt:

@@ -1,7 +1,9 @@
 """Grade a chapter or an exercise from a cell: `halab.check`, `halab.points`, `halab.solution`."""
 
 import os
+from contextlib import suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from IPython import get_ipython
 from IPython.display import display
@@ -9,12 +11,14 @@ from IPython.display import display
 from halab.core import _steps
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
-from halab.course import _clusters, _hand_in_note, exercises, questions
+from halab.course import _clusters, _hand_in_note, _switch, exercises, questions
 from halab.course.exercises import Exercise
 from halab.course.variant import renamed
 from halab.grading import _catalogue, client
 from halab.grading.report import SIGNS, Chapter, Report
 from halab.lab.lab import current
+
+_LOWER = "This result is lower than your earlier one"
 
 
 class FellShort(StudentError):
@@ -118,7 +122,8 @@ def points(chapter: str) -> float:
     """Run the checks of a chapter, show the table and return the points, for nbgrader."""
     graded = _grade(chapter)
     earned = _Points(graded.points)
-    earned.sentence = f"You have <b>{graded.points:g} of {graded.max_points:g} points</b>."
+    subject = "This cluster gets" if graded._note.startswith(_LOWER) else "You have"
+    earned.sentence = f"{subject} <b>{graded.points:g} of {graded.max_points:g} points</b>."
     return earned
 
 
@@ -158,14 +163,13 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     _steps.tell(_steps.Step("now", "starting the checks"))  # slow on a busy machine
     if exercise:
         path = _own_report(f"{chapter}-{exercise.name}")
-        report = client.grade([chapter], path, only=exercise.checks)
     else:
         path = Path(os.environ.get("HALAB_REPORT") or _own_report(chapter))
-        report = client.grade([chapter], path)
+    report, better = _grade_into(path, chapter, exercise)
     graded = report.chapter(chapter)
     if exercise:  # exercises share their checks; only these have points of their own
         graded._scored = exercise.kind in ("incident", "exam") and graded.max_points > 0
-    graded._note = _missing_answer(graded, exercise)
+    graded._note = better or _missing_answer(graded, exercise)
     display(graded, metadata=None if exercise else _as_metadata(report, graded))
     if graded._crash:
         raise LabError(f"{graded._crash}; it is not your fault", fix="show this to your teacher")
@@ -176,6 +180,28 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
             fix="run this cell again; if the lab fails again, halab status",
         )
     return graded
+
+
+def _grade_into(path: Path, chapter: str, exercise: Exercise | None) -> tuple[Report, str]:
+    """Run the checks, and keep their report. On another chapter's cluster, a better one stays.
+
+    Returns the new report, and a note if it is not kept.
+    """
+    only = exercise.checks if exercise else ()
+    whose = _switch.other_cluster(current(), chapter) if questions._interactive() else ""
+    earned = None
+    with suppress(LabError):  # there is none, or an older halab wrote it
+        earned = Report.load(path).chapter(chapter) if whose else None
+    if not earned:
+        return client.grade([chapter], path, only=only), ""
+    with TemporaryDirectory() as folder:
+        report = client.grade([chapter], Path(folder, path.name), only=only)
+    graded = report.chapter(chapter)
+    if (graded.points, not graded.exit_code) >= (earned.points, not earned.exit_code):
+        report.save(path)
+        return report, ""
+    stays = "your earlier result" if exercise else f"your {earned.score}"
+    return report, (f"{_LOWER}, because this lab now has {whose}. The first page keeps {stays}.")
 
 
 def _as_metadata(report: Report, graded: Chapter) -> dict[str, object]:

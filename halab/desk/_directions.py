@@ -62,15 +62,24 @@ def moved_on(lab: Lab, mark: Bookmark) -> str:
     """For the first cells of an earlier chapter."""
     step = mark.next_step(lab.settings.paths)
     url = step.url if step else f"{quote(mark.chapter)}.ipynb"
+    where = f"Your cluster has moved on to [chapter {mark.chapter}]({url})"
     return (
-        f"Your cluster has moved on to [chapter {mark.chapter}]({url}). You can reread this "
+        f"{where if mark.chapter else f'This lab has {mark.whose}'}. You can reread this "
         "chapter and run its cells: halab asks before one of them changes the cluster."
     )
 
 
-def stake(step: Step, chapter: str, follow_ups: list[Step]) -> str:
+def other_cluster(step: Step, whose: str) -> str:
+    """For a cell that would change a cluster which does not fit its chapter."""
+    first = _outline.first_cells(step.chapter)[-1]
+    return f"**This lab has {whose}.** First run {first.link}, which offers you the right cluster."
+
+
+def stake(step: Step, mark: Bookmark, chapter: str, follow_ups: list[Step]) -> str:
     """What a student risks with this cell, now that the cluster is in `chapter`."""
     text = f"**Your cluster has moved on to chapter {chapter}.**"
+    if not mark.chapter:
+        text = f"**This lab has {mark.whose}, which has moved on from this chapter.**"
     if chapter == UNKNOWN:
         text = "**No node answers, so halab cannot tell how far your cluster is.**"
     text += f" This cell changes it as chapter {step.chapter[:2]} needs it, so it can undo or break"

@@ -1,6 +1,7 @@
 """Follow a person through the chapters: move the bookmark, reconnect, and ask before going back.
 
 The rule: a cell that changes the cluster asks first if the cluster has left the cell's chapter.
+On the cluster of another branch, it leads to the chapter's first cell, which offers the right one.
 A batch run has no person, so nothing here acts in one.
 """
 
@@ -21,6 +22,7 @@ from halab.course import (
     _clusters,
     _notebook_file,
     _outline,
+    _switch,
     chapters,
     exercises,
     prerequisites,
@@ -92,19 +94,28 @@ class Guide:
 
     def _admit(self, step: Step, source: str) -> bool:
         paths = self.lab.settings.paths
-        if step in _outline.first_cells(step.chapter) or _clusters.in_practice(self.lab):
+        if step in _outline.first_cells(step.chapter):
             return True
-        if chapters._records()[step.chapter].anytime:  # the bookmark stays in the main chapter
-            self.step = step
+        changes = (step.changes or step.starts_over) and not step.is_check
+        if changes and (whose := _switch.in_the_way(self.lab, step.chapter)):
+            _directions.show(self.lab, _directions.other_cluster(step, whose))
+            return False
+        if _clusters.in_practice(self.lab):
             return True
         mark = _bookmark.read(paths)
+        if chapters._records()[step.chapter].anytime:  # the bookmark stays in the main chapter
+            if changes and step.chapter not in mark.visits:
+                mark.visits.append(step.chapter)
+                _bookmark.write(paths, mark)
+            self.step = step
+            return True
         if not self.connected and (mark.chapter == step.chapter or mark.has_left(step.chapter)):
             self._reconnect(step, mark)
         if chapters.MISSING in source:
             return True
         ahead = _bookmark.ahead_of(step.chapter, mark, self.lab)
-        if ahead not in ("", UNKNOWN) and not mark.chapter:
-            mark = Bookmark(chapter=ahead)
+        if ahead not in ("", UNKNOWN) and not mark.reached:
+            mark = Bookmark(chapter=ahead, visits=mark.visits)
         if step.changes:
             follow_ups = list(filter(mark.has_passed, _outline.follow_ups(step)))
             if ahead and not self._may_go_back(step, mark, ahead, follow_ups):
@@ -125,7 +136,7 @@ class Guide:
     def _may_go_back(self, step: Step, mark: Bookmark, ahead: str, follow_ups: list[Step]) -> bool:
         if self.agreed or (step.chapter, step.cell) in mark.due:  # we have asked for that cell
             return True
-        _directions.show(self.lab, _directions.stake(step, ahead, follow_ups))
+        _directions.show(self.lab, _directions.stake(step, mark, ahead, follow_ups))
         with suppress(EOFError):
             self.agreed = _asking.agrees("", "Run it anyway?")
         return self.agreed
@@ -138,7 +149,7 @@ class Guide:
                 return mark
             self.before = mark
             earlier = [name for name in (*mark.earlier, mark.chapter) if name]
-            mark = Bookmark(chapter=step.chapter, earlier=earlier, due=mark.due)
+            mark = Bookmark(chapter=step.chapter, earlier=earlier, due=mark.due, visits=mark.visits)
         elif not mark.leads_to(step, paths):
             return mark
         if self.before or not step.needs_previous:
@@ -221,7 +232,7 @@ class Guide:
         is_known = mark.chapter == step.chapter or mark.has_left(step.chapter)
         if step.starts_over and (is_known or self._may_enter(step.chapter)):
             due = [one for one in mark.due if one[0] < step.chapter]
-            mark = Bookmark(chapter=step.chapter, cell=step.cell, due=due)
+            mark = Bookmark(chapter=step.chapter, cell=step.cell, due=due, visits=mark.visits)
             self.agreed = self.correcting = False
         if step.changes or (step.chapter, step.cell) in mark.due:
             mark.due = [one for one in mark.due if one != (step.chapter, step.cell)]
@@ -233,7 +244,7 @@ class Guide:
                     mark.boot = _saved.last_boot(paths)
             if self.connected:
                 _variables.keep(self.shell.user_ns, mark)
-        if mark.chapter:
+        if mark.reached:
             _bookmark.write(paths, mark)
         if step == steps[-1] and step.is_check and _has_full_points(step.chapter):
             _directions.show(self.lab, _directions.next_chapter(step.chapter))

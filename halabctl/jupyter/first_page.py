@@ -80,6 +80,9 @@ class Overview:
         mark = _bookmark.read(self.paths)
         step = mark.next_step(self.paths) if mark.chapter in self.rows else None
         following = self.rows[mark.chapter] if step else self._next(mark.chapter)
+        chosen = self.rows.get(mark.made_for)
+        if chosen and not step and (not chosen.grade or chosen.grade.exit_code):
+            following = chosen
         place = step and {"url": step.url, "title": renamed(step.title, self._node_name)}
         return render("overview.md.j2", next=following, place=place, **values)
 

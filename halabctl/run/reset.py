@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from halab.core import _steps
 from halab.core.errors import HalabError, LabError
 from halab.core.files import write_text
-from halab.course import _clusters, chapters
+from halab.course import _bookmark, _clusters, chapters
 from halab.host.lab_host import RESTART
 from halabctl.run import chain, checkpoints
 
@@ -44,6 +44,8 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
         _clusters.make_room(lab, f"halab reset {name}", line)
         _to_end_of(lab, chapters.up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
+    built = chapters._records()[name].after or ""
+    _bookmark.write(lab.settings.paths, _bookmark.Bookmark(built=built, made_for=name))
     write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
 
 

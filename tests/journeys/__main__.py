@@ -172,6 +172,7 @@ class Walk:
         elif one and one.kind == "practice" and not reached_goal(done.text):
             done.failed = True
         answer = f" {one.name}: {self.choice(one).valid or 'ours'}{remark}" if one else ""
+        answer += ", after a yes" if done.asked else ""
         self.tell(cell + answer, done, not done.failed)
         self.in_a_row = self.in_a_row + 1 if done.failed else 0
         if self.in_a_row == LOST:

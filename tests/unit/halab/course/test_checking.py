@@ -116,7 +116,7 @@ def test_a_check_speaks_at_once_and_asks_for_another_try_if_the_lab_fails(monkey
     blind = Check(id=f"{ONE}/names", title="names", verdict="error", points=0, max_points=1)
     steps = []
 
-    def grade(*_):
+    def grade(*_, only):
         assert steps == [_steps.Step("now", "starting the checks")]
         return Report(schema=1, lab=LAB, chapters=[Chapter(name=ONE, checks=[blind])])
 

@@ -214,3 +214,20 @@ def test_a_repeated_diagnosis_asks_only_for_its_end(student):
     assert "tools.trouble.end" in student.told and "unfenced" not in student.told
     student.runs("07-d4")
     assert "with it, run" not in student.opens("07-fencing")
+
+
+def test_an_open_notebook_changes_no_cluster_of_another_branch(student):
+    student.is_at("11-load-balancing", "11-14")
+    student.opens("11-load-balancing")
+    student.is_at("12-database", "12-07")
+    assert not student.runs("11-14") and not student.asked
+    assert "your cluster of chapter 12-database. First run the cell that connects" in student.told
+    assert student.runs("11-47") and _bookmark.read(student.paths).chapter == "12-database"
+
+
+def test_going_back_on_the_puzzles_cluster_names_no_chapter_that_the_student_skipped(student):
+    _bookmark.write(student.paths, Bookmark(built=FIVE, made_for="16-placement"))
+    student.opens("16-placement")
+    student.runs("16-ranking")
+    assert "your cluster of chapter 16" in student.opens(TWO)
+    assert not student.runs("02-18") and "chapter 16" in student.told and "05" not in student.told

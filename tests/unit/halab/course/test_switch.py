@@ -1,0 +1,127 @@
+"""What a chapter's first cell asks, and what a check cell keeps. The records are real files."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from halab.core.errors import UsageError
+from halab.core.records import write_record
+from halab.course import _bookmark, _switch, checking, questions
+from halab.course._bookmark import Bookmark
+from halab.grading.report import Chapter, Check, Report
+from halab.host import _saved
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+from tests.run_folder import LAB
+
+SEVEN, ELEVEN, TWELVE, SIXTEEN = "07-fencing", "11-load-balancing", "12-database", "16-placement"
+
+
+@pytest.fixture
+def lab(settings, monkeypatch):
+    for folder in (settings.paths.progress, settings.paths.records):
+        folder.mkdir(parents=True, exist_ok=True)
+    monkeypatch.setattr(questions, "_interactive", lambda: True)
+    monkeypatch.setattr(questions, "running_cell", lambda: "first")
+    monkeypatch.setattr(Node, "state", "running")
+    monkeypatch.setattr(Node, "run", lambda *_: pytest.fail("the record should decide"))
+    _bookmark.write(settings.paths, Bookmark(chapter=ELEVEN, cell="11-14"))
+    return Lab(settings)
+
+
+@pytest.fixture
+def opens(lab, monkeypatch, capsys):
+    """Open a chapter, and give an answer. Returns what was said, and the commands that ran."""
+
+    def run(chapter, answer):
+        ran = []
+        monkeypatch.setattr("builtins.input", lambda question: answer)
+        _switch.ask(lab, chapter, lambda *words, quiet: ran.append(" ".join(words)))
+        return SimpleNamespace(said=capsys.readouterr().out, ran=ran)
+
+    return run
+
+
+def keep(lab, number, mark):
+    paths = lab.settings.paths
+    folder = _saved.replaced_folder(paths) / str(number)
+    folder.mkdir(parents=True)
+    about = _saved.Replaced(number=number, by="halab reset", time=f"day {number}", chapters=7)
+    write_record(folder / _saved.ABOUT, about)
+    write_record(_saved.bookmark(paths, number), mark)
+
+
+def test_it_says_whose_cluster_the_lab_has_and_which_one_comes(opens):
+    done = opens(TWELVE, "yes")
+    assert done.said.startswith(f"This lab has your cluster of chapter {ELEVEN}.\n")
+    assert f"now has our cluster from the end of chapter {SEVEN}" in done.said
+    assert done.ran == [f"reset {TWELVE}"] and "removes" not in done.said
+
+
+@pytest.mark.parametrize("answer", ["", "no", "maybe"])
+def test_the_default_is_no_and_ends_the_cell(lab, opens, answer):
+    with pytest.raises(UsageError, match="the lab is as it was"):
+        opens(TWELVE, answer)
+    assert _switch.in_the_way(lab, TWELVE) and not _switch.in_the_way(lab, ELEVEN)
+
+
+def test_after_a_no_an_earlier_chapter_can_still_correct_this_cluster(lab, opens):
+    assert opens("02-corosync", "").ran == [] and not _switch.in_the_way(lab, "02-corosync")
+
+
+def test_a_no_starts_over_on_a_cluster_that_fits_and_is_not_asked_again(lab, opens):
+    keep(lab, 1, Bookmark(chapter=TWELVE))
+    _bookmark.write(lab.settings.paths, Bookmark(built=SEVEN, made_for=ELEVEN))
+    assert _switch.in_the_way(lab, TWELVE) and "If you answer no" in opens(TWELVE, "").said
+    assert not _switch.in_the_way(lab, TWELVE) and not opens(TWELVE, "yes").said
+
+
+def test_a_full_lab_names_the_cluster_that_goes_and_spares_the_one_that_it_copies(lab, opens):
+    for number, chapter in enumerate([SEVEN, "10-operations", *["09-exam"] * 8], 1):
+        keep(lab, number, Bookmark(chapter=chapter))
+    assert "removes" not in opens("10-operations", "yes").said  # an exchange needs no room
+    done = opens(TWELVE, "yes")
+    assert (
+        "removes for good your cluster of chapter 10-operations that was kept on day 2."
+        in done.said
+    )
+    assert done.ran == ["restore 1 --copy"]
+    assert _bookmark.read(lab.settings.paths) == Bookmark(chapter=SEVEN, made_for=TWELVE)
+
+
+@pytest.mark.parametrize(
+    ("chapter", "command"),
+    [(ELEVEN, "restore 1"), (SIXTEEN, "restore 2"), ("14-two-nodes", "reset 14-two-nodes")],
+)
+def test_an_incidents_cluster_fits_only_the_chapter_on_incidents(lab, opens, chapter, command):
+    keep(lab, 1, Bookmark(chapter=ELEVEN, cell="11-14"))
+    keep(lab, 2, Bookmark(chapter="05-apache"))
+    _saved.practice(lab.settings.paths).write_text("2")
+    assert _switch.in_the_way(lab, chapter) == "the cluster of an incident"
+    assert opens(chapter, "yes").ran == [command]
+    assert not _switch.in_the_way(lab, "08-incidents")
+
+
+@pytest.mark.parametrize(
+    ("mark", "points", "kept"),
+    [
+        (Bookmark(chapter=ELEVEN), 0, 12),
+        (Bookmark(chapter=ELEVEN), 14, 14),
+        (Bookmark(built="05-apache", made_for=SIXTEEN), 0, 12),
+        (Bookmark(chapter=SEVEN, visits=[SIXTEEN]), 2, 2),
+    ],
+)
+def test_only_the_chapters_own_cluster_lowers_its_points(
+    lab, monkeypatch, tmp_path, mark, points, kept
+):
+    def report(points):
+        check = Check(id="a", title="a", verdict="failed", points=points, max_points=22)
+        return Report(schema=1, lab=LAB, chapters=[Chapter(name=SIXTEEN, checks=[check])])
+
+    _bookmark.write(lab.settings.paths, mark)
+    monkeypatch.setattr(checking, "current", lambda: lab)
+    monkeypatch.setattr(checking.client, "grade", lambda _, path, only: report(points).keep(path))
+    report(12).save(path := tmp_path / "report.json")
+    shown, note = checking._grade_into(path, SIXTEEN, None)
+    assert (shown.chapters[0].points, Report.load(path).chapters[0].points) == (points, kept)
+    assert (f"has {mark.whose}. The first page keeps your 12 of 22" in note) == (kept != points)
