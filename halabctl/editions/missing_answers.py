@@ -36,10 +36,11 @@ def note(folder: Path, chapter: str, right: list[str]) -> str:
     if len(names) > 1:
         what = f"answers to {', '.join(names[:-1])} and {names[-1]} are"
     doubt = ", unless another of your cells does that work" if saved.answers.elsewhere else ""
+    which = "these exercises" if len(names) > 1 else "this exercise"
     return (
-        f"The cluster is right, but your {what} missing from the hand-in{doubt}. "
-        "Only cells are handed in, so write your commands into the exercise's cell, "
-        "in place of the stub."
+        f"The cluster passes the checks of {which}, but your {what} missing from the "
+        f"hand-in{doubt}. Only cells are handed in, so write your commands into the exercise's "
+        "cell, in place of the stub."
     )
 
 

@@ -17,7 +17,7 @@ from tests.unit.halabctl.jupyter.test_first_page import stamp
 
 ONE = "01-environment"
 ANSWER = "%%node pacemaker01\necho nameserver $OUTSIDE > /etc/resolv.conf"
-NOTE = 'The cluster is right, but your answer to "resolver" is missing from the hand-in.'
+NOTE = 'checks of this exercise, but your answer to "resolver" is missing from the hand-in.'
 
 
 @pytest.fixture(autouse=True)
