@@ -29,7 +29,7 @@ class Bookmark(BaseModel):
     cell: str = ""
     #: The chapters that have changed this cluster before.
     earlier: list[str] = []
-    #: The last chapter that halab has run on it. This counts until a person enters a chapter.
+    #: The last chapter that halab has finished on it. This counts until a person enters a chapter.
     built: str = ""
     #: The chapter for which halab has built or copied it, until a person enters one.
     made_for: str = ""
@@ -56,11 +56,9 @@ class Bookmark(BaseModel):
             return f"your cluster of chapter {' and chapter '.join(own)}"
         if self.made_for:
             return f"the cluster that halab built for chapter {self.made_for}"
-        return (
-            f"the cluster that halab built up to chapter {self.built}"
-            if self.built
-            else "no cluster"
-        )
+        if self.built:
+            return f"the cluster that halab built up to chapter {self.built}"
+        return "a cluster that halab has not finished"
 
     @property
     def number(self) -> int:

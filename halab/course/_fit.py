@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from halab.course import chapters
-from halab.course._bookmark import Bookmark
+from halab.course._bookmark import UNKNOWN, Bookmark
 from halab.host._saved import Replaced
 
 #: In place of the number of a kept cluster: the one that the lab has now.
@@ -91,7 +91,9 @@ def offer(chapter: str, present: Bookmark, kept: list[Kept]) -> Offer | None:
 
 def _is_finished(about: Replaced, mark: Bookmark) -> bool:
     """True if the student has run a chapter to its end, and its results were there at last."""
-    if not mark.chapter or mark.cell:
+    if not mark.chapter:
         return False
     way = chapters._way_to(mark.chapter)
-    return way[-1].optional or about.chapters >= len(way)  # halab counts only required chapters
+    if way[-1].optional or not about.chapters:  # halab has not counted these results
+        return not mark.cell
+    return mark.cell in ("", UNKNOWN) and about.chapters >= len(way)

@@ -5,6 +5,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from typing import NamedTuple
 
 from halab.core.errors import LabError, UsageError
 from halab.course import _asking, _bookmark, _clusters, _fit, _outline, chapters, questions
@@ -15,6 +16,18 @@ from halab.lab import _incident_record
 from halab.lab.lab import Lab
 
 
+class Question(NamedTuple):
+    """The present cluster, what may take its place, and what the student reads about both."""
+
+    present: Bookmark | None
+    offer: Offer
+    stake: str
+
+
+#: The chapters that this kernel's student begins on a cluster, although we offered another.
+_declined: list[tuple[str, Bookmark]] = []
+
+
 def ask(lab: Lab, chapter: str, run_halab: Callable[..., int]) -> None:
     """Offer the right cluster, and switch to it after a yes. `run_halab` runs a command.
 
@@ -23,23 +36,42 @@ def ask(lab: Lab, chapter: str, run_halab: Callable[..., int]) -> None:
     step = _outline.find(chapter, questions.running_cell())
     if step and step not in _outline.first_cells(chapter):  # a later cell only reconnects
         return
+    if _saved.stopped(lab.settings.paths).exists():  # an interrupt may have kept it from booting
+        run_halab("up", "--empty", quiet=True)
+    while question := _question(lab, chapter):
+        agreed = False
+        with suppress(EOFError):
+            agreed = _asking.agrees(question.stake, "Switch the cluster?")
+        if question != _question(lab, chapter):  # another notebook has changed the lab meanwhile
+            continue
+        if agreed:
+            _switch(lab, chapter, question.present, question.offer, run_halab)
+        else:
+            _stay(lab, chapter, question.present)
+        return
+
+
+def _question(lab: Lab, chapter: str) -> Question | None:
     present = _present(lab)
     offer = _offer(lab, chapter, present)
-    if not offer:
-        return
-    stands = _fit.fit(present, chapter) if present else Fit.OTHER
-    agreed = False
-    with suppress(EOFError):
-        agreed = _asking.agrees(_stake(lab, chapter, present, offer), "Switch the cluster?")
-    if agreed:
-        _switch(lab, chapter, present, offer, run_halab)
-    elif present and stands is Fit.START:
-        _bookmark.write(lab.settings.paths, present.model_copy(update={"made_for": chapter}))
-    elif not (stands is Fit.BEYOND or (stands is Fit.BEHIND and present and present.chapter)):
-        raise UsageError(
-            "the lab is as it was, so this chapter has no cluster yet",
-            fix="run this cell again when you want to begin, and answer yes",
-        )
+    return Question(present, offer, _stake(lab, chapter, present, offer)) if offer else None
+
+
+def _stay(lab: Lab, chapter: str, present: Bookmark | None) -> None:
+    """Let the chapter try the present cluster. Raises UsageError if the records rule that out."""
+    if present:
+        stands = _fit.fit(present, chapter)
+        if stands is Fit.START:
+            _declined.append((chapter, present))
+        # The nodes can mislead us, and a student's own cluster gets to hear what it lacks.
+        is_doubtful = not _is_recorded(lab) and not _clusters.is_empty(lab)
+        is_on_the_way = stands is Fit.BEHIND and present.chapter
+        if stands in (Fit.START, Fit.BEYOND) or is_doubtful or is_on_the_way:
+            return
+    raise UsageError(
+        "the lab is as it was, so this chapter has no cluster yet",
+        fix="run this cell again when you want to begin, and answer yes",
+    )
 
 
 def in_the_way(lab: Lab, chapter: str) -> str:
@@ -52,7 +84,7 @@ def in_the_way(lab: Lab, chapter: str) -> str:
         return ""
     if mark and (not mark.reached or _fit.fit(mark, chapter) is Fit.BEYOND):
         return ""
-    if not _offer(lab, chapter, mark):
+    if (chapter, mark) in _declined or not _offer(lab, chapter, mark):
         return ""
     return _whose(lab, mark)
 
@@ -62,7 +94,7 @@ def other_cluster(lab: Lab, chapter: str) -> str:
     if _clusters.in_practice(lab):
         return "" if _starts_incidents(chapter) else _whose(lab, None)
     mark = _present(lab)
-    return mark.whose if mark and _fit.fit(mark, chapter) is not Fit.OWN else ""
+    return _whose(lab, mark) if mark and _fit.fit(mark, chapter) is not Fit.OWN else ""
 
 
 def _present(lab: Lab) -> Bookmark | None:
@@ -70,10 +102,16 @@ def _present(lab: Lab) -> Bookmark | None:
     if _clusters.in_practice(lab):
         return None
     mark = _bookmark.read(lab.settings.paths)
-    # An editor that does not name its cells cannot have moved the bookmark.
-    if mark.reached and questions.running_cell():
+    # halab records each cluster that it finishes, so one of its own without a record is no start.
+    is_unfinished = _saved.maker(lab.settings.paths) and not mark.reached
+    if _is_recorded(lab) or (is_unfinished and not _clusters.in_command()):
         return mark
     return _bookmark.from_the_nodes(lab, mark)
+
+
+def _is_recorded(lab: Lab) -> bool:
+    """An editor that does not name its cells cannot have moved the bookmark."""
+    return bool(_bookmark.read(lab.settings.paths).reached and questions.running_cell())
 
 
 def _offer(lab: Lab, chapter: str, present: Bookmark | None) -> Offer | None:
@@ -119,6 +157,8 @@ def _kept(lab: Lab) -> list[Kept]:
 
 
 def _whose(lab: Lab, present: Bookmark | None) -> str:
+    if _clusters.is_empty(lab):
+        return "no cluster"
     if present:
         return present.whose
     return "the tour's cluster" if _clusters.on_tour(lab) else "the cluster of an incident"
@@ -126,11 +166,10 @@ def _whose(lab: Lab, present: Bookmark | None) -> str:
 
 def _stake(lab: Lab, chapter: str, present: Bookmark | None, offer: Offer) -> str:
     """Whose cluster the lab has, and what a yes does."""
-    is_empty = _clusters.is_empty(lab)
-    whose = "no cluster" if is_empty else _whose(lab, present)
+    is_empty = _clusters.is_empty(lab) and not _saved.stopped(lab.settings.paths).exists()
     action = "give you" if is_empty else "keep it, and give you"
     lines = [
-        f"This lab has {whose}.",
+        f"This lab has {_whose(lab, present)}.",
         f"For this chapter, halab can {action} {_what(chapter, offer)}.",
     ]
     if _incident_record.current(lab.settings.paths):
@@ -141,8 +180,13 @@ def _stake(lab: Lab, chapter: str, present: Bookmark | None, offer: Offer) -> st
             f"A lab keeps {_saved.MOST} clusters of yours, so a yes removes for good "
             f"{lost.whose if lost.reached else 'your cluster'} that was kept on {about.time}."
         )
-    if present and _fit.fit(present, chapter) in (Fit.START, Fit.BEYOND):
-        lines.append("If you answer no, this notebook connects to the present cluster.")
+    stands = _fit.fit(present, chapter) if present else Fit.OTHER
+    if stands is Fit.START:
+        lines.append(
+            "If you answer no, you begin this chapter from its top, on the present cluster."
+        )
+    elif stands is Fit.BEYOND:
+        lines.append("If you answer no, you can reread this chapter on the present cluster.")
     return "\n".join(lines)
 
 

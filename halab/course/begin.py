@@ -92,9 +92,6 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
         return lab
     for record in before:
         _require(lab, prerequisites._result_of(record), chapters.number(record.name), chapter)
-    if not _interactive() and _saved.maker(lab.settings.paths):
-        built = own.after if own.anytime else own.name
-        _bookmark.write(lab.settings.paths, _bookmark.Bookmark(built=built or ""))
     if before:
         _mutual_ssh.allow(lab)
     _packages.offer(lab, own)

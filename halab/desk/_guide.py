@@ -232,7 +232,8 @@ class Guide:
         is_known = mark.chapter == step.chapter or mark.has_left(step.chapter)
         if step.starts_over and (is_known or self._may_enter(step.chapter)):
             due = [one for one in mark.due if one[0] < step.chapter]
-            mark = Bookmark(chapter=step.chapter, cell=step.cell, due=due, visits=mark.visits)
+            visits = [one for one in mark.visits if _outlives(one, step.chapter)]
+            mark = Bookmark(chapter=step.chapter, cell=step.cell, due=due, visits=visits)
             self.agreed = self.correcting = False
         if step.changes or (step.chapter, step.cell) in mark.due:
             mark.due = [one for one in mark.due if one != (step.chapter, step.cell)]
@@ -262,6 +263,12 @@ def _running(source: str) -> Step | None:
         exercise = exercises.find(option[1], own)
         return _outline.find(exercise.chapter, exercise.cell)
     return None
+
+
+def _outlives(visit: str, chapter: str) -> bool:
+    """True if the work of a visiting chapter stays when this chapter starts over."""
+    record = chapters._records().get(visit)
+    return bool(record and (record.after or "") < chapter)
 
 
 def _was_refused(step: Step, error: BaseException | None) -> bool:

@@ -28,7 +28,7 @@ from halab.core.errors import HalabError, LabError, StudentError
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
-from halab.course import _batch, _clusters, chapters
+from halab.course import _batch, _bookmark, _clusters, chapters
 from halab.grading.report import Report, lab_facts
 from halab.host import _saved, student_side
 from halabctl.editions import lessons, student_edition
@@ -119,11 +119,19 @@ class Run:
                     for text in self._why(name)[1:_MOST_LINES]:
                         line(f"  {text.strip()[:300]}")
                     return code
+                self._record(name)
                 # `halab reset` promises what the course's own chapters do.
                 if self.keeps_disks and not self.notebooks:
                     checkpoints.keep(self.lab, chapters.up_to(name), line)
                 kernels.end(k)
         return 0
+
+    def _record(self, name: str) -> None:
+        """Note how far halab's cluster is, for the student who opens a chapter on it."""
+        paths, record = self.lab.settings.paths, chapters._records().get(name)
+        if record and _saved.maker(paths):
+            built = record.after if record.anytime else name
+            _bookmark.write(paths, _bookmark.Bookmark(built=built or ""))
 
     def _forget_earlier_results(self) -> None:
         """Remove the verdicts and errors that another run of these chapters left in the folder."""

@@ -72,6 +72,11 @@ def test_the_newest_own_end_of_the_chapter_before_is_copied(number):
     assert offer(number, after("14"), end, end, after("09")) == Offer(2, end, copies=True)
 
 
+def test_an_end_counts_if_either_the_bookmark_or_the_nodes_could_not_tell():
+    assert offer("11", after("14"), after("07"), results=0).copies
+    assert offer("11", after("14"), after("07", cell="unknown")).copies
+
+
 def test_an_unfinished_or_broken_cluster_is_no_start_and_neither_is_one_of_ours():
     assert offer("11", after("14"), after("07", cell="07-24")) == OURS
     assert offer("11", after("14"), after("07"), results=4) == OURS

@@ -23,6 +23,7 @@ def lab(settings, monkeypatch):
         folder.mkdir(parents=True, exist_ok=True)
     monkeypatch.setattr(questions, "_interactive", lambda: True)
     monkeypatch.setattr(questions, "running_cell", lambda: "first")
+    monkeypatch.setattr(_switch, "_declined", [])
     monkeypatch.setattr(Node, "state", "running")
     monkeypatch.setattr(Node, "run", lambda *_: pytest.fail("the record should decide"))
     _bookmark.write(settings.paths, Bookmark(chapter=ELEVEN, cell="11-14"))
@@ -69,11 +70,35 @@ def test_after_a_no_an_earlier_chapter_can_still_correct_this_cluster(lab, opens
     assert opens("02-corosync", "").ran == [] and not _switch.in_the_way(lab, "02-corosync")
 
 
-def test_a_no_starts_over_on_a_cluster_that_fits_and_is_not_asked_again(lab, opens):
+def test_a_no_starts_over_on_a_cluster_that_fits_but_the_offer_stands(lab, opens):
     keep(lab, 1, Bookmark(chapter=TWELVE))
     _bookmark.write(lab.settings.paths, Bookmark(built=SEVEN, made_for=ELEVEN))
     assert _switch.in_the_way(lab, TWELVE) and "If you answer no" in opens(TWELVE, "").said
-    assert not _switch.in_the_way(lab, TWELVE) and not opens(TWELVE, "yes").said
+    assert not _switch.in_the_way(lab, TWELVE) and opens(TWELVE, "yes").ran == ["restore 1"]
+
+
+def test_a_late_answer_is_about_a_cluster_that_has_gone_so_halab_asks_again(lab, monkeypatch):
+    other, asked = Bookmark(chapter="14-two-nodes"), []
+
+    def late(question):
+        asked.append(question)
+        _bookmark.write(lab.settings.paths, other)
+        return "yes"
+
+    monkeypatch.setattr("builtins.input", late)
+    _switch.ask(lab, TWELVE, lambda *words, quiet: 0)
+    assert len(asked) == 2 and _bookmark.read(lab.settings.paths) == other
+
+
+def test_an_interrupted_switch_is_completed(lab, opens):
+    paths = lab.settings.paths
+    _saved.stopped(paths).touch()
+    assert opens(ELEVEN, "").ran == ["up --empty"]
+    _saved.stopped(paths).unlink()
+    _bookmark.forget(paths)
+    _saved.maker_mark(paths).write_text("reset")
+    done = opens(ELEVEN, "yes")
+    assert "that halab has not finished" in done.said and done.ran == [f"reset {ELEVEN}"]
 
 
 def test_a_full_lab_names_the_cluster_that_goes_and_spares_the_one_that_it_copies(lab, opens):
