@@ -206,10 +206,17 @@ class Console:
                 silent = 0
 
     def _plain_shell(self) -> bool:
-        """Replace the shell by a plain one. False if no shell answers."""
+        """Replace the shell by a plain one. False if no shell answers.
+
+        Nothing that we type may reach root's history. The old shell saves its own at `exec`, so it
+        forgets this line first, and the plain one saves none.
+        """
         # Without line editing, a tab in a here-document is a tab.
-        self._pty.sendline("exec env TERM=dumb LC_ALL=C.UTF-8 bash --norc --noprofile --noediting")
-        self._pty.sendline("stty -echo cols 200; PS1='# ' PS2='' IGNOREEOF=9999; echo re''ady")
+        plain = "env TERM=dumb LC_ALL=C.UTF-8 bash --norc --noprofile --noediting"
+        self._pty.sendline(f"history -d -1; exec {plain}")
+        self._pty.sendline(
+            "unset HISTFILE; stty -echo cols 200; PS1='# ' PS2='' IGNOREEOF=9999; echo re''ady"
+        )
         return not self._pty.expect(["ready\r?\n", pexpect.TIMEOUT], timeout=seconds(5))
 
 

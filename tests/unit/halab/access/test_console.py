@@ -77,6 +77,20 @@ def test_leaving_waits_until_the_console_closes(console: Console) -> None:
     assert console._pty.flag_eof
 
 
+@pytest.mark.parametrize("reboots", [False, True])
+def test_the_history_keeps_what_a_person_typed_and_nothing_of_ours(tmp_path, monkeypatch, reboots):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("HISTFILE", raising=False)
+    (tmp_path / ".bash_history").write_text("yesterday\n")
+    typed = SHELL.replace("PS1=", "PROMPT_COMMAND='history -s today; unset PROMPT_COMMAND' PS1=")
+    monkeypatch.setattr(sys.modules[__name__], "SHELL", typed)
+    with Console("pacemaker01", connection()) as console:
+        console.run("true", input=b"ours")
+        if reboots:
+            console.leave("exit")
+    assert (tmp_path / ".bash_history").read_text().split() == ["yesterday", "today"]
+
+
 def test_a_console_that_was_not_entered_is_wrong_use() -> None:
     with pytest.raises(UsageError, match="the console of pacemaker01 is not open"):
         Console("pacemaker01", connection()).run("true")
