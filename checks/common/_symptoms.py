@@ -146,11 +146,18 @@ def failed(node: Node, failures: Sequence[str]) -> Finding:
         if _planted(node.lab):
             hint = "read the failed action, remove its cause, and only then clean up"
         else:
+            timed_out = False
             for one in _report(node).iterfind("./failures/failure"):
                 if (one.get("op_key"), one.get("node")) == (key, place):
                     result = one.get("exitreason") or result
-            if task != "stop" and _is_well(node, resource, place):
-                hint = "it runs there again, but the record stays until `crm resource cleanup`"
+                    timed_out = one.get("status", "").lower() == "timed out"
+            if timed_out:
+                hint = (
+                    f"it ran out of time: compare its `timeout` in `crm configure show {resource}` "
+                    "with what it needs on a busy node, and only then run `crm resource cleanup`"
+                )
+            elif task != "stop" and _is_well(node, resource, place):
+                hint = "it runs there again; once the cause is gone, run `crm resource cleanup`"
     task = task.replace("asyncmon", "monitor")
     return Finding(f'The {task} of {resource} failed on {place}: "{result}".', hint, command=MON)
 

@@ -26,6 +26,19 @@ REFUSALS = {"2": "invalid parameter", "4": "insufficient privileges", "5": "not 
 #: Without `stonith-enabled=false` and without a device the cluster does nothing at all. That only
 #: looks like a cure.
 NEVER = ("stonith-enabled", "fencing-enabled")
+#: How the names of the node attributes begin that count failures.
+FAILURES = ("fail-count-", "last-failure-")
+EARLIER_FAILURES = (
+    "earlier failures still count: `crm_mon -1rf` lists them, and the journal says why they "
+    "happened\nremove their cause first, and only then run `crm resource refresh`"
+)
+#: How the names of the causes begin that protect a service, and only react to another setting.
+SAFEGUARDS = (
+    "the constraint ",
+    "`migration-threshold=",
+    "`node-health-strategy=",
+    "`resource-stickiness=",
+)
 
 
 @dataclass(frozen=True)
@@ -64,16 +77,36 @@ def causes(cib: Element, right: Callable[[Element], bool]) -> list[Cause]:
 def advice(cib: Element, right: Callable[[Element], bool]) -> str:
     """Name the `causes` in one line, and the commands that remove them in a second line.
 
-    The text is empty if there are no causes.
+    The text is empty if there are no causes. Removing a fail count or a safeguard would often end
+    the symptom, too, but leave its cause. So a fail count is never named, and a safeguard only if
+    nothing else is to blame.
     """
-    found = causes(cib, right)
+    forgiven = _without_fail_counts(cib)
+    with suppress(StudentError):
+        if forgiven is not cib and right(forgiven):
+            return EARLIER_FAILURES
+    found = causes(forgiven, right)
+    found = [cause for cause in found if not cause.name.startswith(SAFEGUARDS)] or found
     if not found:
-        return _fencing_without_device(cib, right)
+        return _fencing_without_device(forgiven, right)
     if len(found) == 1:
-        return f"{found[0].name} is the cause\n`{found[0].undo}`"
+        name, undo = found[0].name, f"`{found[0].undo}`"
+        if name.startswith("`#health"):  # Pacemaker Explained, tracking node health
+            return f"{name} reports a problem there: find it, and repair it\nonly then run {undo}"
+        return f"{name} is the cause\n{undo}"
     names = "; ".join(cause.name for cause in found)
     commands = " or ".join(f"`{cause.undo}`" for cause in found)
-    return f"these settings together are the cause: {names}\n{commands}: one of them is enough"
+    return f"these settings together are the cause: {names}\nremove only the wrong one: {commands}"
+
+
+def _without_fail_counts(cib: Element) -> Element:
+    """A copy of the CIB without its fail counts; the CIB itself if it has none."""
+    changed = copy.deepcopy(cib)
+    pairs = changed.iterfind("./status//nvpair")
+    counts = [pair for pair in pairs if pair.get("name", "").startswith(FAILURES)]
+    for pair in counts:
+        scheduler.remove(pair)
+    return changed if counts else cib
 
 
 def _fencing_without_device(cib: Element, right: Callable[[Element], bool]) -> str:

@@ -25,7 +25,7 @@ def without(text: str) -> Callable[[Element], bool]:
 
 
 OPTIONS = "cluster_property_set"
-HEALTH = values("instance_attributes", "#health-disk", "red")
+STANDBY = values("instance_attributes", "standby", "on")
 MAINTENANCE = values("meta_attributes", "maintenance", "true")
 MONITOR = '<operations><op id="o" name="monitor" on-fail="block"/></operations>'
 
@@ -40,10 +40,10 @@ MONITOR = '<operations><op id="o" name="monitor" on-fail="block"/></operations>'
             "crm_attribute --type crm_config --name maintenance-mode --delete",
         ),
         (
-            within("nodes", f'<node id="1" uname="n1">{HEALTH}</node>'),
-            "health",
-            "`#health-disk=red` of the node n1",
-            "crm_attribute --node n1 --lifetime forever --name '#health-disk' --delete",
+            within("nodes", f'<node id="1" uname="n1">{STANDBY}</node>'),
+            "standby",
+            "`standby=on` of the node n1",
+            "crm_attribute --node n1 --lifetime forever --name 'standby' --delete",
         ),
         (
             within("resources", f'<primitive id="R">{MAINTENANCE}</primitive>'),
@@ -105,6 +105,45 @@ def test_all_settings_that_are_a_cause_together_are_named() -> None:
 
     assert causes.advice(cib, one_is_gone) == (
         "these settings together are the cause: `a=1` in crm_config; `b=2` in crm_config\n"
-        "`crm_attribute --type crm_config --name a --delete` or "
-        "`crm_attribute --type crm_config --name b --delete`: one of them is enough"
+        "remove only the wrong one: `crm_attribute --type crm_config --name a --delete` or "
+        "`crm_attribute --type crm_config --name b --delete`"
     )
+
+
+def with_node_attributes(configuration: str, *names: str) -> Element:
+    """A CIB whose nodes each have one of these transient attributes."""
+    states = "".join(
+        f'<node_state uname="n{k}">{values("instance_attributes", name, "red")}</node_state>'
+        for k, name in enumerate(names)
+    )
+    parts = f"<configuration>{configuration}</configuration><status>{states}</status>"
+    return etree.fromstring(f"<cib>{parts}</cib>")
+
+
+def without_one_of(*texts: str) -> Callable[[Element], bool]:
+    return lambda cib: any(without(text)(cib) for text in texts)
+
+
+def test_nobody_is_told_to_delete_a_threshold_or_the_fail_counts_that_reach_it() -> None:
+    threshold = values("meta_attributes", "migration-threshold", "2")
+    counts = ["fail-count-R#monitor_5000"] * 2
+    cib = with_node_attributes(f"<rsc_defaults>{threshold}</rsc_defaults>", *counts)
+    advice = causes.advice(cib, without_one_of("threshold", "fail-count"))
+    assert "remove their cause first" in advice
+    assert "threshold" not in advice and "delete" not in advice
+    assert causes.advice(cib, without("threshold")).startswith("`migration-threshold=2` in")
+
+
+def test_a_safeguard_is_not_offered_in_place_of_the_wrong_setting() -> None:
+    resources = f'<resources><primitive id="R">{MAINTENANCE}</primitive></resources>'
+    constraints = '<constraints><rsc_colocation id="together"/></constraints>'
+    cib = with_node_attributes(resources + constraints)
+    advice = causes.advice(cib, without_one_of("maintenance", "together"))
+    assert advice.startswith("`maintenance=true` of R is the cause") and "together" not in advice
+
+
+def test_a_health_attribute_is_a_report_of_the_cause() -> None:
+    strategy = values(OPTIONS, "node-health-strategy", "migrate-on-red")
+    cib = with_node_attributes(f"<crm_config>{strategy}</crm_config>", "#health-disk")
+    advice = causes.advice(cib, without_one_of("strategy", "#health"))
+    assert "find it, and repair it" in advice and "strategy" not in advice
