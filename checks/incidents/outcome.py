@@ -30,6 +30,7 @@ from halabctl.checker import runner
 
 from ..common import outages, story
 from ..common.crash_test import PATIENCE, all_ready, crash_each, happens
+from . import lasting
 
 FILES = (
     "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/log/apache2/*.log "
@@ -51,7 +52,11 @@ LONGEST = 260
 NO = ("false", "no", "off", "n", "0")
 #: From this load for each processor on, a missed deadline says nothing about the cluster.
 OVERLOAD = 4
-WILL_FAIL = "something in the setup will fail another time"
+#: Results of an action that no lack of time explains (OCF Resource Agent API, exit codes).
+REFUSED = re.compile(
+    "not (running|installed|configured)|invalid parameter|insufficient privileges", re.IGNORECASE
+)
+STILL_WRONG = "something in the setup is still wrong, so no node was crashed"
 TRY_AGAIN = "check again; if the machine is busy, wait until it is less so"
 
 
@@ -141,8 +146,11 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
     if not _is_crashed(after):
         return _judge_by_checks(lab, after)
     _steps.say("looking at the service, and at what protects it")
-    sacrificed, down = _sacrificed(lab, after), _down(lab, untouched=untouched)
-    remains, details = (None, None) if sacrificed or down else _remains(lab, after, untouched)
+    sacrificed = _sacrificed(lab, after)
+    # The chapters' advice is for a cluster that never had the safeguard, so a sacrifice gets none.
+    down, remains, details = ("", None, "") if sacrificed else _test(lab, after, untouched)
+    if remains != "":
+        down = down or _complaint(lab)  # as it is now: the test itself may have shown a failure
     verdicts = {
         "the service is back, and the cluster is healthy": down,
         "nothing was sacrificed": sacrificed,
@@ -170,21 +178,36 @@ def _demands(after: str) -> AfterIncident:
     return AfterIncident(**given)
 
 
-def _remains(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None]:
-    """What shows that the cause is still there, and the details. Both are empty if it is gone."""
-    # After a repair the checks come last, because the reboots may complete it.
+def _test(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None, str | None]:
+    """Test a repair, with the quickest steps first, up to the first one that fails.
+
+    Returns the complaint that waiting did not end, what shows that the cause is still there, and
+    the details. All three are empty if the cause is gone.
+    """
+    way = [record.name for record in chapters._way_to(after)]
+    _steps.say("looking for mistakes that no reboot would mend")
+    if lasting.in_setup(lab, way):
+        return "", STILL_WRONG, None
+    if down := _down(lab, untouched=untouched):
+        return down, None, None
+    if lasting.in_recovery(lab, way):
+        return "", STILL_WRONG, None
+    # After a repair the other checks come last, because the reboots may complete it.
     if untouched and (details := _findings(after)):
-        return f"the service runs, but {WILL_FAIL}", details
+        return "", STILL_WRONG, details
     with story.watched(lab):
         missing = crash_each(lab, serves)
-    if missing := missing or _down(lab):
-        _rule_out_load(missing)
+    if not missing and (down := _down(lab)):
+        missing = "each node took over, but the cluster did not stay healthy"
+    if missing:
+        _rule_out_load(lab, missing)
         happens(lambda: all_ready(lab), "membership")  # a node that still boots would mislead
         with suppress(LabError):  # the verdict stands without its details
-            return missing, explain(after)
-        return missing, None
-    details = _findings(after)
-    return f"each node took over, but {WILL_FAIL}" if details else "", details
+            return down, missing, explain(after)
+        return down, missing, None
+    if details := _findings(after):
+        return "", "each node took over, but something will fail another time", details
+    return "", "", ""
 
 
 def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
@@ -247,21 +270,30 @@ def _complaint(lab: Lab) -> str:
 def _down(lab: Lab, *, untouched: bool = False) -> str:
     """The complaint that remains when a repair has had its time. Raises LabError."""
     within = "http" if untouched and not _overloaded() else "resource"
-    if happens(lambda: not _complaint(lab), within, patience=0 if untouched else PATIENCE):
+    patience = 0 if untouched or _listed_failures(lab) else PATIENCE  # waiting cleans nothing up
+    if happens(lambda: not _complaint(lab), within, patience=patience):
         return ""
     seen = _complaint(lab)
     if seen and _overloaded() and settled.views(lab) is None:  # the cluster is still at work
-        _rule_out_load(seen)
+        _rule_out_load(lab, seen)
     return seen
+
+
+def _listed_failures(lab: Lab) -> tuple[str, ...]:
+    """The failures in the status of the first node that answers."""
+    for node in lab:
+        with suppress(HalabError):
+            return pacemaker.status(node).failures
+    return ()
 
 
 def _overloaded() -> bool:
     return outages.load_average() > OVERLOAD
 
 
-def _rule_out_load(seen: str) -> None:
+def _rule_out_load(lab: Lab, seen: str) -> None:
     """Raise LabError if the machine's load may be why something did not happen in time."""
-    if _overloaded():
+    if _overloaded() and not any(map(REFUSED.search, _listed_failures(lab))):
         raise LabError(f"no verdict, because this machine is overloaded: {seen}", fix=TRY_AGAIN)
 
 

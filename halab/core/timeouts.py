@@ -127,10 +127,10 @@ _recovering = Event()
 
 
 @contextmanager
-def short_waits() -> Iterator[None]:
+def short_waits(longest: float = SHORT_WAIT) -> Iterator[None]:
     """Shorten the waits in `WAITS`, but not the time that a command may take."""
     before = dict(WAITS)
-    WAITS.update({name: min(length, SHORT_WAIT) for name, length in before.items()})
+    WAITS.update({name: min(length, longest) for name, length in before.items()})
     try:
         yield
     finally:

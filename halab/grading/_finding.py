@@ -1,13 +1,16 @@
 """What a check tells a student about one mistake. `halab.grading.expect` exports `Finding`."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
+from threading import Event
 
 from halab.core import answers
 from halab.core.errors import HalabError
 
 #: Stands in for an explanation that has a defect. Mutants and journeys look for it.
 DEFECT = "The evidence below holds, but the check could not explain it"
+_unexplained = Event()
 
 
 @dataclass(frozen=True)
@@ -24,8 +27,20 @@ class Finding:
     command: str = ""
 
 
+@contextmanager
+def unexplained() -> Iterator[None]:
+    """Look for no explanations in this block. They can take far longer than the verdict."""
+    _unexplained.set()
+    try:
+        yield
+    finally:
+        _unexplained.clear()
+
+
 def safely(explain: Callable[[], Finding | str | None]) -> Finding | str:
     """What `explain` returns, or nothing. The verdict stands already, and must not depend on it."""
+    if _unexplained.is_set():
+        return ""
     # Evidence that an older check has kept lacks the answers to newer questions.
     unanswered = answers.recording.unanswered
     try:

@@ -1,6 +1,7 @@
 """When an incident counts as solved (outcome.py), on a cluster that the test describes."""
 
 import subprocess
+from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -22,6 +23,8 @@ outcome = _course.code(CHECKS / "incidents/outcome.py")
 BASIC, FURTHER = "07-fencing", "12-database"
 NAMES = ("one", "two", "three")
 HEALTHY = Status("one", True, NAMES, (), (), {"WebSite": ("one",)}, (), (), ())
+LATE = "WebSite_monitor_5000 on one: Error occurred"
+REFUSED = "WebSite_start_0 on two: Not installed"
 
 
 class Node:
@@ -59,6 +62,7 @@ class Cluster:
         self.crashes, self.verdicts, self.checked = 0, {}, []
         self.messages, self.looks, self.waits = {}, [], []
         self.load, self.at_work = 0.5, False
+        self.wrong_setup = self.wrong_recovery = False
 
     def __iter__(self):
         return iter(self.nodes)
@@ -133,6 +137,8 @@ def lab(monkeypatch):
     monkeypatch.setattr(outcome.effective, "options", lambda node, cib: made.options)
     monkeypatch.setattr(outcome.corosync, "needed", lambda node: made.votes)
     monkeypatch.setattr(outcome.runner, "run", made.run_checks)
+    monkeypatch.setattr(outcome.lasting, "in_setup", lambda lab, way: made.wrong_setup)
+    monkeypatch.setattr(outcome.lasting, "in_recovery", lambda lab, way: made.wrong_recovery)
     monkeypatch.setattr(outcome.settled, "watched", None)  # `judge` sets it
     return made
 
@@ -186,7 +192,14 @@ def test_a_crash_that_the_service_does_not_survive_is_named(lab):
 def test_the_cluster_must_be_healthy_after_the_crashes_too(lab):
     lab.crash = lambda: vars(lab).update(page=None) or ""
     solved, text = lab.judge()
-    assert not solved and words(text) == ["passed", "passed", "failed"]
+    assert not solved and words(text) == ["failed", "passed", "failed"]
+
+
+@pytest.mark.parametrize("missing", ["", "two did not take over"])
+def test_a_cluster_whose_monitor_fails_during_the_crashes_is_not_called_healthy(lab, missing):
+    lab.crash = lambda: vars(lab).update(status=replace(HEALTHY, failures=(LATE,))) or missing
+    text = lab.judge()[1]
+    assert words(text) == ["failed", "passed", "failed"] and text.count("lists a failure") == 1
 
 
 # -- sacrifices -----------------------------------------------------------------------------------
@@ -352,6 +365,42 @@ def test_a_hidden_fault_that_nobody_touched_is_found_without_a_crash(lab):
     solved, text = lab.judge(untouched=True)
     assert not solved and words(text) == ["passed", "passed", "failed"] and "took over" not in text
     assert lab.crashes == 0 and "why the cause" in lab.details
+
+
+@pytest.mark.parametrize("load", [1, 20])
+@pytest.mark.parametrize(("page", "first"), [("one", "passed"), (None, "failed")])
+def test_a_wrong_setup_fails_at_once_under_any_load(lab, load, page, first):
+    lab.wrong_setup, lab.page, lab.load, lab.at_work = True, page, load, True
+    solved, text = lab.judge()
+    assert not solved and words(text) == [first, "passed", "failed"]
+    assert (lab.waits, lab.crashes, lab.checked, lab.details) == ([], 0, [], None)
+
+
+def test_the_recovery_is_judged_once_the_cluster_is_healthy_and_before_any_crash(lab):
+    lab.wrong_recovery, lab.page = True, None
+    assert words(lab.judge()[1]) == ["failed", "passed", "not tried"]
+    lab.page = "one"
+    assert words(lab.judge()[1]) == ["passed", "passed", "failed"] and lab.crashes == 0
+
+
+def test_a_sacrifice_fails_at_once_under_any_load_and_gets_no_advice(lab):
+    lab.votes, lab.ready, lab.at_work, lab.load = 1, False, True, 20
+    assert words(lab.judge()[1]) == ["failed", "failed", "not tried"]
+    assert (lab.waits, lab.details) == ([], "")
+
+
+@pytest.mark.parametrize("in_a_crash", [False, True])
+@pytest.mark.parametrize("failure", [LATE, REFUSED])
+def test_only_a_failure_that_load_cannot_cause_outranks_the_load(lab, in_a_crash, failure):
+    def fail():
+        lab.status = replace(HEALTHY, failures=(failure,))
+        return "two did not take over"
+
+    lab.at_work, lab.load, lab.crash = True, 20, fail
+    if not in_a_crash:
+        fail()
+    with pytest.raises(LabError, match="overloaded") if failure == LATE else nullcontext():
+        assert words(lab.judge()[1])[0] == "failed"
 
 
 def test_a_repair_that_changed_no_file_is_tested_in_full(lab):
