@@ -225,17 +225,21 @@ async function openTerminal(app, command) {
     for (const one of visible) dock.selectWidget(one); // the new tab has covered one of them for a moment
     if (task && !sibling) {
       const layout = dock.saveLayout();
-      shrink(layout.main, terminal);
+      resize(layout.main, terminal, dock.node.clientHeight);
       dock.restoreLayout(layout);
     }
   }
   app.shell.activateById(terminal.id);
 }
 
-/* A task with its cell needs more than half of a laptop's screen. */
-function shrink(area, terminal) {
-  if (area.children?.length === 2 && area.children[1].widgets?.includes(terminal)) area.sizes = [0.62, 0.38];
-  else area.children?.forEach(child => shrink(child, terminal));
+/* Pixels for a tab and 21 rows: a prompt, and `crm_mon -1` with a failed action. */
+const TERMINAL_HEIGHT = 385;
+
+/* The terminal gets the room that it needs, but the task keeps nearly half of a small screen. */
+function resize(area, terminal, height) {
+  const share = Math.min(Math.max(TERMINAL_HEIGHT / height, 0.38), 0.56);
+  if (area.children?.length === 2 && area.children[1].widgets?.includes(terminal)) area.sizes = [1 - share, share];
+  else area.children?.forEach(child => resize(child, terminal, height));
 }
 
 function offerTerminals(app, tracker) {

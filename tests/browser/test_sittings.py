@@ -60,7 +60,7 @@ def test_task_terminal_and_cluster_share_the_screen(desk, theme):
     desk.page.keyboard.type("clear; crm_resource --locate --resource ClusterIP\n")
     expect(tab(desk, "pacemaker01")).to_be_visible()
     task, below = desk.panel.bounding_box(), terminal.bounding_box()
-    assert below["y"] >= task["y"] + task["height"] and task["height"] > below["height"] > 180
+    assert below["y"] >= task["y"] + task["height"] and task["height"] > 240
     expect(desk.node("pacemaker03")).to_be_in_viewport(ratio=1)
     desk.code('only="address"').evaluate("cell => cell.scrollIntoView({block: 'end'})")
     assert violations(desk.page, ".halab-passed") == []
