@@ -68,7 +68,7 @@ def steps(chapter: str) -> tuple[Step, ...]:
     except UsageError:
         return ()
     own = {one.cell: one for one in exercises._of_chapter(chapter)}
-    checks = {f"check-{one.name}": one for one in own.values() if one.kind != "practice"}
+    checks = {f"check-{one.name}": one for one in own.values() if one._gets_check_cell}
     found: list[Step] = []
     section = anchor = ""
     for cell in notebook.cells:

@@ -51,6 +51,11 @@ class Exercise:
     creates: tuple[str, ...] = ()
 
     @property
+    def _gets_check_cell(self) -> bool:
+        """A practice has no checks, and an incident's `after` names the cell that checks it."""
+        return self.kind != "practice" and (self.kind != "incident" or self.after == self.cell)
+
+    @property
     def solution(self) -> str:
         """The complete cell without the markers."""
         text = _markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", self.text)

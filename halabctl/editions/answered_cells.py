@@ -83,7 +83,8 @@ def _places(chapter: str) -> dict[str, str]:
     known = {id: one for id, one in _exercises(chapter).items() if one.kind != "practice"}
     found: dict[str, str] = {}
     for id, one in known.items():
-        last = f"check-{one.name}"  # a wrong name or `after` leaves an exercise without this cell
+        last = f"check-{one.name}" if one._gets_check_cell else one.after
+        # A wrong name or `after` leaves an exercise without that cell.
         task, check = ids.index(id) - 1, ids.index(last if last in ids else id)
         beside = ids if len(known) == 1 else ids[task : check + 1]
         found |= dict.fromkeys(beside, one.name)

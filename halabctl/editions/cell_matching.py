@@ -71,6 +71,8 @@ def _matched(
     added: dict[str, list[str]] = defaultdict(list)
     last = 0
     for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
+        if place is None and _locked(cell) and _checks(cell):
+            continue  # a check that only an earlier release had
         free = place is None and last + 1 in missing and _replaces(cell, release[last + 1])
         below = [one.source for one in handed_in[number + 1 : number + 2]]
         if free and (below != [release[last + 1].source] or below == [cell.source]):

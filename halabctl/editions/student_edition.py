@@ -203,7 +203,7 @@ def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.
     ids = {cell.id for cell in made.cells}
     checks: dict[str, list[nbformat.NotebookNode]] = {}
     for exercise in found:
-        if exercise.kind == "practice":
+        if not exercise._gets_check_cell:
             continue
         fold = f"pcs-{exercise.after}"  # the pcs commands stay right below their cell
         place = fold if fold in ids else exercise.after

@@ -43,6 +43,7 @@ def _undo_broken_save(copy: Path) -> None:
 
 def _is_solved(copy: NotebookNode) -> bool:
     """A student may paste a solution with its marks, but only students have cells that check."""
-    if any(cell.get("id", "").startswith("check-") for cell in copy.cells):
-        return False
+    for cell in copy.cells:
+        if cell.get("id", "").startswith("check-") or cell.source.startswith("halab.points("):
+            return False
     return any(student_edition.SOLUTION.search(cell.source) for cell in copy.cells)

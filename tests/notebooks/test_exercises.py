@@ -26,7 +26,8 @@ EXERCISES = [
     for path in CHAPTERS
     for e in exercises.in_notebook(nbformat.read(path, as_version=4), path.stem)
 ]
-CHECKED = [e for e in EXERCISES if e.kind != "practice"]
+CHECKED = [e for e in EXERCISES if e.kind not in ("practice", "incident")]
+INCIDENTS = [e for e in EXERCISES if e.kind == "incident"]
 PRACTICES = [e for e in EXERCISES if e.kind == "practice"]
 each_checked = pytest.mark.parametrize("one", CHECKED, ids=lambda e: e.name)
 
@@ -220,6 +221,13 @@ def test_a_locked_cell_checks_each_exercise(one: exercises.Exercise, edition: Pa
         False,
         True,
     )
+
+
+@pytest.mark.parametrize("one", INCIDENTS, ids=lambda e: e.name)
+def test_an_incident_has_one_cell_that_checks_it(one: exercises.Exercise, edition: Path) -> None:
+    all_cells = cells(edition / f"{one.chapter}.ipynb")
+    below = [c.source for c in all_cells[[c.id for c in all_cells].index(one.cell) + 1 :]]
+    assert below[:2] == ["halab.incident.check()", "tools.debrief(lab)"]
 
 
 def test_the_last_cell_gives_points_as_a_number(path: Path, edition: Path) -> None:

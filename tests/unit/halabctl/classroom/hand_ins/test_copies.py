@@ -219,3 +219,12 @@ def test_a_deleted_cell_that_we_have_changed_brings_none_of_our_changes(handed_i
     assert "older = '01-06'" in code(copy_of(data(older)).notebook)
     older.cells = [cell for cell in older.cells if cell.id != "01-09"]
     assert code(copy_of(data(older)).notebook) == code(older)
+
+
+def test_a_check_cell_that_only_an_earlier_release_had_does_not_run():
+    name = "08-incidents"
+    now = student_edition.student_chapter(student_edition.read(name), name)
+    earlier = deepcopy(now)
+    below = [cell.id for cell in earlier.cells].index("08-33") + 1
+    earlier.cells.insert(below, student_edition._check_cell(name, "first"))
+    assert code(copy_of(data(stamped(earlier))).notebook) == code(copy_of(data(now)).notebook)
