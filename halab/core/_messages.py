@@ -10,16 +10,12 @@ FUNCTIONS = {
     r"\bhalab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
     r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',
 }
-#: The same for the labels of an error's lines, and of an incident's verdicts.
+#: The same for the labels of an error's lines.
 LABELS = {
     r"^(halab: )?expected: ": "Expected: ",
     r"^halab: ": "",
     r"^  seen: ": "Seen: ",
     r"^  fix: ": "What to do: ",
-    r"^passed {4}": "✔ passed     ",
-    r"^failed {4}": "✘ failed     ",
-    r"^not tried ": "– not tried  ",
-    r"^ {10}seen: ": "             seen: ",
 }
 #: The last command of a line that says nowhere yet where to type it.
 COMMAND = re.compile(

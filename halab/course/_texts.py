@@ -1,4 +1,4 @@
-"""Lay out a ticket, hints, a debriefing or a specification, for a terminal and for a notebook.
+"""Lay out a ticket, hints, verdicts, a debriefing or a specification, for terminal or notebook.
 
 The records and the incident service have plain text, which this module reads. The only markup is
 a command in backticks. All else in a teacher's text or a log line stays text.
@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from halab.core import _course
 from halab.core.paths import CHECKS
 from halab.core.template import render
+from halab.grading.report import COLOURS, SIGNS
 
 #: A command that runs for a cell has this variable. It prints a text as MARK and one line of JSON.
 FOR_CELL = "HALAB_CELL"
@@ -21,13 +22,15 @@ MARK = "\x1e"
 WIDTH = 88
 #: The first word of a heading in a debriefing -> the kind of its part.
 PARTS = {"Lines": "log", "One": "commands", "Timeline,": "timeline"}
+#: The first words of a verdict of an incident -> its kind.
+VERDICTS = {"passed": "passed", "failed": "failed", "not tried": "skipped"}
 #: Characters that would steer a terminal.
 CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
 @dataclass(frozen=True)
 class Text:
-    """`blocks` are (kind, text): title, heading, prose, item, or a value of PARTS."""
+    """`blocks` are (kind, text): title, heading, prose, item, details, or a value of a table."""
 
     blocks: list[tuple[str, str]]
 
@@ -36,10 +39,13 @@ class Text:
         width = width or min(shutil.get_terminal_size((WIDTH, 24)).columns, WIDTH)
         text, indent, before = "", "", "heading"
         for kind, part in self.blocks:
-            text += "" if before == "heading" or before == kind == "item" else "\n"
-            if kind == "heading":
+            is_row = kind in (*SIGNS, "details") and before in (*SIGNS, "details")
+            text += "" if before == "heading" or before == kind == "item" or is_row else "\n"
+            if kind in SIGNS:
+                part = fill(part, width, f"{SIGNS[kind]} ", "  ")
+            elif kind == "heading":
                 part, indent = fill(f"{part}:", width), "  "
-            elif kind == "commands":
+            elif kind in ("commands", "details"):
                 part = textwrap.indent(part, indent)
             else:
                 hanging = indent + ("" if kind in ("title", "prose") else "    ")
@@ -54,7 +60,9 @@ class Text:
         def picture(timeline: str) -> str:
             return _course.code(CHECKS / "incidents/incident_timeline.py").html(timeline)
 
-        return render("text.html.j2", blocks=self.blocks, picture=picture)
+        return render(
+            "text.html.j2", blocks=self.blocks, picture=picture, signs=SIGNS, colours=COLOURS
+        )
 
     def images(self) -> list[dict[str, object]]:
         """Its pictures as outputs of their own, which only a program without HTML shows."""
@@ -84,6 +92,20 @@ def titled(text: str) -> Text:
     """A title, and paragraphs below it."""
     title, _, rest = text.partition("\n\n")
     return Text([*_paragraphs(title, "title"), *_paragraphs(rest)])
+
+
+def verdicts(text: str) -> Text:
+    """Verdicts, sentences, and the indented details of either, each on its own line."""
+    blocks = []
+    for line in filter(str.strip, CONTROLS.sub("?", text).split("\n")):
+        word, title = line[:10].strip(), line[10:]
+        if line.startswith(" "):
+            blocks.append(("details", re.sub(r"^ {10}seen: ", "  seen: ", line)))
+        elif word in VERDICTS:
+            blocks.append((VERDICTS[word], f"{word}: {title}"))
+        else:
+            blocks.append(("prose", line))
+    return Text(blocks)
 
 
 def debriefing(text: str) -> Text:

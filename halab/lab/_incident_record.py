@@ -39,6 +39,8 @@ class Attempt(BaseModel):
     state: Literal["open", "solved", "given up", "abandoned"] = "open"
     started: float
     hints: int = 0
+    #: When the student saw the details of a check, which may name the cause.
+    explained: list[float] = []
     #: When each check began. The last one of a solved incident ends the time to repair.
     checks: list[float] = []
     #: From when on which node served the page; None: no node did.

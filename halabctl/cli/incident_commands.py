@@ -11,7 +11,7 @@ from itertools import groupby
 import click
 
 from halab.core import _messages, _steps
-from halab.core.errors import UsageError
+from halab.core.errors import StudentError, UsageError
 from halab.course import _clusters, _texts
 from halab.desk._narration import narrated
 from halab.host import _saved
@@ -91,6 +91,14 @@ def _show(text: _texts.Text) -> None:
     """Print a text, or pass it to the cell that runs this command (`halab.course.begin`)."""
     for_cell = _texts.FOR_CELL in os.environ
     click.echo(_texts.MARK + json.dumps(text.blocks) if for_cell else f"\n{text.plain()}\n")
+
+
+def _tell(text: str) -> None:
+    """Print verdicts and what follows from them. A cell shows them formatted."""
+    if _texts.FOR_CELL in os.environ:
+        _show(_texts.verdicts(_messages.with_functions(text)))
+    else:
+        click.echo(text)
 
 
 @incident.command(name="list")
@@ -196,20 +204,31 @@ def hint(lab: Lab) -> None:
 @stay
 @inside
 def check(lab: Lab, explain: bool, stay: bool) -> None:
-    """Test your repair. This crashes each node once, and takes a few minutes."""
+    """Test your repair. Unless the setup is wrong, this crashes each node, which takes minutes."""
     with _alone(lab):
         attempt = record.current(lab.settings.paths)
         if attempt and attempt.result and explain:
-            click.echo(f"Your last check said:\n{attempt.result.verdicts}\n")
-            click.echo("getting the details; nodes crash only if halab sees a change since then")
+            _tell(f"Your last check said:\n{attempt.result.verdicts}\n")
+            _steps.say("getting the details; nodes crash only if halab sees a change since then")
         elif attempt:
-            _steps.say("checking; if the service is back, nodes crash, which takes minutes")
+            _steps.say("checking; if all looks right, nodes crash, which takes minutes")
         found = record.attempts(lab.settings.paths)
         if found and found[-1].state == "solved" and _clusters.in_practice(lab):
-            click.echo(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")
+            _tell(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")
         else:
-            click.echo(_ask(lab, "explain" if explain else "check"))
+            _tell(_verdicts(lab, explain))
         _leave_unless(lab, stay)
+
+
+def _verdicts(lab: Lab, explain: bool) -> str:
+    """Those of a solved incident. Others end the command, and a cell shows them formatted, too."""
+    try:
+        return _ask(lab, "explain" if explain else "check")
+    except StudentError as error:
+        if _texts.FOR_CELL not in os.environ or error.seen:
+            raise
+        _tell(f"{_messages.sentence(error.expected)}\nWhat to do: {error.fix}")
+        raise click.exceptions.Exit(error.exit_code) from None
 
 
 @incident.command(name="give-up")
@@ -224,7 +243,7 @@ def give_up(lab: Lab, stay: bool) -> None:
 
 def _leave_unless(lab: Lab, stay: bool) -> None:
     if stay:
-        click.echo("`halab incident leave` brings your own cluster back.")
+        _tell("`halab incident leave` brings your own cluster back.")
     else:
         exchange.end_practice(lab, printer())
 

@@ -138,12 +138,14 @@ def _keep(lab: Lab, result: Result) -> None:
 
 
 def _details(lab: Lab, incident: Incident, result: Result) -> str:
-    """A quick verdict has no details yet. Looking for them crashes no node."""
+    """The details, which count as help. A quick verdict has none yet; looking crashes no node."""
     if result.details is None:
         result.details = outcome().explain(incident.after)
         _keep(lab, result)
     if not result.details:
-        return "\nThe checks of the chapters add nothing to this."
+        return "\nThere are no further details."
+    with record.changing(lab.settings.paths) as found:
+        found[-1].explained.append(time.time())
     return f"\nWhat the checks of the chapters say:\n{textwrap.indent(result.details, '  ')}"
 
 
@@ -185,13 +187,15 @@ def timeline(attempt: Attempt, end: float, *, solved: bool) -> str:
     events = [(attempt.started, "the fault")]
     events += [(at, f"{node} serves the page" if node else "no page") for at, node in served]
     events += [(at, "a check that failed") for at in attempt.checks if at < end]
+    events += [(at, "you saw the details of a check") for at in attempt.explained]
     events.append((end, "the check that passed" if solved else "you gave up"))
     lines = [f"{_clock(at - attempt.started):>6}  {text}" for at, text in sorted(events)]
     ends = [at for at, _ in served[1:]] + [end]
     gone = sum(until - at for (at, node), until in zip(served, ends, strict=False) if not node)
     took = f"time to repair {_clock(end - attempt.started)}; " if solved else ""
     took += f"without the page {_clock(gone)}; " if attempt.watched else ""
-    return "\n".join([*lines, f"{took}hints {attempt.hints}"])
+    explained = f"; explanations {len(attempt.explained)}" if attempt.explained else ""
+    return "\n".join([*lines, f"{took}hints {attempt.hints}{explained}"])
 
 
 def _clock(length: float) -> str:

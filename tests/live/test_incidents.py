@@ -67,7 +67,7 @@ def test_no_shortcut_passes_and_the_own_cluster_returns_after_a_reboot(own):
     expect(0, on_first_node(LAB, "crm configure rename Old WebSite"))
     expect(0, halab(LAB, "stop"))
     expect(0, halab(LAB, "up"))
-    assert "deployed a new page" in expect(0, halab(LAB, "incident", "ticket"))
+    assert "maintenance window" in expect(0, halab(LAB, "incident", "ticket"))
     expect(0, on_first_node(LAB, repair("aarhus", 1)))
     assert "your own cluster is back" in expect(0, halab(LAB, "incident", "check"))
     assert has_own_cluster()

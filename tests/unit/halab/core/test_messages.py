@@ -38,12 +38,6 @@ def test_an_error_reads_as_sentences(error, shown):
     assert error._render_traceback_() == [shown]
 
 
-def test_the_verdicts_of_an_incident_get_the_signs_of_other_checks():
-    shown = in_notebook("passed    a\nfailed    b\n          seen: c\nnot tried d").splitlines()
-    assert [line[0] for line in shown] == ["✔", "✘", " ", "–"]
-    assert [line[13:] for line in shown] == ["a", "b", "seen: c", "d"]
-
-
 def test_a_line_of_a_command_loses_its_prefix():
     assert sentence("halab: there is no debriefing yet\n") == "There is no debriefing yet.\n"
 

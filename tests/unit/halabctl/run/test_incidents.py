@@ -8,6 +8,7 @@ from collections import Counter
 from contextlib import nullcontext
 from types import SimpleNamespace
 
+import click
 import nbformat
 import pytest
 
@@ -17,7 +18,7 @@ from halab.core.locks import held
 from halab.core.paths import CHECKS, NOTEBOOKS, LabPaths
 from halab.core.settings import Settings
 from halab.course import _incident_files as files
-from halab.course import exercises, incident
+from halab.course import _texts, exercises, incident
 from halab.course.variant import Variant
 from halab.host import _saved
 from halab.lab import _incident_record as record
@@ -54,6 +55,12 @@ def test_an_incident_is_complete_and_was_proved(one):
         subprocess.run(["bash", "-n"], input=service.script(text, values), check=True)
     assert one.logs and (one.outage or one.symptom)
     assert one.name in RESULTS.load(), "run `make incidents`"
+
+
+@pytest.mark.parametrize("one", ALL.values(), ids=ALL)
+def test_a_ticket_names_no_document_that_a_student_would_search_in_vain(one):
+    documents = r"\b(notes|script|change log|dashboard|backup|ticket of|(nightly|night's) report)\b"
+    assert not re.search(documents, " ".join([one.summary, *one.ticket.split(), *one.hints]))
 
 
 def test_a_seed_repeats_its_draw_and_others_vary_it():
@@ -287,6 +294,34 @@ def test_explain_shows_the_kept_details_and_checks_nothing(course, settings):
     assert "the cause" not in plain and "--explain" in plain
     assert explained.count("the cause") == 1 and "--explain" not in explained
     assert course.asked == ["judge"] and len(record.current(settings.paths).checks) == 1
+
+
+@pytest.mark.parametrize(("details", "end"), [("a cause", "0; explanations 2"), ("", "hints 0")])
+def test_the_debriefing_counts_each_explanation_that_told_something(course, details, end):
+    course.verdict = False, "the verdicts", details
+    for action in ("check", "explain", "explain"):
+        refusal(action)
+    debriefing = service.answer("give-up", "", "0")
+    assert debriefing.endswith(end) and debriefing.count("you saw the details") == 2 * bool(details)
+
+
+def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monkeypatch, capsys):
+    course.verdict = (
+        False,
+        "passed    one\nfailed    <two>\n          seen: it\nnot tried 3",
+        "`ls`",
+    )
+    monkeypatch.setenv(_texts.FOR_CELL, "1")
+    monkeypatch.setattr(command, "_alone", lambda lab: nullcontext())
+    monkeypatch.setattr(command, "_ask", lambda lab, action: service.answer(action, "", "0"))
+    with pytest.raises(click.exceptions.Exit) as ended:
+        command.check.callback.__wrapped__(service.current(), explain=True, stay=True)
+    assert ended.value.exit_code == StudentError.exit_code
+    text = _texts.Text(json.loads(capsys.readouterr().out.removeprefix(_texts.MARK)))
+    assert "✔ passed: one\n✘ failed: <two>\n  seen: it\n– not tried: 3\n" in repr(text)
+    page = text._repr_html_()
+    assert "<code>ls</code>" in page and "<code>halab.incident.hint()</code>" in page
+    assert "`" not in page and "<two>" not in page
 
 
 def test_the_command_shows_the_last_verdicts_before_it_asks_for_details(
