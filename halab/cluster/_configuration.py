@@ -61,8 +61,9 @@ def _content(one: Element | None) -> object:
     """What an object says, whatever its layout. Its members count only with their names."""
     if one is None:
         return None
-    parts = [part.get("id") if part.tag in MEMBERS else _content(part) for part in one]
-    parts = [part for part in parts if part]
+    # With any later command, crmsh moves the members of each clone and group behind its attributes.
+    parts = [_content(part) for part in one if part.tag not in MEMBERS]
+    parts = [part for part in parts if part] + [m.get("id") for m in one if m.tag in MEMBERS]
     # A restart of a resource leaves these behind, and they say nothing.
     started = (one.get("name"), one.get("value")) == ("target-role", "Started")
     if started or (one.tag == "meta_attributes" and not parts):

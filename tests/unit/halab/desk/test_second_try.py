@@ -229,3 +229,17 @@ def test_an_update_and_the_grader_keep_what_a_second_cell_meant(name, flag):
     old.cells.append(nbformat.v4.new_code_cell(f"{line}\nmore"))
     assert merging.merge(old, fresh, {}).notebook.cells[-1].source == f"{line}{flag}\nmore"
     assert f"{line}{flag}\nmore" in copies.copy_of(nbformat.writes(old).encode())._code
+
+
+def test_a_clone_that_crmsh_has_only_sorted_is_no_later_work():
+    def clone(*parts):
+        return etree.XML(
+            f"<c><resources><clone id='WebClone'>{''.join(parts)}</clone></resources></c>"
+        )
+
+    web = "<primitive id='Web'/>"
+    meta = (
+        "<meta_attributes id='m'><nvpair id='i' name='interleave' value='true'/></meta_attributes>"
+    )
+    assert _configuration.changed(clone(web, meta), clone(meta, web)) == []
+    assert _configuration.changed(clone(web, meta), clone(web)) == ["WebClone"]
