@@ -114,9 +114,8 @@ cp runs/latest/report.json ..
 """
 #: The reference CLI forwards no ports, so the request comes from inside the container.
 DEVCONTAINER = """\
-echo 'timeout_scale = 10' > halab.toml
 : > ../log
-devcontainer up --workspace-folder . > ../log 2>&1 &
+devcontainer up --workspace-folder . --remote-env HALAB_TIMEOUT_SCALE=10 > ../log 2>&1 &
 tail --follow --lines=+1 --pid=$! ../log &
 open_address ../log devcontainer exec --workspace-folder .
 """
