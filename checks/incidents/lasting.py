@@ -14,6 +14,7 @@ from functools import partial
 
 from lxml import etree
 
+from halab import _checks
 from halab.cluster import corosync, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import _course, _facts
@@ -22,7 +23,6 @@ from halab.core.timeouts import short_waits
 from halab.grading import _finding
 from halab.grading.expect import Mismatch, require
 from halab.lab.lab import Lab
-from halabctl.checker import runner
 
 #: Checks of the configuration and the files. They hold in any state of the cluster. Quick ones
 #: come first. A node that could not serve must take over before the test reboots it.
@@ -144,7 +144,8 @@ def _is_as_saved(lab: Lab) -> bool:
 def _run(name: str, lab: Lab, cib: Element | None = None) -> None:
     """Call a check. If it asks for a CIB, it gets this one, or else that of the cluster."""
     chapter, _, word = name.partition("/")
-    check = getattr(_course.code(runner._module(chapter)), f"test_{word}")
+    module = _checks.folder_of(chapter) / f"test_{chapter.replace('-', '_')}.py"
+    check = getattr(_course.code(module), f"test_{word}")
     if "cib" in inspect.signature(check).parameters:
         check(lab, pacemaker.cib(lab.nodes[0]) if cib is None else cib)
     else:

@@ -14,6 +14,7 @@ from functools import partial
 from itertools import count
 from typing import NamedTuple
 
+from halab._checks import is_ours
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
 from halab.core import _course, _steps
@@ -184,7 +185,8 @@ def _test(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None, str |
     Returns the complaint that waiting did not end, what shows that the cause is still there, and
     the details. All three are empty if the cause is gone.
     """
-    way = [record.name for record in chapters._way_to(after)]
+    # A teacher may have replaced a chapter's checks, and then ours say nothing.
+    way = [one.name for one in chapters._way_to(after) if is_ours(runner._module(one.name))]
     _steps.say("looking for mistakes that no reboot would mend")
     if lasting.in_setup(lab, way):
         return "", STILL_WRONG, None
