@@ -30,13 +30,16 @@ def test_the_first_page_links_to_chapter_01(desk):
     assert violations(desk.page, ".jp-MarkdownViewer") == []
 
 
-def test_a_chapter_run_too_early_says_how_to_get_to_its_start(desk):
-    last = desk.run_all(desk.chapter("03-pacemaker"))
-    expect(last.locator("caption")).to_have_count(0)
+def test_a_chapter_run_too_early_offers_its_cluster_and_enter_means_no(desk):
+    panel = desk.chapter("03-pacemaker")
+    desk.menu("Run", "Run All Cells")
+    expect(panel.locator(".jp-Stdin-input")).to_be_focused(timeout=60_000)
+    expect(panel).to_contain_text("give you our cluster from the end of chapter 02-corosync")
+    desk.page.keyboard.press("Enter")
     stderr = "[data-mime-type='application/vnd.jupyter.stderr']"
     error = desk.panel.locator(f"{stderr}, .jp-RenderedText[data-mime-type*=error]").first
-    expect(error).to_contain_text("03-pacemaker")
-    expect(error).to_contain_text('halab.reset("03-pacemaker")')
+    expect(error).to_contain_text("this chapter has no cluster yet")
+    expect(panel.locator("caption")).to_have_count(0)
     expect(error).not_to_contain_text("Traceback")
     desk.shot("too-early")
     desk.close_notebook()
