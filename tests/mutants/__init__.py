@@ -51,7 +51,7 @@ class Mutant:
     errors: frozenset[str]
     warns: frozenset[str]
     apply: Break
-    #: Words that a verdict must have. Golden files leave out the evidence, which varies.
+    #: Words that a verdict must have. The mutant proves no other wording.
     shows: str = ""
 
     @property

@@ -4,19 +4,16 @@
     halab exec --root -- python -m tests.mutants --healthy N [--stage 05]
 
 For each mutant, this program makes the mistake, runs the checks that it can affect
-(`tests.mutants.affected`), compares verdicts and messages with what is declared, undoes the
-mistake, and demands that the checks that noticed it pass again. `--healthy` tries no mutant: it
-demands that all checks of the stage pass N times.
+(`tests.mutants.affected`), compares the verdicts and the `shows=` words with what is declared,
+undoes the mistake, and demands that the checks that noticed it pass again. `--healthy` tries no
+mutant: it demands that all checks of the stage pass N times.
 
-Exit status: 1 when the checks did not notice a mutant as declared, or when a message differs from
-its golden file; 3 when the lab is not healthy, before a mutant or after it. `make mutants` tries
-all (`tests.mutants.matrix`).
+Exit status: 1 when the checks did not notice a mutant as declared; 3 when the lab is not healthy,
+before a mutant or after it. `make mutants` tries all (`tests.mutants.matrix`).
 """
 
 import argparse
-import difflib
 import os
-import re
 import sys
 import tempfile
 import time
@@ -32,28 +29,11 @@ from halab.grading._finding import DEFECT
 from halab.grading.report import Check, Report
 from halab.lab.lab import Lab, current
 from halabctl.checker import runner
-from tests.mutants import FIRST, MUTANTS, Mutant, affected, graded_at, stages
+from tests.mutants import FIRST, MUTANTS, Mutant, affected, graded_at, messages, stages
 
-GOLDEN = Path(__file__).parent / "golden"
 #: Stage -> the factor for all timeouts while a mutant is graded. What is broken stays broken, so
 #: half of a grader's timeouts is enough. The faults that checks inject themselves need all of it.
 TIMEOUT_FACTOR = dict.fromkeys(stages(), 1.0) | {FIRST: 0.5}
-#: What differs from run to run in a message, and the word that stands for it in a golden file.
-#: Times that follow HALAB_TIMEOUT_SCALE are among the numbers.
-PLACEHOLDERS = {
-    r"\b\d+ of \d+(?= acknowledged orders)": "SOME",
-    r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ": "TIME",
-    r"\b\d+\.\d s\b": "SECONDS",
-    r"(?<=the page was gone for )\d+ s\b": "SECONDS",
-    r"\b[0-9a-f]{12}\b": "DIGEST",
-    r"\b\d+\.\d+\.\d+\.\d+\b": "ADDRESS",
-    r"\b(?:[0-9a-f]{2}:){5}[0-9a-f]{2}\b": "CARD",
-    r"\bpacemaker0[1-9]\b": "NODE",
-    r"\b[1-9]\b": "N",
-    r"\b\d{4,}\b": "NUMBER",
-}
-#: What to do with the messages of the checks.
-MESSAGES = ("compare", "record", "steady")
 screen = Console(highlight=False, soft_wrap=True, emoji=False)
 
 
@@ -88,39 +68,8 @@ def other_than_passed(report: Report) -> dict[str, str]:
     return {c.id: c.verdict for c in all_checks(report) if c.verdict != "passed"}
 
 
-def wording(report: Report) -> str:
-    """Return the messages of what failed or warned, with placeholders for what differs by run.
-
-    Lines that every message of a check has are left out: `tests/unit/test_checks.py` knows them.
-    """
-    parts = []
-    for check in all_checks(report):
-        if check.verdict in ("failed", "warning"):
-            known = affected.standing_lines(check.id)
-            message = check.message.partition("\nevidence: ")[0]
-            lines = [line for line in message.splitlines() if line not in known]
-            parts.append("\n".join([check.id, *lines]))
-    text = "\n\n".join(parts) + "\n"
-    for pattern, word in PLACEHOLDERS.items():
-        text = re.sub(pattern, word, text)
-    return re.sub(r"(?m)^observed: (.*)$", _sorted_by_node, text)
-
-
-def steady(text: str) -> str:
-    """Keep what each check expected. The rest tells what it observed at that moment."""
-    return "\n".join(re.findall(r"(?m)^(?:\d\d-[\w-]+/\w+|expected: .*)$", text))
-
-
-def _sorted_by_node(line: re.Match[str]) -> str:
-    """Sort the parts of an `observed:` line, since nodes answer in any order."""
-    return "observed: " + "; ".join(sorted(line[1].split("; ")))
-
-
-def differences(one: Mutant, report: Report, messages: str) -> list[str]:
-    """Compare a report with a mutant's declaration, and its messages with the golden file.
-
-    `messages` is one of MESSAGES. Returns one line per difference.
-    """
+def differences(one: Mutant, report: Report) -> list[str]:
+    """Compare a report with a mutant's declaration. Returns one line per difference."""
     seen, declared = other_than_passed(report), one.expected
     found = [f"{one.id}: {one.message}" for one in all_checks(report) if DEFECT in one.message]
     if one.shows not in str(report):
@@ -133,27 +82,16 @@ def differences(one: Mutant, report: Report, messages: str) -> list[str]:
         for check in all_checks(report):
             if check.id in seen and seen[check.id] != declared.get(check.id):
                 found.append(f"{check.id}: {check.message}")
-        return found
-    if not declared:
-        return []  # another correct way: no check has a message
-    path, text = GOLDEN / f"{one.name}.txt", wording(report)
-    if messages == "record":
-        path.write_text(text)
-    golden = path.read_text() if path.exists() else ""
-    if messages == "steady":
-        golden, text = steady(golden), steady(text)
-    diff = difflib.unified_diff(
-        golden.splitlines(), text.splitlines(), "golden", "seen", lineterm=""
-    )
-    return list(diff)
+    return found
 
 
-def try_mutant(lab: Lab, one: Mutant, checks: list[str], messages: str) -> tuple[list[str], bool]:
+def try_mutant(lab: Lab, one: Mutant, checks: list[str], record: bool) -> tuple[list[str], bool]:
     """Make a mistake, run these checks, undo it and run them again.
 
     Returns what is wrong, one line each, and whether the lab is healthy afterwards. Only checks
     that the mistake had turned red or skipped run again, and of the skipped ones only those that
-    inject no fault. If there are none, all quick checks of the stage run.
+    inject no fault. If there are none, all quick checks of the stage run. With `record`, a mistake
+    that was noticed as declared gets a new golden file.
     """
     quick = set(affected.quick(one.stage))
     again: set[str] = set()
@@ -164,7 +102,9 @@ def try_mutant(lab: Lab, one: Mutant, checks: list[str], messages: str) -> tuple
             next(mistake)
             # Beside other labs, the evidence needs more than its two seconds.
             report = graded(lab, one.stage, 2 if one.shows else TIMEOUT_FACTOR[one.stage], checks)
-            found = differences(one, report, messages)
+            found = differences(one, report)
+            if record and one.expected and not found:
+                messages.record(one.name, all_checks(report))
             for name, verdict in other_than_passed(report).items():
                 if verdict != "skipped" or name in quick:
                     again.add(name)
@@ -199,10 +139,9 @@ def arguments() -> argparse.ArgumentParser:
     )
     parser.add_argument(
         "--messages",
-        choices=MESSAGES,
-        default=MESSAGES[0],
-        help="compare the messages with the golden files, write these files, or compare "
-        "only what was expected",
+        choices=("steady", "record"),
+        default="steady",
+        help="leave the golden files as they are (default), or rewrite them",
     )
     return parser
 
@@ -233,7 +172,7 @@ def main() -> int:
     for name in asked.names:
         one, start = MUTANTS[name], time.monotonic()
         checks = affected.at_stage(stage) if asked.whole else affected.checks_for(one)
-        found, healthy = try_mutant(lab, one, checks, asked.messages)
+        found, healthy = try_mutant(lab, one, checks, asked.messages == "record")
         word = "WRONG" if found else "ok   "
         spent = time.monotonic() - start
         screen.print(f"{word} {name} ({spent:.0f} s): {one.mistake}", markup=False)

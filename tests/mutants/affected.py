@@ -10,13 +10,10 @@ from functools import cache
 from pathlib import Path
 from types import FunctionType, ModuleType
 
-from halab.core.paths import CHECKS
-from halabctl.checker.code import code_of
 from tests import listing, results
 from tests.mutants import ALTERNATIVES, FIRST, Mutant, graded_at
+from tests.mutants.deciding import code_of
 
-#: Folders whose code is followed function by function.
-FOLLOWED = (CHECKS, Path(__file__).parent)
 #: The arguments of a check's marker that are only text for its messages.
 WORDS = ("hint", "more", "read")
 
@@ -89,13 +86,13 @@ def digest(one: Mutant) -> str:
 
     This is the mutant, the checks that it must turn red, and the comparison of verdicts. Another
     correct way has no such checks, so those of its chapters count. Each counts with the functions
-    and constants of `tests/mutants` and `checks/` that it uses, but without comments, docstrings
-    and the hints in its marker. halab's own code does not count: it has its own tests.
+    and constants of `tests/mutants` and `checks/` that it uses, but without its wording
+    (`tests.mutants.deciding`). halab's own code does not count: it has its own tests.
     """
     checks = sorted(one.fails | one.warns | one.errors)
     if one.name in ALTERNATIVES:
         checks = [name for name in at_stage(one.stage) if name[:2] in one.chapters]
-    code = {json.dumps(one.expected, sort_keys=True), *code_of(one.apply, FOLLOWED)}
+    code = {json.dumps([one.expected, one.shows], sort_keys=True), *code_of(one.apply)}
     return _digest(code, checks)
 
 
@@ -110,5 +107,5 @@ def _digest(code: set[str], checks: list[str]) -> str:
     for name in checks:
         _, function, arguments = _check(name)
         deciding = {key: arguments[key] for key in arguments if key not in WORDS}
-        code |= {f"{name} {json.dumps(deciding, sort_keys=True)}", *code_of(function, FOLLOWED)}
+        code |= {f"{name} {json.dumps(deciding, sort_keys=True)}", *code_of(function)}
     return results.digest(code)

@@ -1,9 +1,10 @@
 """`make mutants`: try all mutants on several labs side by side, and write the matrix of checks.
 
-    python -m tests.mutants.matrix [--stage 05…] [--labs N] [--again] [--record]
+    python -m tests.mutants.matrix [--stage 05…] [--labs N] [--again]
 
 Each good result is kept at once (`tests.results`), so a call goes on where the last one
 ended, and repeats only what a change can have altered (`tests.mutants.affected.digest`).
+Each mutant that is noticed as declared rewrites its golden file, for you to read.
 The labs take the next mutant from one queue. Their names begin with HALAB_NAME, or `mutants`.
 
 Exit status: 1 when the checks did not notice a mutant as declared, when no mutant turns some check
@@ -180,11 +181,6 @@ def arguments() -> argparse.Namespace:
         "--labs", type=int, default=2, help="labs side by side; each needs about half a core"
     )
     parser.add_argument("--again", action="store_true", help="begin a sweep: repeat everything")
-    parser.add_argument(
-        "--record",
-        action="store_true",
-        help="write the messages to the golden files; read them afterwards",
-    )
     return parser.parse_args()
 
 
@@ -217,7 +213,7 @@ def main() -> int:
         work=work,
         sweep=asked.again,
         good=lambda name: kept.save(name, code[name], commit),
-        options=["--messages", "record"] if asked.record else [],
+        options=["--messages", "record"],
     )
     with ThreadPoolExecutor(len(labs)) as pool:
         worst = max(pool.map(one_lab, labs))

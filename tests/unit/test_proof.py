@@ -77,6 +77,9 @@ def turning_red(*checks):
 def test_wording_and_other_parts_of_halab_outdate_nothing(copy):
     copy.replace("checks/**/test_01_environment.py", "forwarding is off", "nothing is passed on")
     copy.replace("checks/**/test_01_environment.py", "Every node runs", "All nodes run")
+    copy.replace("checks/**/test_01_environment.py", 'expected="', 'expected="surely ')
+    copy.replace("checks/common/facts.py", 'command=f"crm ', 'command=f"sudo crm ')
+    copy.replace("tests/mutants/messages.py", '"NODE"', '"HOST"')
     copy.replace("checks/**/outcome.py", "looking at the service", "watching the service")
     copy.replace("halabctl/run/incident_service.py", "your ticket is on its way", "nearly ready")
     copy.replace("notebooks/incidents/aarhus.toml", 'ticket = """', 'ticket = """Help! ')
@@ -99,7 +102,9 @@ def test_a_check_or_its_helper_outdates_its_mutants_and_its_chapters_alternative
 def test_a_mutant_or_an_incident_outdates_itself_and_what_contains_it(copy):
     copy.replace("notebooks/incidents/bergen.toml", "resource clear", "resource unban")
     copy.replace("tests/mutants/environment.py", "ip route del default", "ip route del 'default'")
-    assert copy.outdated() == {"no-gateway", "incident bergen", "incident bristol"}
+    copy.replace("tests/mutants/unforeseen.py", 'shows="+ DocumentRoot', 'shows="DocumentRoot')
+    (reworded,) = [name for name, one in MUTANTS.items() if "+ DocumentRoot" in one.shows]
+    assert copy.outdated() == {"no-gateway", reworded, "incident bergen", "incident bristol"}
 
 
 @pytest.mark.lengthy

@@ -5,11 +5,11 @@ import ast
 from halab._checks.ch05_apache import test_05_apache as apache
 from halab.core.paths import CHECKS
 from halabctl.checker import code
-from tests.mutants import MUTANTS, affected
+from tests.mutants import MUTANTS, deciding
 
 
 def test_the_code_of_a_mutant_includes_the_helpers_and_constants_that_it_uses() -> None:
-    text = "\n".join(code.code_of(MUTANTS["an-agent-that-lies"].apply, affected.FOLLOWED))
+    text = "\n".join(code.code_of(MUTANTS["an-agent-that-lies"].apply, deciding.FOLLOWED))
     assert "stonith_admin --deregister" in text  # forgotten(), a function of the same module
     assert "fence_liar" in text  # LIAR, a constant
     assert "def configured(" in text  # from another module
