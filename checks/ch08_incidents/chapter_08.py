@@ -1,10 +1,13 @@
 """What chapter 08 does behind its cells: it draws three incidents for each edition."""
 
 import random
+from pathlib import Path
+
+from IPython import get_ipython
 
 from halab.core import _messages
 from halab.core.settings import Settings
-from halab.course import _clusters, incident
+from halab.course import _clusters, _hand_in_note, incident, questions
 from halab.course._incident_files import filled, find
 from halab.course.variant import Variant
 from halab.lab import _incident_record as record
@@ -47,6 +50,18 @@ def debrief(lab: Lab) -> None:
         print("This incident is still open. halab.incident.give_up() ends it, and explains it.")
     else:
         incident.debrief()
+        _mention_missing_answers(lab)
+
+
+def _mention_missing_answers(lab: Lab) -> None:
+    """Many repair an incident in a terminal, but only cells are handed in."""
+    shell = get_ipython()
+    if not shell or not questions._interactive():
+        return
+    solved = {one.name for one in record.attempts(lab.settings.paths) if one.state == "solved"}
+    right = [exercise for exercise in POOLS if drawn(lab.settings, exercise)[0] in solved]
+    if note := _hand_in_note.note(Path(shell.starting_dir), "08-incidents", right):
+        print(note)
 
 
 def solutions(settings: Settings) -> dict[str, str]:

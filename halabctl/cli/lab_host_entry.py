@@ -131,7 +131,7 @@ def enter(*, machine: bool = False) -> Lab:
         touch(lab.host)
         command = _command_inside(lab.host, *sys.argv[1:], machine=machine, apart=_RELAYED)
         if lab.host.record.two_sides and not machine:  # our caller may have left us open files
-            os.closerange(3, os.sysconf("SC_OPEN_MAX"))
+            os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
         os.execvp(command[0], command)
     _clusters.enter(lab)
     return lab

@@ -44,6 +44,7 @@ def _undo_broken_save(copy: Path) -> None:
 def _is_solved(copy: NotebookNode) -> bool:
     """A student may paste a solution with its marks, but only students have cells that check."""
     for cell in copy.cells:
-        if cell.get("id", "").startswith("check-") or cell.source.startswith("halab.points("):
+        is_last_cell = cell.metadata.get("nbgrader") and cell.source.startswith("halab.points(")
+        if cell.get("id", "").startswith("check-") or is_last_cell:
             return False
     return any(student_edition.SOLUTION.search(cell.source) for cell in copy.cells)

@@ -7,10 +7,11 @@ from types import SimpleNamespace
 import pytest
 from nbformat.v4 import new_code_cell
 
-from halab.course import _hand_in_note, chapters, checking, exercises
+from halab.course import _hand_in_note, begin, chapters, checking, exercises
 from halab.grading.report import Chapter, Check, Report
+from halab.lab._incident_record import Attempt
 from halabctl.classroom.hand_ins import copies
-from halabctl.editions import answered_cells, cell_matching, missing_answers
+from halabctl.editions import answered_cells, cell_matching, missing_answers, work_copies
 from halabctl.jupyter import first_page
 from tests.unit.halabctl.classroom.records.test_results import FACTS
 from tests.unit.halabctl.jupyter.test_first_page import stamp
@@ -139,3 +140,25 @@ def test_nbgrader_may_have_another_name_for_the_cell(tmp_path, monkeypatch):
     monkeypatch.setattr(answered_cells, "_by_grade_id", answered_cells._by_grade_id.__wrapped__)
     save(tmp_path)
     assert NOTE in missing_answers.note(tmp_path, ONE, ["resolver"])  # in this process
+
+
+def test_a_debriefing_says_that_a_repair_in_a_terminal_is_not_handed_in(
+    settings, tmp_path, monkeypatch, capsys
+):
+    chapter_08 = begin.tools("08")
+    name, seed = chapter_08.drawn(settings, "second")
+    solved = [Attempt(name=name, seed=seed, started=1, state="solved")]
+    monkeypatch.setattr(chapter_08.record, "attempts", lambda paths: solved)
+    monkeypatch.setattr(chapter_08.incident, "debrief", lambda: None)
+    monkeypatch.setattr(chapter_08, "get_ipython", lambda: SimpleNamespace(starting_dir=tmp_path))
+    monkeypatch.setattr(chapter_08.questions, "_interactive", lambda: True)
+    work_copies.provide(tmp_path, "08-incidents", settings.node_name, "student")
+    chapter_08.debrief(SimpleNamespace(settings=settings))
+    assert 'your answer to "second" is missing' in capsys.readouterr().out
+
+
+def test_a_solved_copy_with_a_cell_for_the_points_stays_solved(tmp_path):
+    work_copies.provide(tmp_path, ONE, "pacemaker", "solved")
+    copy = work_copies._read(tmp_path / f"{ONE}.ipynb")
+    copy.cells.append(new_code_cell(f'halab.points("{ONE}")'))
+    assert work_copies._is_solved(copy)
