@@ -51,9 +51,24 @@ def _part(value) -> tuple[str, list]:
 
 
 def without_wording(source: str) -> ast.Module:
-    """Parse code, and drop its docstrings, `says=`, and a finding's `expected=` and `command=`."""
+    """Parse code, and drop its docstrings, `says=`, and a finding's `expected=` and `command=`.
+
+    An inner function goes with them if nothing else uses it.
+    """
     tree = code._plain(ast.parse(source))
     for node in ast.walk(tree):
         if isinstance(node, ast.Call) and REPORTING.fullmatch(ast.unparse(node.func)):
             node.keywords = [one for one in node.keywords if one.arg not in WORDING]
+    unused = _names(ast.parse(source)) - _names(tree)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.FunctionDef):
+            node.body = [
+                one
+                for one in node.body
+                if not (isinstance(one, ast.FunctionDef) and one.name in unused)
+            ]
     return tree
+
+
+def _names(tree: ast.AST) -> set[str]:
+    return {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}

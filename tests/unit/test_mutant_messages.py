@@ -60,6 +60,8 @@ def test_another_verdict_or_missing_words_fail_it_and_leave_the_golden_file(trie
         ("expect.require_soon(ask, command=%s)", False),
         ("Finding('It is off.', command=%s)", False),
         ("require(ok, says=%s)", False),
+        ("def check():\n def why(): return %s\n require(ok, says=why)", False),
+        ("def check():\n def why(): return %s\n require(why(), says=why)", True),
         ("require(%s, expected='on')", True),
         ("require_soon(ask, within=%s)", True),
         ("require(node.run(command=%s))", True),
