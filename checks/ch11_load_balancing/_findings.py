@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from halab.cluster import _haproxy, _httpd, pacemaker
 from halab.cluster.pacemaker import Element
+from halab.grading._secrets import from_parameters
 from halab.grading.expect import Finding, holder_names, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -50,10 +51,10 @@ def _apache_advice(node: Node) -> str:
     if listen and not any(line.split()[1].endswith("8080") for line in listen):
         return f"set `Listen` to 8080 in /etc/apache2/ports.conf; {node.name} has {_quoted(listen)}"
     pairs = pacemaker.cib(node).findall(".//primitive[@id='Web']/instance_attributes/nvpair")
-    params = {pair.get("name"): pair.get("value", "") for pair in pairs}
+    params = {pair.get("name", ""): pair.get("value", "") for pair in pairs}
     if (url := params.get("statusurl")) and ":8080" not in url:
         return f"Web's `statusurl` is {url}, but Apache listens at port 8080: put that port into it"
-    given = listed(f"`{name}={value}`" for name, value in params.items())
+    given = listed(f"`{one}`" for one in from_parameters(params))
     return f"`apache2ctl configtest` on {node.name} tests its files; Web's parameters are {given}"
 
 

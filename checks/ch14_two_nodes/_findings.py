@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from halab.cluster import effective, pacemaker, stonith
 from halab.cluster.pacemaker import Element
+from halab.grading._secrets import from_parameters
 from halab.grading.expect import Finding, describe, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -209,7 +210,7 @@ def _stopped(node: Node, status: pacemaker.Status, name: str, params: dict[str, 
         sentence = f"{name} does not run, because it is disabled (`target-role=Stopped`)."
         return Finding(sentence, "enable it again with `pcs resource enable`")
     if failed := [one for one in status.failures if one.startswith(name)]:
-        given = listed(f"`{key}={value}`" for key, value in params.items())
+        given = listed(f"`{one}`" for one in from_parameters(params))
         return Finding(
             f"{name} does not run, because it has failed ({failed[0]}).",
             f"compare its parameters ({given}) with chapters 04 and 05, and read the reason in "

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
+from halab.grading._secrets import from_parameters
 from halab.grading.expect import Finding, listed
 from halab.lab.node import Node
 
@@ -63,7 +64,7 @@ def refused(node: Node, resource: str, known: effective.Resource, reason: str) -
             f"`crm resource param {resource} delete nic`, then `crm resource cleanup`",
             f"crm configure show {resource}; ip -brief link",
         )
-    given = listed(f"`{name}={value}`" for name, value in known.params.items())
+    given = listed(f"`{one}`" for one in from_parameters(known.params))
     hint = f"compare that with its parameters, which are {given}"
     if "findif" in reason:
         hint += f": they must fit the node's network, {node.lab.settings.subnet}"

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from halab.cluster import pacemaker
 from halab.core.errors import StudentError
 from halab.grading._parts import Evidence
+from halab.grading._secrets import from_parameters
 from halabctl.checker.look.survey import Survey
 
 #: Seconds for which the complaint of a running daemon counts. It repeats one that still holds.
@@ -112,8 +113,8 @@ def _parameters(survey: Survey, resource: str) -> list[str]:
         for one in pacemaker.parse(survey["resources"], "resources").iter("primitive"):
             pairs = one.findall("instance_attributes/nvpair")
             if one.get("id") == resource and pairs:
-                given = " ".join(f"{pair.get('name')}={pair.get('value')}" for pair in pairs)
-                return [f"parameters now: {given}"]
+                given = {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+                return [f"parameters now: {' '.join(from_parameters(given))}"]
     return []
 
 
