@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from halab.cluster import _httpd
 from halab.core.command import quote
 from halab.grading import _traffic
+from halab.grading._secrets import from_parameters
 from halab.grading.expect import Finding, listed
 from halab.lab.node import Node
 
@@ -56,7 +57,7 @@ def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding
             "/etc/apache2/ports.conf",
             f"{SHOW}; {LISTEN}, on {name}",
         )
-    given = listed(f"`{key}={value}`" for key, value in parameters.items())
+    given = listed(f"`{one}`" for one in from_parameters(parameters))
     if "status page" in said:
         pattern = f"`testregex={parameters['testregex']}`" if "testregex" in parameters else "HTML"
         return Finding(
