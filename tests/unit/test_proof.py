@@ -115,7 +115,7 @@ def test_the_comparison_outdates_every_mutant(copy):
 
 @pytest.mark.lengthy
 def test_the_judge_outdates_every_incident(copy):
-    copy.switch_off("checks/**/outcome.py", "_remains")
+    copy.switch_off("checks/**/outcome.py", "_test")
     assert copy.outdated() == {name for name in copy.before if name.startswith("incident ")}
 
 
