@@ -75,7 +75,7 @@ def _stay(lab: Lab, chapter: str, present: Bookmark | None) -> None:
 
 
 def in_the_way(lab: Lab, chapter: str) -> str:
-    """Whose cluster the lab has, if the chapter's cells must not change it; else empty.
+    """Whose cluster the lab has, if the chapter's cells must not use it; else empty.
 
     A kernel may be older than the last switch. A cluster without a record is in nobody's way.
     """

@@ -86,6 +86,8 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     if own.optional and not before:  # no chapter has made its nodes
         lab.up()
     if own.rebuilds and _packages.begun(lab, own):
+        if _bookmark.read(lab.settings.paths).reached == own.after:  # it was only opened here
+            return lab
         down = prerequisites._how_to_start(lab, own)
         step = f"Its cluster is down. First {down}. Then go on" if down else "Go on"
         print(f'This chapter has begun here. {step}, or start over with halab.reset("{chapter}").')

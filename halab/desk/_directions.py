@@ -70,7 +70,7 @@ def moved_on(lab: Lab, mark: Bookmark) -> str:
 
 
 def other_cluster(step: Step, whose: str) -> str:
-    """For a cell that would change a cluster which does not fit its chapter."""
+    """For a cell that meets a cluster which does not fit its chapter."""
     first = _outline.first_cells(step.chapter)[-1]
     return f"**This lab has {whose}.** First run {first.link}, which offers you the right cluster."
 

@@ -1,7 +1,7 @@
 """Follow a person through the chapters: move the bookmark, reconnect, and ask before going back.
 
 The rule: a cell that changes the cluster asks first if the cluster has left the cell's chapter.
-On the cluster of another branch, it leads to the chapter's first cell, which offers the right one.
+On another branch's cluster, only checks run; other cells lead to the chapter's first cell.
 A batch run has no person, so nothing here acts in one.
 """
 
@@ -96,15 +96,15 @@ class Guide:
         paths = self.lab.settings.paths
         if step in _outline.first_cells(step.chapter):
             return True
-        changes = (step.changes or step.starts_over) and not step.is_check
-        if changes and (whose := _switch.in_the_way(self.lab, step.chapter)):
+        # Even a cell that only looks would show something else than its text says.
+        if not step.is_check and (whose := _switch.in_the_way(self.lab, step.chapter)):
             _directions.show(self.lab, _directions.other_cluster(step, whose))
             return False
         if _clusters.in_practice(self.lab):
             return True
         mark = _bookmark.read(paths)
         if chapters._records()[step.chapter].anytime:  # the bookmark stays in the main chapter
-            if changes and step.chapter not in mark.visits:
+            if step.changes and not step.is_check and step.chapter not in mark.visits:
                 mark.visits.append(step.chapter)
                 _bookmark.write(paths, mark)
             self.step = step

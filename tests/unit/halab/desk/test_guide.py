@@ -222,6 +222,7 @@ def test_an_open_notebook_changes_no_cluster_of_another_branch(student):
     student.is_at("12-database", "12-07")
     assert not student.runs("11-14") and not student.asked
     assert "your cluster of chapter 12-database. First run the cell that connects" in student.told
+    assert not student.runs("11-15")
     assert student.runs("11-47") and _bookmark.read(student.paths).chapter == "12-database"
 
 
