@@ -41,7 +41,7 @@ def ask(lab: Lab, chapter: str, run_halab: Callable[..., int]) -> None:
     while question := _question(lab, chapter):
         agreed = False
         with suppress(EOFError):
-            agreed = _asking.agrees(question.stake, "Switch the cluster?")
+            agreed = _asking.agrees(question.stake, "Go ahead?")
         if question != _question(lab, chapter):  # another notebook has changed the lab meanwhile
             continue
         if agreed:

@@ -35,7 +35,6 @@ SLOW = (
     "These machines are slow, because they are emulated: whatever the text gives in seconds "
     "takes several times as long here."
 )
-#: Only programs of earlier releases use this text.
 PRACTICE = (
     "This lab has the cluster of an incident. halab.incident.leave() brings your own cluster "
     "back, and keeps this one among yours, for `halab restore`."
@@ -85,6 +84,8 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
         return lab
     if own.optional and not before:  # no chapter has made its nodes
         lab.up()
+    if _clusters.in_practice(lab):  # in a batch run, or in a chapter with incidents of its own
+        _messages.tell(PRACTICE)
     if own.rebuilds and _packages.begun(lab, own):
         if _bookmark.read(lab.settings.paths).reached == own.after:  # it was only opened here
             return lab

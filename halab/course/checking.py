@@ -82,6 +82,8 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
         fix = f'try again; halab.solution("{name}") shows one solution'
         if exercise.kind in ("incident", "exam"):
             fix = _see_table()
+        if graded._note.startswith(_LOWER):
+            fix = "read the note above, because the cause may be the cluster and not your answer"
         raise FellShort(_shortfall(f'the exercise "{name}"', graded), fix=fix)
 
 
@@ -188,11 +190,11 @@ def _grade_into(path: Path, chapter: str, exercise: Exercise | None) -> tuple[Re
     Returns the new report, and a note if it is not kept.
     """
     only = exercise.checks if exercise else ()
-    whose = _switch.other_cluster(current(), chapter) if questions._interactive() else ""
     earned = None
     with suppress(LabError):  # there is none, or an older halab wrote it
-        earned = Report.load(path).chapter(chapter) if whose else None
-    if not earned:
+        earned = Report.load(path).chapter(chapter) if questions._interactive() else None
+    whose = _switch.other_cluster(current(), chapter) if earned else ""
+    if not (earned and whose):
         return client.grade([chapter], path, only=only), ""
     with TemporaryDirectory() as folder:
         report = client.grade([chapter], Path(folder, path.name), only=only)
@@ -201,7 +203,10 @@ def _grade_into(path: Path, chapter: str, exercise: Exercise | None) -> tuple[Re
         report.save(path)
         return report, ""
     stays = "your earlier result" if exercise else f"your {earned.score}"
-    return report, (f"{_LOWER}, because this lab now has {whose}. The first page keeps {stays}.")
+    note = f"{_LOWER}, because this lab now has {whose}. The first page keeps {stays}."
+    if _switch.in_the_way(current(), chapter):
+        note += " To go on with this chapter, run its first cell, which offers the right cluster."
+    return report, note
 
 
 def _as_metadata(report: Report, graded: Chapter) -> dict[str, object]:

@@ -72,7 +72,8 @@ def moved_on(lab: Lab, mark: Bookmark) -> str:
 def other_cluster(step: Step, whose: str) -> str:
     """For a cell that meets a cluster which does not fit its chapter."""
     first = _outline.first_cells(step.chapter)[-1]
-    return f"**This lab has {whose}.** First run {first.link}, which offers you the right cluster."
+    text = f"**This lab has {whose}.** First run {first.link}, at the top of the chapter."
+    return f"{text} It offers you the right cluster."
 
 
 def stake(step: Step, mark: Bookmark, chapter: str, follow_ups: list[Step]) -> str:

@@ -47,6 +47,10 @@ def stops(
             cells = []
         if cell.id not in checked and cell.cell_type == "code":
             cells.append(cell)
+        for one in found:
+            if one.after == cell.id and not one._gets_check_cell:  # an incident checks itself
+                yield new_notebook(cells=cells, metadata=notebook.metadata), one, True
+                cells = []
     yield new_notebook(cells=cells, metadata=notebook.metadata), None, False
 
 

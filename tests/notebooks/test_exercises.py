@@ -62,7 +62,8 @@ def edition(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_each_chapter_has_three_to_nine_exercises() -> None:
     assert {
-        name: 3 <= count <= 9 for name, count in Counter(e.chapter for e in CHECKED).items()
+        name: 3 <= count <= 9
+        for name, count in Counter(e.chapter for e in CHECKED + INCIDENTS).items()
     } == dict.fromkeys(runner.chapters(), True) | {"09-exam": False, "16-placement": False}
 
 

@@ -29,7 +29,8 @@ def outputs(tmp_path, monkeypatch):
         shown.append(new_output("display_data", {"text/plain": str(table)}, metadata=metadata))
 
     fill(tmp_path)
-    monkeypatch.setattr(checking.client, "grade", lambda *_: Report.load(tmp_path / "report.json"))
+    report = Report.load(tmp_path / "report.json")
+    monkeypatch.setattr(checking.client, "grade", lambda *_, only: report)
     monkeypatch.setattr(checking, "display", display)
     for module in (checking, batch_reports):
         monkeypatch.setattr(module, "RUNS", tmp_path / "runs")

@@ -30,7 +30,7 @@ def edited(chapter, exercise, way, source=WORK):
     at = names.index(exercise)
     new = {"cell_type": "code", "id": "mine", "metadata": {}, "source": source}
     copy = cells[at] | {"id": "mine", "source": source}
-    check = names.index(f"check-{exercise}")
+    check = at + 1 if chapter == "08-incidents" else names.index(f"check-{exercise}")
     place, gone, cell = {
         "added below": (at + 1, 0, new),
         "added above": (at, 0, new),
