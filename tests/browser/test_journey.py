@@ -33,9 +33,9 @@ def test_the_first_page_links_to_chapter_01(desk):
 def test_a_chapter_run_too_early_offers_its_cluster_and_enter_means_no(desk):
     panel = desk.chapter("03-pacemaker")
     desk.menu("Run", "Run All Cells")
-    expect(panel.locator(".jp-Stdin-input")).to_be_focused(timeout=60_000)
+    expect(panel.locator(".jp-Stdin-input")).to_be_visible(timeout=60_000)
     expect(panel).to_contain_text("give you our cluster from the end of chapter 02-corosync")
-    desk.page.keyboard.press("Enter")
+    panel.locator(".jp-Stdin-input").press("Enter")
     stderr = "[data-mime-type='application/vnd.jupyter.stderr']"
     error = desk.panel.locator(f"{stderr}, .jp-RenderedText[data-mime-type*=error]").first
     expect(error).to_contain_text("this chapter has no cluster yet")

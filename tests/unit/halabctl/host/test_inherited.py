@@ -44,7 +44,8 @@ def test_a_daemon_gets_nothing_odd_from_the_caller(verb):
     for fact in ("file size unlimited", "stack size 8388608", "cpu time unlimited", "Umask: 0022"):
         assert fact in seen
     # Under make, glibc's own signals 32 and 33 are ignored, and no program can change that.
-    assert re.search("SigBlk: 0{16} SigIgn: 0000000(00|18)0000000 ", seen)
+    blocked, ignored = re.search(r"SigBlk: (\w+) SigIgn: (\w+)", seen).groups()
+    assert (int(blocked, 16), int(ignored, 16) & ~(0b11 << 31)) == (0, 0)
     assert "LANG=C.UTF-8" in seen
     assert not {"LC_ALL=tr_TR", "LANGUAGE=de", "TZ=Asia/Tokyo"} & set(seen.split())
 
