@@ -42,10 +42,10 @@ def owners(folder):
     return {(path.lstat().st_uid, path.lstat().st_gid) for path in folder.rglob("*")}
 
 
-def servers(folder):
-    """The processes of bindfs for folders in this one."""
+def servers():
+    """The processes of bindfs for this user's folders."""
     lines = [" ".join(one.info["cmdline"] or ()) for one in psutil.process_iter(["cmdline"])]
-    return [line for line in lines if line.startswith("bindfs") and str(folder) in line]
+    return [line for line in lines if line.startswith("bindfs") and f"map={USER.pw_uid}/" in line]
 
 
 def test_a_run_with_relative_folders_gives_back_what_an_older_halab_took(live, ramfs):
@@ -65,10 +65,10 @@ def test_a_run_with_relative_folders_gives_back_what_an_older_halab_took(live, r
 def test_what_notebooks_write_is_the_users_and_no_process_outlives_the_lab(live, ramfs):
     for _ in range(2):
         live.up("--empty", "--work", "work")
-    eventually(lambda: len(servers(ramfs)) == 1, within=10, what="one bindfs")
+    eventually(lambda: len(servers()) == 1, within=10, what="one bindfs")
     cell = "cd work; mkdir a; echo mine > a/b; ln -s a/b c; chown 7 a/b; cat c"
     assert live.halab("exec", "sh", "-c", cell).stdout == "mine\n"
     assert (ramfs / "work/c").read_text() == "mine\n"
     assert owners(ramfs) == {(USER.pw_uid, USER.pw_gid)}
     assert live.halab("down").ok
-    eventually(lambda: not servers(ramfs), within=10, what="bindfs has ended")
+    eventually(lambda: not servers(), within=10, what="bindfs has ended")
