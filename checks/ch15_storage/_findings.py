@@ -49,14 +49,14 @@ SBD = {
     ),
     "does not let it wait": Finding(
         "On {node}, /etc/default/sbd does not let sbd wait after a boot.",
-        "switch `SBD_DELAY_START` on; each node has its own file",
+        "set `SBD_DELAY_START` to a number of seconds; each node has its own file",
         command=SETTINGS,
     ),
     "^it (waits .*)": Finding(
         "On {node}, sbd {0}.",
         "`SBD_DELAY_START` in /etc/default/sbd must be at least `msgwait`, and below the time that "
         "systemd allows for the start",
-        "with `yes`, sbd waits for `msgwait`",
+        f"let it outlast a whole fencing; {FENCING}",
         SETTINGS,
     ),
     "modules-load.d": Finding(ON_NODE, "add that line, because sbd needs it early", "", MODULES),

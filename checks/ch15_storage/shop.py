@@ -48,6 +48,19 @@ def missing(lab: Lab) -> dict[str, object]:
     return lacks
 
 
+def until_ready(lab: Lab) -> None:
+    """Wait until both nodes are ready, and the cluster is idle."""
+    names = tuple(node.name for node in pair.members(lab))
+    eventually(
+        lambda: pacemaker.status(lab[1]).ready,
+        lambda ready: ready == names and pacemaker.idle(lab[1]),
+        within="election",
+        every=EVERY,
+        retry=(HalabError,),
+        what="both nodes are ready",
+    )
+
+
 def is_whole(lab: Lab) -> bool:
     return not missing(lab) and pacemaker.idle(lab[1])
 
@@ -101,10 +114,13 @@ class Orders:
     cut: float = 0
     client: str = field(default_factory=lambda: secrets.token_hex(4))
 
+    @property
+    def way(self) -> str:
+        """How these orders reach the other node."""
+        return f"protocol {self.protocol}, {'with' if self.file == SAFE else 'without'} fsync"
+
     def __repr__(self) -> str:
-        how = "with" if self.file == SAFE else "without"
-        counts = f"{len(self.lost)} of {len(self.sent)} acknowledged orders lost"
-        return f"protocol {self.protocol}, {how} fsync: {counts}"
+        return f"{self.way}: {len(self.lost)} of {len(self.sent)} acknowledged orders lost"
 
     @contextmanager
     def placed(self, lab: Lab) -> Iterator[None]:
@@ -136,9 +152,19 @@ class Orders:
 
 
 def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -> list[Orders]:
-    """Place orders for `duration` seconds, cut the power, and count them on the other node.
+    """Place orders for `duration` seconds, and cut the power. The node stays off."""
+    with ordering(server, files, delay) as clients:
+        Event().wait(duration)
+        _steps.say(f"cutting the power of {server.name}")
+        server.power_off()
+    return clients
 
-    `delay` holds replication back, in ms. The node stays off. Raises StudentError.
+
+@contextmanager
+def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders]]:
+    """Place orders while the block cuts the power, and then count them on the other node.
+
+    `delay` holds replication back, in ms. Raises StudentError.
     """
     lab, heir = server.lab, pair.other(server)
     clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
@@ -153,16 +179,15 @@ def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -
             stack.enter_context(client.placed(lab))
         if not happens(lambda: all(client.sent for client in clients), "http"):
             raise StudentError("the service acknowledges orders", "it does not")
-        Event().wait(duration)
-        _steps.say(f"cutting the power of {server.name}")
-        server.power_off()
+        yield clients
         cut = time.monotonic()
+    if server.state == "running":
+        raise StudentError(f"the cell cuts the power of {server.name}", "it still runs")
     _until_it_serves(heir, since)
     story.after(cut, f"{heir.name} serves")
     for client in clients:
         client.cut = cut
         client.compare_with(heir)
-    return clients
 
 
 def _until_it_serves(heir: Node, since: float) -> None:

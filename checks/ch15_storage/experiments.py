@@ -1,0 +1,181 @@
+"""The experiments of chapter 15."""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from halab._experiments.comparison import Fact
+from halab._experiments.experiment import announce
+from halab._experiments.watch import Watch
+from halab.cluster import pacemaker, stonith
+from halab.core import _steps
+from halab.core.errors import StudentError
+from halab.desk.colours import BAD
+from halab.desk.picture import Picture
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common import lanes, pair, story
+from ..common.crash_test import happens
+from ..common.experiments import Look, delete_rules, power_on
+from ..common.pair import members
+from . import drbd, shop
+from .shop import FAST, SAFE, Orders, could_take_over, serving
+
+Facts = dict[str, Fact]
+BOOT = "cat /proc/sys/kernel/random/boot_id"
+#: By so many ms the power cuts hold replication back.
+DELAY = 1000
+
+# -- a node hangs ----------------------------------------------------------------------------------
+
+
+def before_a_hang(lab: Lab) -> str:
+    """Returns the id of the second node's boot. Raises StudentError."""
+    for node in members(lab):
+        if not node.run("systemctl is-active sbd").ok:
+            raise StudentError("sbd runs", f"it does not on {node.name}", "solve the exercise pill")
+    shop.until_ready(lab)
+    if not stonith.devices(lab[1]):
+        raise StudentError("a fence device", "the cluster has none", "solve the exercise pill")
+    return lab[2].check_output(BOOT)
+
+
+def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | None]:
+    """Whether the second node has returned by itself, and the seconds until it counted as off."""
+    witness, victim = members(lab)
+    victim.close()
+
+    def counts_as_off() -> bool:
+        status = pacemaker.status(witness)
+        return victim.name not in (*status.online, *status.unclean)
+
+    took = None
+    if happens(counts_as_off, shop.STEP, every=shop.EVERY):
+        took = time.monotonic() - crashed
+        story.after(crashed, f"{witness.name} counts {victim.name} as off")
+    _steps.say(f"waiting for {victim.name}")
+    returned = happens(lambda: victim.answers and victim.check_output(BOOT) != boot, "boot")
+    if not returned:
+        victim.power_off()
+        victim.start()
+    shop.until_ready(lab)
+    return returned, took
+
+
+@contextmanager
+def _hanging(watch: Watch) -> Iterator[None]:
+    yield
+    watch.measured = after_a_hang(watch.lab, str(watch.prepared), watch.began)
+
+
+def _hung(watch: Watch) -> Facts:
+    returned, took = watch.measured
+    waits = "The survivor waits for token, consensus, any delay, and then for `msgwait`."
+    return {
+        "returns": Fact("Does the node come back?", returned, "Only its watchdog can reset it."),
+        "seconds": Fact("When does it count as fenced?", took, waits),
+    }
+
+
+# -- the power fails -------------------------------------------------------------------------------
+
+
+def _both_on(lab: Lab) -> Node:
+    """Returns the node that serves."""
+    for node in members(lab):
+        if node.state != "running":
+            node.start()
+            announce(f"switched {node.name} on again")
+    return serving(lab)
+
+
+@contextmanager
+def _ordering(files: list[str], watch: Watch) -> Iterator[None]:
+    """Let clients place orders until the cell cuts the power."""
+    server = watch.prepared
+    assert isinstance(server, Node)
+    watch.variables["PRIMARY"] = server.name
+    try:
+        with shop.ordering(server, files, DELAY) as watch.measured:
+            yield
+    finally:
+        # The node that boots reads its file, and DRBD joins only equal protocols.
+        for node in members(watch.lab):
+            if node.state == "running":
+                node.run("drbdadm adjust %s", drbd.NAME)
+    kept = watch.names.setdefault("clients", {})
+    kept.update({(one.protocol, one.file): one for one in watch.measured})
+
+
+def _loses(client: Orders, why: str) -> Fact:
+    return Fact(f"Are orders lost ({client.way})?", bool(client.lost), why)
+
+
+def _lost_with_c(watch: Watch) -> Facts:
+    synced, cached = watch.measured
+    return {
+        "c_loses": _loses(synced, "The shop answers only when both disks have the order."),
+        "cache_loses": _loses(cached, "DRBD never sees what is still in the page cache."),
+    }
+
+
+def _lost_with_a(watch: Watch) -> Facts:
+    return {"a_loses": _loses(watch.measured[0], "The send queue dies with its node.")}
+
+
+def draw(*clients: Orders) -> Picture:
+    """One lane for each client, with its acknowledged orders up to the cut."""
+    drawn = []
+    for client in clients:
+        events = [(at, "lost" if k in client.lost else "stored") for k, at in client.sent.items()]
+        events.append((client.cut, events[-1][1]))
+        drawn.append(lanes.Lane(repr(client), lanes.since(client.cut, events)))
+    sentence = f"Orders before a power cut. {'; '.join(map(repr, clients))}."
+    return lanes.picture(sentence, drawn, {"stored": lanes.WELL, "lost": BAD}, "the power cut")
+
+
+def _catches_up(node: Node) -> None:
+    if problem := shop.bring_back(node):
+        print(problem)
+
+
+# -- only replication fails ------------------------------------------------------------------------
+
+
+@contextmanager
+def _cut_off(watch: Watch) -> Iterator[None]:
+    yield
+    assert isinstance(watch.prepared, Node)
+    watch.measured = could_take_over(pair.other(watch.prepared))
+
+
+def _promoted(watch: Watch) -> Facts:
+    why = "Only a constraint can tell pacemaker that this copy is old."
+    return {"promoted": Fact("Would the old copy be promoted?", watch.measured, why)}
+
+
+@contextmanager
+def _reconnected(watch: Watch) -> Iterator[None]:
+    yield
+    drbd.await_resync(watch.lab[1])
+    serving(watch.lab)
+
+
+_cut = partial(Look, _both_on, noted=True, undo=delete_rules)
+EXPERIMENTS = {
+    "hang": Look(before_a_hang, during=_hanging, facts=_hung),
+    "protocol C": Look(_both_on, during=partial(_ordering, [SAFE, FAST]), facts=_lost_with_c),
+    "protocol A": Look(
+        _both_on,
+        continues=True,
+        during=partial(_ordering, [SAFE]),
+        facts=_lost_with_a,
+        picture=lambda watch: draw(*watch.names["clients"].values()),
+    ),
+    "power back": power_on("OLD_PRIMARY", _catches_up),
+    "replication fails": _cut(during=_cut_off, facts=_promoted),
+    "replication fails again": _cut(),
+    "reconnect": Look(during=_reconnected, continues=True),
+}
