@@ -58,6 +58,7 @@ def _is_blank(source: str) -> bool:
 def note(folder: Path, chapter: str, right: list[str]) -> str:
     """Say which of the `right` exercises a hand-in from this folder would lack; else empty."""
     asked = [one for one in exercises._of_chapter(chapter) if one.name in right]
+    asked += [one for name, one in exercises._reloads(chapter).items() if name in right]
     if not asked or not any(_has_stub(path, asked) for path in folder.glob("[!.]*.ipynb")):
         return ""
     program = python("halabctl.editions.missing_answers", str(folder), chapter, *right)

@@ -11,10 +11,11 @@ they run after the exercise itself. docs/chapters.md explains the other fields.
 """
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Literal
@@ -149,6 +150,20 @@ def _read(chapter: str) -> list[Exercise]:
 def _of_chapter(chapter: str) -> list[Exercise]:
     """The exercises of one chapter, in order."""
     return [one for one in known().values() if one.chapter == chapter]
+
+
+def _reloads(chapter: str, sources: Iterable[str] | None = None) -> dict[str, Exercise]:
+    """The name of an exercise that edits a file -> the exercise that then copies and reloads it.
+
+    With `sources`, only where one of these cells writes the file: an older answer does all steps.
+    """
+    heads = [source.lstrip().partition("\n")[0].split() for source in sources or ()]
+    found = {}
+    for one, following in pairwise(_of_chapter(chapter)):
+        is_edited = sources is None or any("--file" in head and one.name in head for head in heads)
+        if one._edits_file and following.optional and not following.checks and is_edited:
+            found[one.name] = following
+    return found
 
 
 def find(name: str, chapter: str | None = None) -> Exercise:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import nbformat
 
+from halab.course import exercises
 from halab.course._hand_in_note import RAN, UNREADABLE
 from halab.course.variant import Variant
 from halabctl.editions import answered_cells, cell_matching
@@ -29,6 +30,8 @@ def note(folder: Path, chapter: str, right: list[str]) -> str:
     saved = handed_in(folder, chapter) if right else None
     if not saved or is_behind(saved):
         return ""
+    reloads = exercises._reloads(chapter, saved.texts)
+    right = [*right, *(reloads[name].name for name in right if name in reloads)]
     names = [f'"{name}"' for name in saved.answers.blank if name in right]
     if not names:
         return ""

@@ -11,14 +11,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cache
-from itertools import pairwise
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from nbformat import NotebookNode
 
 from halab.core.errors import StudentError
-from halab.course import chapters
+from halab.course import chapters, exercises
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies
 from halabctl.classroom.hand_ins.search import HandIn, Notebook
@@ -246,13 +245,9 @@ def see(file: Notebook) -> Seen:
 
 def _optional(chapter: str, code: list[NotebookNode]) -> set[str]:
     """The exercises that may stay blank. A file's text needs the commands of the next one."""
-    asked = list(answered_cells._exercises(chapter).values())
-    optional = {one.name for one in asked if one.optional}
-    heads = [cell.source.lstrip().partition("\n")[0].split() for cell in code]
-    for one, following in pairwise(asked):
-        if one._edits_file and any("--file" in head and one.name in head for head in heads):
-            optional.discard(following.name)
-    return optional
+    optional = {one.name for one in exercises._of_chapter(chapter) if one.optional}
+    reloads = exercises._reloads(chapter, [cell.source for cell in code])
+    return optional - {one.name for one in reloads.values()}
 
 
 def _is_typed_into(cell: NotebookNode) -> bool:

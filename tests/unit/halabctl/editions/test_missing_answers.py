@@ -57,7 +57,17 @@ def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
         assert (f'"{one.name}" is missing' in note) == (one.kind != "practice")
         next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
         path.write_text(json.dumps(notebook))
-        assert not missing_answers.note(tmp_path, chapter, [one.name])
+        note = missing_answers.note(tmp_path, chapter, [one.name])
+        reload = exercises._reloads(chapter).get(one.name)  # typed in a terminal, it seems
+        assert f'"{reload.name}" is missing' in note if reload else not note
+
+
+def test_an_older_answer_in_one_cell_needs_no_reload(tmp_path):
+    notebook = deepcopy(cell_matching._release("13-membership", "pacemaker"))
+    (cell,) = [cell for cell in notebook.cells if cell.id == exercises.find("link").cell]
+    cell.source = "%%node pacemaker01 --exercise link\ncorosync-cfgtool -R"
+    (tmp_path / "mine.ipynb").write_text(json.dumps(notebook))
+    assert not missing_answers.note(tmp_path, "13-membership", ["link"])
 
 
 def test_it_knows_an_edition_with_other_names(tmp_path):
