@@ -10,6 +10,8 @@ from halab.core.shell import Shell
 
 VARIABLE = re.compile(r"(\\?)(\$(?:\{(\w+)\}|(\w+)))")
 CLUSTER_NAME = re.compile(r"(?m)^[ \t]*cluster_name[ \t]*:.*")
+#: Options that a student's cluster may have, and that a reload cannot add (corosync.conf(5)).
+FIXED = ("mcastport", "knet_transport", "keyfile", "key")
 #: What comes along when somebody pastes from a web page or an editor on Windows.
 PASTED = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Writes its input into a file, unless that file has this digest.
@@ -56,14 +58,21 @@ def is_empty(text: str) -> bool:
 
 
 def for_this_cluster(node: Shell, path: str, text: str) -> str:
-    """Give a corosync.conf that was fetched elsewhere the name of this node's cluster.
+    """Give a corosync.conf that was fetched elsewhere the name, ports and key of this cluster.
 
-    A hand-in is graded on our cluster, the student named theirs, and no reload changes a name.
+    A hand-in may be graded on our cluster, and no reload turns that into the student's.
     """
     if not _absolute(path).endswith("/corosync.conf"):
         return text
-    present = CLUSTER_NAME.search(node.run("cat -- %s", _absolute(path)).stdout)
-    return CLUSTER_NAME.sub(lambda _: present[0], text) if present else text
+    present = node.run("cat -- %s", _absolute(path)).stdout
+    name = CLUSTER_NAME.search(present)
+    if not name:
+        return text
+    for option in FIXED:
+        line = re.compile(rf"(?m)^[ \t]*{option}[ \t]*:.*\n")
+        if not line.search(present):
+            text = line.sub("", text)
+    return CLUSTER_NAME.sub(lambda _: name[0], text)
 
 
 def advice(result: Result, cell: str) -> str:

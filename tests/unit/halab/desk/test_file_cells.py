@@ -115,3 +115,7 @@ def test_grading_keeps_the_name_of_its_own_cluster(run, monkeypatch, tmp_path, g
     text = "totem {\n  cluster_name: %s\n  token: 5\n}\n"
     run(f"%%node {LINE.format(file)}\n{text % 'mine'}")
     assert file.read_text() == text % name
+
+    # No reload moves the cluster to the student's port, but a newcomer would use it.
+    run(f"%%node {LINE.format(file)}\n{text % 'mine'}interface {{\n  mcastport: 5500\n}}\n")
+    assert ("mcastport" in file.read_text()) != graded
