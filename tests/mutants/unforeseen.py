@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from halab.cluster import corosync, pacemaker
 from halab.core.timeouts import eventually
-from halab.drills import until
+from halab.drills import node_repair, until
 from halab.lab.lab import Lab
 from tests.mutants import (
     AFTER_APACHE,
@@ -88,6 +88,22 @@ def an_older_config_version(lab: Lab) -> Iterator[None]:
         yield
         everywhere(lab, "systemctl stop pacemaker corosync")  # a reload keeps the old version
     everywhere(lab, "systemctl start corosync pacemaker")
+    until.all_ready(lab)
+    settled(lab)
+
+
+@mutant(
+    f"03/online {NO_PACEMAKER}",
+    f"{AFTER_ONLINE} {UNOBSERVED}",
+    shows="Invalid IPC credentials",
+)
+def shared_memory_only_for_root(lab: Lab) -> Iterator[None]:
+    """A hardening guide has made /dev/shm on one node writable only for root."""
+    node = spare(lab)
+    node.check_output("systemctl stop pacemaker; chmod 755 /dev/shm; systemctl start pacemaker")
+    yield
+    node.check_output("chmod 1777 /dev/shm")
+    node_repair.restart(node)
     until.all_ready(lab)
     settled(lab)
 
