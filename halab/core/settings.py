@@ -316,6 +316,7 @@ class Settings(BaseSettings):
             "OTHERS": " ".join(node.name for node in self.identities[1:]),
             "ADDRESSES": " ".join(str(node.address) for node in self.identities),
             "TOKEN": self.token,
+            "DOUBLE_TOKEN": 2 * self.token,
             "BRIDGE_TYPE": self.bridge_type,
             "DATAPATH": self.datapath,
         }

@@ -13,8 +13,8 @@ the help of a magic.
 
 The shell has these variables from the lab's settings: $BRIDGE, $GATEWAY (the lab host's address on
 the bridge), $SUBNET and $PREFIX (the part that all addresses of the subnet begin with), $OUTSIDE,
-$VIP, $NODES (names), $OTHERS (all but the first), $ADDRESSES (of the nodes), $TOKEN (ms),
-$BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
+$VIP, $NODES (names), $OTHERS (all but the first), $ADDRESSES (of the nodes), $TOKEN (ms) and
+$DOUBLE_TOKEN, $BRIDGE_TYPE, and with Open vSwitch $DATAPATH.
 """
 
 import re
