@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from halab.core.command import Result
 from halab.core.errors import CommandFailed, UsageError
+from halab.core.settings import Settings
 from halab.core.shell import Shell
 
 VARIABLE = re.compile(r"(\\?)(\$(?:\{(\w+)\}|(\w+)))")
@@ -49,7 +50,11 @@ def fetch(node: Shell, path: str, names: Mapping[str, object]) -> str:
     def escaped(found: re.Match[str]) -> str:
         return f"{found[1]}\\{found[2]}" if (found[3] or found[4]) in names else found[0]
 
-    return VARIABLE.sub(escaped, text)
+    text = VARIABLE.sub(escaped, text)
+    # A hand-in is graded on the usual subnet, where the addresses of another one lead nowhere.
+    if "PREFIX" in names and names["PREFIX"] != Settings.model_construct().names["PREFIX"]:
+        text = re.sub(rf"(?<![\w.$\\]){re.escape(str(names['PREFIX']))}(?=\.\d)", "$PREFIX", text)
+    return text
 
 
 def is_empty(text: str) -> bool:

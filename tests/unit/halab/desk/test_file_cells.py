@@ -12,7 +12,7 @@ from halab.core.shell import ThisMachine
 from halab.course import exercises, questions
 from halab.course._notebook_file import STUB
 from halab.desk import magics
-from halab.desk._file_cells import filled
+from halab.desk._file_cells import fetch, filled
 
 
 @pytest.mark.parametrize(
@@ -119,3 +119,14 @@ def test_grading_keeps_the_name_of_its_own_cluster(run, monkeypatch, tmp_path, g
     # No reload moves the cluster to the student's port, but a newcomer would use it.
     run(f"%%node {LINE.format(file)}\n{text % 'mine'}interface {{\n  mcastport: 5500\n}}\n")
     assert ("mcastport" in file.read_text()) != graded
+
+
+@pytest.mark.parametrize(
+    ("prefix", "shown"), [("192.168.100", "192.168.100"), ("10.7.0", "$PREFIX")]
+)
+def test_an_unusual_subnet_is_fetched_as_a_variable(prefix, shown):
+    text, names = f"a {prefix}.10:80 1{prefix}.3 \\{prefix}.4\n", {"PREFIX": prefix}
+    node = SimpleNamespace(run=lambda *_: SimpleNamespace(ok=True, stdout=text))
+    cell = fetch(node, "/file", names)
+    assert cell == text.replace(prefix, shown, 1)
+    assert filled(cell, names) == text
