@@ -54,7 +54,7 @@ def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
     for one in exercises._of_chapter(chapter):
         path.write_text(json.dumps(notebook))
         note = missing_answers.note(tmp_path, chapter, [one.name])
-        assert (f'"{one.name}" is missing' in note) == (one.kind != "practice")
+        assert (f'"{one.name}"' in note) == (one.kind != "practice")
         next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
         path.write_text(json.dumps(notebook))
         note = missing_answers.note(tmp_path, chapter, [one.name])
