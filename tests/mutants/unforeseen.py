@@ -10,9 +10,11 @@ from tests.mutants import (
     AFTER_APACHE,
     AFTER_COROSYNC,
     AFTER_FAILURES,
+    AFTER_IP,
     AFTER_MEMBERS,
     AFTER_ONLINE,
     AFTER_PACEMAKER,
+    AFTER_WEB,
     ASKING,
     NO_PACEMAKER,
     UNOBSERVED,
@@ -94,7 +96,7 @@ def an_older_config_version(lab: Lab) -> Iterator[None]:
 
 @mutant(
     f"03/online {NO_PACEMAKER}",
-    f"{AFTER_ONLINE} {UNOBSERVED}",
+    f"{AFTER_ONLINE} 04/resource {AFTER_IP} 05/resource {AFTER_WEB}",
     shows="Invalid IPC credentials",
 )
 def shared_memory_only_for_root(lab: Lab) -> Iterator[None]:
@@ -105,6 +107,7 @@ def shared_memory_only_for_root(lab: Lab) -> Iterator[None]:
     node.check_output("chmod 1777 /dev/shm")
     node_repair.restart(node)
     until.all_ready(lab)
+    node.run("rm -f /var/lib/pacemaker/cores/core*")  # the half-started daemons leave one
     settled(lab)
 
 
