@@ -15,7 +15,7 @@ from matplotlib.patches import Patch
 from halab.access.addresses import Sight
 from halab.desk.colours import BAD, INK, OFF, PALE, SERIES, SHEET, TEXT
 from halab.desk.picture import RIGHT, Picture, plot_area, text_width
-from halab.drills.measure import explain
+from halab.drills.measure import SERVICE, explain
 
 if TYPE_CHECKING:
     from halab.drills.history import History
@@ -233,7 +233,15 @@ def _bars(axes: Axes, lane: int, lengths: dict[str, float], at: float, scale: fl
 def _marks(history: History) -> list[Mark]:
     """What was done, and the first event of each kind, in order."""
     first: dict[str, float] = {}
+    fenced = min((event.at for event in history.events if event.kind == "fenced"), default=0)
     for event in history.events:
+        # A fence device starts before the fencing, which would look like a takeover without one.
+        if (
+            event.kind in ("starting", "started")
+            and event.at < fenced
+            and event.about not in SERVICE
+        ):
+            continue
         # The terms are made of what the other nodes report; of the victim's events, only its
         # lost quorum is shown.
         if event.node != history.victim or event.kind == "quorum lost":

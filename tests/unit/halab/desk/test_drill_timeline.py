@@ -120,3 +120,12 @@ def test_labels_stand_above_those_that_they_touch_on_their_right() -> None:
 
 def test_pages_close_to_each_other_are_one_line() -> None:
     assert drill_timeline.spaced([0.3, 0.0, 0.1, 0.25], 0.2) == [0.0, 0.25]
+
+
+def test_the_start_of_a_fence_device_is_no_takeover(history):
+    journals(history).events += [
+        Event(2.15, B, "starting", "Fencing"),
+        Event(2.2, B, "fenced", A),
+        Event(2.3, B, "starting", "ClusterIP"),
+    ]
+    assert [mark.at for mark in drill_timeline._marks(history) if mark.text == "start"] == [2.3]
