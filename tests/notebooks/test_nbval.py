@@ -114,7 +114,7 @@ def test_either_node_may_serve_the_shop_but_one_must():
     (first,) = [text for text in committed() if "(systemd:orders)" in text]
     second = re.sub(r"(?<=pacemaker0)[12]", lambda digit: str(3 - int(digit[0])), first)
     assert sanitised(first) == sanitised(second)
-    assert sanitised(first) != sanitised(first.replace("Started pacemaker01", "Stopped"))
+    assert sanitised(first) != sanitised(re.sub(r"Started \w+", "Stopped", first))
     assert sanitised(first) != sanitised(first.replace("* Promoted", "* Unpromoted"))
 
 
