@@ -144,8 +144,23 @@ def _in_nodelist(node: Node) -> list[str]:
     return [value for _, value in corosync_conf.on_disk(node, "nodelist.node")]
 
 
+def _invalid(lab: Lab) -> Finding | None:
+    """Advice to copy and reload would spread a file that corosync refuses."""
+    test = lab[1].run("corosync -t 2>&1")
+    errors = [line for line in test.stdout.splitlines() if "parse error" in line]
+    if test.ok or not errors:
+        return None
+    return Finding(
+        f"On {lab[1].name}, corosync refuses its file: `{errors[0].partition('config: ')[2]}`.",
+        f"correct the file until `corosync -t` accepts it; only then {RELOAD}",
+        command="corosync -t",
+    )
+
+
 def links(node: Node, problem: object) -> Finding:
     """Follow the second link on each member, because either end can break it."""
+    if invalid := _invalid(node.lab):
+        return invalid
     nodes = [one for one in members(node.lab) if one.state == "running"]
     if node.lab[2].name in _in_nodelist(node):  # it has not retired yet
         nodes.append(node.lab[2])
@@ -184,6 +199,8 @@ def links(node: Node, problem: object) -> Finding:
 
 
 def newcomer(first: Node, new: Node, seen: Mapping[str, object]) -> Finding:
+    if invalid := _invalid(first.lab):
+        return invalid
     ids, ready, at_boot = seen.values()
     if ids and ids != ["4"]:
         return Finding(
@@ -214,6 +231,8 @@ def server(node: Node, problem: str) -> Finding:
 def vote(node: Node, problem: object) -> Finding:
     """During the diagnosis, name only the symptom."""
     found, lab = explained(VOTES, problem, node.name), node.lab
+    if "without `model`" in str(problem):
+        return _invalid(lab) or found
     if "no connection" not in str(problem) or _planted(lab):
         return found
     sockets = [line for line in lab[2].run("ss -Hltnp").stdout.splitlines() if SERVER in line]
