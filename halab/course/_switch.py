@@ -167,7 +167,7 @@ def _whose(lab: Lab, present: Bookmark | None) -> str:
 def _stake(lab: Lab, chapter: str, present: Bookmark | None, offer: Offer) -> str:
     """Whose cluster the lab has, and what a yes does."""
     is_empty = _clusters.is_empty(lab) and not _saved.stopped(lab.settings.paths).exists()
-    action = "give you" if is_empty else "keep it, and give you"
+    action = "give you" if is_empty else "set it aside, and give you"
     lines = [
         f"This lab has {_whose(lab, present)}.",
         f"For this chapter, halab can {action} {_what(chapter, offer)}.",

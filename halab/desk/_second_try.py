@@ -36,7 +36,7 @@ done"""
 #: Objects that only an exercise's `undo` removes.
 UNDONE = ("acls/*", "alerts/alert")
 #: Follows the lines that say what was taken back. `split_answers` looks for "from your last try".
-STAYS = "Anything else from your last try stays, such as a user or a package that it added."
+STAYS = "Anything else from your last try stays, such as a user, a package or a reload."
 #: The configuration before an exercise's last try, and after it.
 Try = tuple[Element, Element]
 
@@ -63,7 +63,8 @@ def fresh(
         files = [path for path in exercise.changes if path != CIB]
         undone = False
         if files and not keep:
-            undone |= notes.enter_context(_fresh_files(lab, exercises._key(exercise), files))
+            key, later = exercises._key(exercise), _later_edits(exercise)
+            undone |= notes.enter_context(_fresh_files(lab, key, files, later))
         if CIB in exercise.changes:
             undone |= notes.enter_context(_fresh_cib(lab, exercise, undo, keep))
         else:
@@ -79,8 +80,21 @@ def fresh(
 # -- files -----------------------------------------------------------------------------------------
 
 
+def _later_edits(exercise: Exercise) -> str:
+    """What a student must know whose cell writes a whole file over the work of later exercises."""
+    own = exercises._of_chapter(exercise.chapter)
+    later = own[own.index(exercise) + 1 :] if exercise._edits_file else []
+    names = [f'"{one.name}"' for one in later if set(one.changes) & set(exercise.changes) - {CIB}]
+    if not names:
+        return ""
+    return (
+        "The file has changed since your last try, and this cell may undo those changes. If you "
+        f"have answered {' or '.join(names)}, run your last answer again before you copy the file."
+    )
+
+
 @contextmanager
-def _fresh_files(lab: Lab, name: str, files: list[str]) -> Iterator[bool]:
+def _fresh_files(lab: Lab, name: str, files: list[str], if_changed: str = "") -> Iterator[bool]:
     """Put the files back, unless one has changed since the last try: that would be later work.
 
     Only the nodes on which that try changed them count, because the next cell may have copied them
@@ -103,6 +117,8 @@ def _fresh_files(lab: Lab, name: str, files: list[str]) -> Iterator[bool]:
     if restores:
         everywhere(f'! {same} && tar -tf $try.tar && rm -rf "$@" && tar -xf $try.tar -C /')
         print(f"halab has undone what your last try changed in {', '.join(files)}.")
+    elif if_changed and not untouched and any(everywhere("test -e $try.after")):
+        print(if_changed)
     keep = 'tar -cf $try.tar --ignore-failed-read "$@"'
     everywhere(f"rm -f $try.after; {keep}; ({state}) > $try.before")
     try:

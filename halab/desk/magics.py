@@ -180,7 +180,7 @@ class LabMagics(Magics):
         replace = _is_blank(own.strip().partition("\n")[2]) and own.lstrip().startswith("%")
         self.shell.set_next_input(f"%%node {line.strip()}\n{text}", replace=replace)
         where = "This cell" if replace else "A new cell below"
-        print(f"{where} now has the file's text. Edit it, and run that cell to write the file.")
+        print(f"{where} now has the file's text. Edit it there, and run it to write the file.")
 
     @magic_arguments()
     @argument("node", nargs="*", help="the names of nodes; without one, all nodes")

@@ -304,3 +304,15 @@ def test_an_edit_is_saved_before_its_resource_goes(cell, configuration, capsys, 
         assert monitor(configuration) is None
     assert monitor(saved[0]).get("timeout") == "7s"
     assert "WebSite are saved in a file" in capsys.readouterr().out
+
+
+def test_an_earlier_cell_says_that_it_may_undo_a_later_edit(attempt, tmp_path, capsys):
+    lab, path = SimpleNamespace(each=lambda do, _: {"here": do(ThisMachine())}), tmp_path / "hosts"
+    advice = _second_try._later_edits(exercises.find("link"))
+    for _ in range(2):
+        assert not capsys.readouterr().out
+        with _second_try._fresh_files(lab, "link", [str(path)], advice):
+            path.write_text("link\n")
+        path.write_text("link\nvote\n")
+    assert '"newcomer" or "retire" or "third-vote", run your last' in capsys.readouterr().out
+    assert not _second_try._later_edits(exercises.find("third-vote"))
