@@ -37,7 +37,9 @@ class Summary:
         return "\n".join(lines)
 
     def _repr_html_(self) -> str:
-        return render("watch.html.j2", **vars(self))
+        return render(
+            "watch.html.j2", guessed=any(row.predicted for row in self.rows), **vars(self)
+        )
 
 
 def is_skipped(lab: Lab, label: str) -> bool:
