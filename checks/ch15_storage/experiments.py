@@ -86,9 +86,17 @@ def _both_on(lab: Lab) -> Node:
     """Returns the node that serves."""
     for node in members(lab):
         if node.state != "running":
-            node.start()
             announce(f"switched {node.name} on again")
+            _catches_up(node)
     return serving(lab)
+
+
+def _with_protocol_a(lab: Lab) -> Node:
+    server = _both_on(lab)
+    if (protocol := drbd.options(server).get("protocol")) != "A":
+        seen = f"it runs with {protocol}"
+        raise StudentError("DRBD runs with protocol A", seen, "run the cell above first")
+    return server
 
 
 @contextmanager
@@ -168,7 +176,7 @@ EXPERIMENTS = {
     "hang": Look(before_a_hang, during=_hanging, facts=_hung),
     "protocol C": Look(_both_on, during=partial(_ordering, [SAFE, FAST]), facts=_lost_with_c),
     "protocol A": Look(
-        _both_on,
+        _with_protocol_a,
         continues=True,
         during=partial(_ordering, [SAFE]),
         facts=_lost_with_a,

@@ -54,7 +54,7 @@ def until_ready(lab: Lab) -> None:
     eventually(
         lambda: pacemaker.status(lab[1]).ready,
         lambda ready: ready == names and pacemaker.idle(lab[1]),
-        within="election",
+        within=STEP,  # sbd may delay a start by up to 90 s
         every=EVERY,
         retry=(HalabError,),
         what="both nodes are ready",
