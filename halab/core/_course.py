@@ -89,6 +89,7 @@ class Record(BaseModel):
     evidence: tuple[NodePath, ...] = ()
     shortcuts: tuple[str, ...] = ()
     renamed: dict[str, str] = {}
+    retired: dict[str, tuple[str, ...]] = {}
     incident: AfterIncident = AfterIncident()
     pcs: tuple[Form, ...] = ()
     pcs_names: dict[str, tuple[str, ...]] = {}
@@ -165,7 +166,9 @@ def read(*folders: Path) -> dict[str, Record]:
         text = path.read_bytes() if path.exists() else b""
         own = notebook.parent != folders[0]
         if own and previous and found[previous].folder == folders[0]:
-            previous = min(previous, _BEFORE_A_TEACHERS)
+            # A chapter that we add must not come between two of a teacher's.
+            theirs = [name for name in found if name[:2] in taken]
+            previous = theirs[-1] if theirs else min(previous, _BEFORE_A_TEACHERS)
         record = _parse(path, text, previous, optional=own)
         if record.after and record.after not in found:
             message = f"{path}: after: {record.after} is no earlier chapter"

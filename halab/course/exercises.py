@@ -180,6 +180,9 @@ def find(name: str, chapter: str | None = None) -> Exercise:
             return found
     if name not in known():  # an older copy of a chapter may ask
         for record in records.values():
+            if name in record.retired:
+                checks = tuple(_check_id(check, record.name) for check in record.retired[name])
+                return Exercise(name, record.name, "", "", checks, "", "outcome", optional=True)
             if name in record.renamed:
                 for one in _of_chapter(record.name):
                     if one.name == record.renamed[name]:

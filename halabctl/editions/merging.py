@@ -113,6 +113,14 @@ def _carry_metadata(old: NotebookNode, new: NotebookNode) -> None:
         new.metadata.setdefault(key, value)
 
 
+def _gives_no_points(cell: NotebookNode) -> bool:
+    """True for a prediction, and for an optional exercise."""
+    about = cell.metadata.get("halab")
+    return "halab.predict(" in cell.source or bool(
+        isinstance(about, dict) and about.get("optional")
+    )
+
+
 def _carry(
     cell: NotebookNode,
     place: NotebookNode | None,
@@ -140,8 +148,8 @@ def _carry(
         merged.carried += 1
     elif cell.cell_type != "code":
         return False
-    elif place is None and exercise and "halab.predict(" in cell.source:
-        pass  # a guess for an experiment that is gone stays in the old copy
+    elif place is None and exercise and _gives_no_points(cell):
+        pass  # it stays in the old copy
     elif place is None or cell.id not in solutions:
         what = "exercise is gone" if exercise else "cell has changed, too"
         merged.problems.append(f"you wrote in cell {cell.id}, and that {what}")

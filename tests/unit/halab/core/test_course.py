@@ -98,7 +98,11 @@ def test_halab_names_no_resource_of_the_course():
     assert [path.name for path in MODULES if quoted.search(path.read_text())] == []
 
 
-def test_a_teachers_chapter_16_keeps_its_place(add):
-    add("", "16-mine")
-    assert chapters.names()[-2:] == ["15-storage", "16-mine"]
-    assert "16-placement" not in runner.chapters()
+@pytest.mark.parametrize(
+    ("own", "ours"), [("16-mine", "16-placement"), ("17-mine", "17-monitoring")]
+)
+def test_a_teachers_chapter_hides_ours_of_its_number(add, own, ours):
+    add("", own)
+    add("", "18-next")
+    assert own in chapters.names() and ours not in [*chapters.names(), *runner.chapters()]
+    assert _course.records()["18-next"].after == own

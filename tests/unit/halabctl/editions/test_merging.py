@@ -232,3 +232,11 @@ def test_a_folded_cell_stays_folded_beside_the_students_own_folds(update):
     update.ours("01-setup").metadata.update(tags=["hide-input"], jupyter={"source_hidden": True})
     folds = cell(update.run(), "01-setup").metadata.jupyter
     assert folds == {"outputs_hidden": True, "source_hidden": True}
+
+
+def test_the_answer_to_an_optional_exercise_that_is_gone_blocks_no_update(update):
+    update.ours("01-exercise").metadata.halab = {"exercise": "extra", "optional": True}
+    update.give_out()
+    update.mine("01-exercise").source = "b = 3"
+    update.complete.cells.remove(update.ours("01-exercise"))
+    assert cell(update.run(), "01-end").source == "The new end"
