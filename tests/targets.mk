@@ -103,7 +103,7 @@ incidents: setup ## prove each new or changed incident: its symptom shows, its c
 exam: setup ## grade solutions of the exam with crm and with pcs on three draws, and solutions for other tasks
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_exam.py -m slow
 
-further: setup ## grade our answers to chapters 10 to 14 and 16 as hand-ins, with crm and with pcs
+further: setup ## grade our answers to chapters 10 to 14, 16 and 17 as hand-ins, with crm and with pcs
 	$(PY) -m pytest $(SLOWEST) --numprocesses 2 tests/live/test_further.py -m slow
 
 real-servers: setup ## type what each chapter says under "On real servers" over plain SSH, and grade the result (CHAPTER=12: only this one)

@@ -495,8 +495,10 @@ def _status(node: Node) -> pacemaker.Status | None:
     daily_work.PLUGINS,
 )
 def test_standby_alarm(lab: Lab) -> None:
-    """Your program for the monitoring notices a stopped standby"""
+    """If you have written check_db in an older edition, it notices a stopped standby"""
     first = lab.nodes[0]
+    if not first.run("test -e %s", CHECK_DB).ok:
+        return  # chapter 17 has replaced this exercise
     daily_work.require_program(first, CHECK_DB)
     status = _status(first)
     if not status or len(status.resources.get("Db", ())) != len(lab.nodes) or not status.promoted:

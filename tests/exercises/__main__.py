@@ -52,7 +52,6 @@ GUARDS: dict[str, set[str]] = {
     "colocation": {"runs_with_the_address"},
     "uplink": {"ping"},
     "by-hand": {"healthy"},
-    "standby-alarm": {"streaming"},
     "switchover": {"roles", "address", "streaming"},
     "stay-out": {"healthy"},
     "alone": {"waits"},
@@ -60,7 +59,6 @@ GUARDS: dict[str, set[str]] = {
 #: Exercise -> the verdict that notices its blank cell, where that is not `failed`.
 NOTICED_AS = {
     "by-hand": "warning",  # a check without points only warns
-    "standby-alarm": "warning",
     "switchover": "warning",
     "link-alarm": "warning",
     "cold-start": "skipped",  # pacemaker runs nowhere, so the checks see nothing

@@ -59,3 +59,7 @@ def test_our_answers_get_full_points(name, tool, tmp_path):
 
 def test_our_answers_to_the_puzzles_get_full_points(tmp_path):
     test_our_answers_get_full_points("16-placement", "crm", tmp_path)
+
+
+def test_our_alert_rules_get_full_points(tmp_path):
+    test_our_answers_get_full_points("17-monitoring", "crm", tmp_path)

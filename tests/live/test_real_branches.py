@@ -1,7 +1,9 @@
-"""`make real-servers`: chapters 10 to 14 over plain SSH, as their last sections tell the reader.
+"""`make real-servers`: chapters 10 to 14 and 17 over plain SSH, as their last sections say.
 
 Each test starts where its chapter does, on nodes whose installations start their services.
 """
+
+import json
 
 import pytest
 
@@ -144,3 +146,13 @@ def test_14_two_nodes_replaces_debians_example_cluster(new_lab):
 
     servers.follow(Section("14"), before={"14-19": fence_device})
     assert servers.failed_checks("14") == {}
+
+
+def test_17_monitoring_ends_with_one_file_that_has_all_rules(servers):
+    def graded():
+        assert servers.failed_checks("17") == {}
+
+    servers.follow(Section("17"), before={"17-real-rules": graded})
+    loaded = "curl --silent --retry 10 --retry-all-errors --fail localhost:9090/api/v1/rules"
+    (group,) = json.loads(servers.run(FIRST, loaded))["data"]["groups"]
+    assert len(group["rules"]) == 10

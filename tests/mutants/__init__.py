@@ -232,4 +232,4 @@ from tests.mutants import environment, corosync, pacemaker, virtual_ip, apache  
 from tests.mutants import boot, spares, operations, reported, drills, fencing  # noqa: E402, F401
 from tests.mutants import unforeseen, designs, incidents, exam  # noqa: E402, F401
 from tests.mutants import upkeep, balancing, database, membership, two_nodes, storage  # noqa: E402, F401
-from tests.mutants import placement  # noqa: E402, F401
+from tests.mutants import placement, monitoring  # noqa: E402, F401

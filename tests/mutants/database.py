@@ -344,5 +344,8 @@ def a_switchover_left_out(lab):
 @mutant("", warns="12/standby_alarm")
 def an_alarm_that_only_sees_the_primary(lab):
     """The program for the monitoring does not look at the standbys."""
-    with edited([lab[1]], "/usr/local/bin/check_db", "/WARNING/d"):
-        yield
+    primary = "crm_mon --output-as xml | grep -q 'role=\"Promoted\"'"
+    program = f"#!/bin/sh\n{primary} || {{ echo CRITICAL; exit 2; }}\necho OK\n"
+    lab[1].put(program, "/usr/local/bin/check_db", 0o755)
+    yield
+    lab[1].check_output("rm /usr/local/bin/check_db")

@@ -111,7 +111,7 @@ def test_its_task_has_hints_and_its_cell_names_it_and_cleans_nothing_up(one):
 def test_few_exercises_can_be_copied_and_each_chapter_from_02_on_has_a_diagnosis():
     kinds = Counter(e.kind for e in EXERCISES)
     assert "" not in kinds and kinds["copy"] <= len(CHECKED) / 4
-    without = ("08-incidents", "09-exam", "16-placement")
+    without = ("08-incidents", "09-exam", "16-placement", "17-monitoring")
     lessons = [name for name in runner.chapters()[1:] if name not in without]
     assert [e.chapter for e in EXERCISES if e.kind == "diagnose"] == lessons
 

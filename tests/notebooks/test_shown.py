@@ -51,7 +51,7 @@ def test_what_a_helper_does_is_shown_as_commands(section):
 
 
 def test_each_later_chapter_sends_its_reader_through_its_cells(section):
-    assert bool(section.followed()) == ("10" <= section.name < "16")
+    assert bool(section.followed()) == (section.name >= "10" and "16" not in section.name)
 
 
 def arguments(function):

@@ -6,7 +6,7 @@ Nodes have letters, because each edition of the course has other names and addre
 
 from collections.abc import Callable
 
-from . import database, membership, network, pacemaker, placement, storage, web
+from . import database, membership, monitoring, network, pacemaker, placement, storage, web
 from .canvas import Canvas
 
 #: Name -> the function that draws the diagram.
@@ -32,4 +32,5 @@ DIAGRAMS: dict[str, Callable[[], Canvas]] = {
     "sbd": storage.sbd,
     "drbd": storage.drbd,
     "shadow": placement.shadow,
+    "paging": monitoring.paging,
 }

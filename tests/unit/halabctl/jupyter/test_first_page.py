@@ -58,8 +58,8 @@ def overview(settings, tmp_path, monkeypatch):
 
 def test_a_new_student_sees_the_parts_with_their_times_and_points(overview):
     assert "**Begin with [1. The environment](01-environment.ipynb)**" in overview.text()
-    assert "**0 of 383 points**. Solved incidents: none yet." in overview.text()
-    for title, optional, points in (("Part one", False, 180), ("Part two", True, 203)):
+    assert "**0 of 409 points**. Solved incidents: none yet." in overview.text()
+    for title, optional, points in (("Part one", False, 180), ("Part two", True, 229)):
         records = [chapters._records()[name] for name in chapters.names() if name[:2] != "15"]
         hours = sum(one.hours for one in records if one.optional == optional)
         assert line(overview, title).endswith(f"| {hours:g}&nbsp;h | 0 of {points} points |")
@@ -83,10 +83,11 @@ def test_it_leads_on_from_the_chapter_that_was_checked_last(overview):
     assert "[5. " in line(overview, "Go on")
     grade(overview, "12-database", 3, 3, exercise="-primary")
     assert "[12. " in line(overview, "Go on")
-    assert "**23 of 383 points**" in overview.text()
+    assert "**23 of 409 points**" in overview.text()
     grade(overview, "14-two-nodes", 25, 25)
     assert "[16. " in line(overview, "Go on")
     grade(overview, "16-placement", 22, 22)
+    grade(overview, "17-monitoring", 26, 26)
     assert "[1. " in line(overview, "Go on")
     for name in overview.rows:
         grade(overview, name, 1, 1)
@@ -97,7 +98,7 @@ def test_a_reset_keeps_the_points_and_adds_none(overview):
     grade(overview, "03-pacemaker", 14, 14)
     grade(overview, "02-corosync", 24, 24, path=overview.paths.report)  # as a reset grades
     reset(overview, "03-pacemaker")
-    assert "**14 of 383 points**" in overview.text()
+    assert "**14 of 409 points**" in overview.text()
     assert "[3. " in line(overview, "Go on")
     grade(overview, "03-pacemaker", 14, 14)
     assert "[4. " in line(overview, "Go on")
@@ -129,7 +130,7 @@ def test_a_teachers_chapters_stand_apart(tmp_path, monkeypatch):
     assert row in overview.text().partition("Your teacher's chapters")[2]
     grade(overview, "50-mail", 3, 5)
     assert line(overview, "Your teacher's").endswith("| 3 of 5 points |")
-    assert "**3 of 388 points**" in overview.text()
+    assert "**3 of 414 points**" in overview.text()
 
 
 def test_only_the_overview_is_rewritten_and_only_after_a_change(overview, settings, tmp_path):

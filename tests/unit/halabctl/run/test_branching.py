@@ -75,11 +75,11 @@ def test_a_teachers_branch_has_its_settings_and_waits_for_its_chapter(tmp_path, 
         (tmp_path / f"{name}.toml").write_text(text)
     monkeypatch.setenv("HALAB_COURSE", str(tmp_path))
     found = branches("10", "53")
-    assert (found[7].names, found[7].settings) == (["50-disk", "51-more"], {"engine": "vm"})
+    assert (found[8].names, found[8].settings) == (["50-disk", "51-more"], {"engine": "vm"})
     for seed in range(20):
         began = play(found, 3, random.Random(seed))
         order = [number for number, _, _ in began]
-        assert len(order) == 10 and order.index("10") < order.index("52")
+        assert len(order) == 11 and order.index("10") < order.index("52")
         for number, _, others in began:
             assert "50" not in others and not (number == "50" and others)
             assert not (number == "52" and "10" in others)

@@ -1,0 +1,135 @@
+"""What Prometheus and Alertmanager say on a node, through their HTTP APIs."""
+
+import json
+import time
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException
+from pathlib import PurePosixPath
+from threading import Event, Thread
+from typing import Any, Self
+from urllib.parse import urlencode
+
+from halab.access import _guard
+from halab.core import answers
+from halab.core.errors import StudentError
+from halab.core.timeouts import seconds
+from halab.lab.node import Node
+
+UNITS = (
+    "ha_cluster_exporter",
+    "prometheus-blackbox-exporter",
+    "prometheus",
+    "prometheus-alertmanager",
+)
+PORTS = {"Prometheus": 9090, "Alertmanager": 9093}
+RULES = "/etc/prometheus/rules"
+#: Only what Alertmanager routes to this receiver wakes somebody.
+RECEIVER = "pager"
+#: Seconds between two samples of a `Recorder`.
+EVERY = 0.4
+#: What a rule can use, without the series that change all the time or only repeat others.
+TELLING = """{__name__=~"up|probe_success|ha_cluster_(scrape_success|corosync_quor.*|pacemaker_.*)",
+__name__!~".*(last_change|threshold)", status!~"dc|expected_up|orphaned|blocked|failure_ignored"}"""
+
+
+def get(node: Node, server: str, path: str, **query: str) -> Any:
+    """The JSON of an answer. Raises StudentError."""
+    target = f"/api/{path}?{urlencode(query)}"
+
+    def fetch() -> str:
+        _guard.before_connecting(node.address)
+        try:
+            with closing(HTTPConnection(str(node.address), PORTS[server], seconds(5))) as client:
+                client.request("GET", target)
+                return client.getresponse().read().decode(errors="replace")
+        except (OSError, HTTPException):
+            return ""
+
+    try:
+        return json.loads(answers.ask(fetch, str, "GET", node.name, server, target))
+    except ValueError:
+        expected = f"{server} answers on port {PORTS[server]} of {node.name}"
+        raise StudentError(expected, "it does not", "systemctl status 'prometheus*'") from None
+
+
+def _in_braces(labels: dict[str, str], without: tuple[str, ...]) -> str:
+    pairs = [f'{key}="{labels[key]}"' for key in sorted(labels) if key not in without]
+    return f"{{{', '.join(pairs)}}}" if pairs else ""
+
+
+def rules(node: Node) -> list[dict[str, Any]]:
+    """The alerting rules that Prometheus has loaded. `file` is the name without its suffix."""
+    found = []
+    for group in get(node, "Prometheus", "v1/rules", type="alert")["data"]["groups"]:
+        found += [rule | {"file": PurePosixPath(group["file"]).stem} for rule in group["rules"]]
+    return found
+
+
+@dataclass(frozen=True)
+class Alert:
+    """`state` is pending, paging, or held: it fires, but Alertmanager would not page for it."""
+
+    file: str
+    name: str
+    labels: str
+    state: str
+
+
+def alerts(node: Node) -> list[Alert]:
+    """All active alerts, each with the file of its rule."""
+    loaded, found = rules(node), []
+    query = {"silenced": "false", "inhibited": "false", "receiver": RECEIVER}
+    pages = [one["labels"] for one in get(node, "Alertmanager", "v2/alerts", **query)]
+    for rule in loaded:
+        for alert in rule["alerts"]:
+            labels, state = alert["labels"], alert["state"]
+            if state == "firing":  # on its way, an alert may gain and lose labels
+                sent = any(all(page.get(k, v) == v for k, v in labels.items()) for page in pages)
+                state = "paging" if sent else "held"
+            found.append(
+                Alert(rule["file"], rule["name"], _in_braces(labels, ("alertname",)), state)
+            )
+    return found
+
+
+def series(node: Node) -> dict[str, str]:
+    """Series -> value. Every node reports the same about the cluster, so that appears once."""
+    found = {}
+    for one in get(node, "Prometheus", "v1/query", query=TELLING)["data"]["result"]:
+        name = one["metric"].pop("__name__")
+        without = ("job",) if name in ("up", "ha_cluster_scrape_success") else ("job", "instance")
+        found[name + _in_braces(one["metric"], without)] = one["value"][1]
+    return found
+
+
+def changes(before: dict[str, str], after: dict[str, str]) -> list[str]:
+    """One line for each series that has changed. One that comes or goes as 0 says little."""
+    lines = [f"{k} went from {before[k]} to {v}" for k, v in after.items() if before.get(k, v) != v]
+    lines += [f"{k} is new, with {v}" for k, v in after.items() if k not in before and v != "0"]
+    return lines + [f"{k} is gone" for k, v in before.items() if k not in after and v != "0"]
+
+
+class Recorder:
+    """In a `with` block: asks a node for its alerts again and again."""
+
+    def __init__(self, node: Node) -> None:
+        self.node = node
+        #: When it was asked, on the monotonic clock, and its answer.
+        self.samples: list[tuple[float, list[Alert]]] = []
+        self._ended = Event()
+        self._thread = Thread(target=self._record, daemon=True)
+
+    def __enter__(self) -> Self:
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        self._thread.join()
+
+    def _record(self) -> None:
+        while not self._ended.wait(EVERY):
+            asked = time.monotonic()
+            with suppress(StudentError):  # a busy node may miss one question
+                self.samples.append((asked, alerts(self.node)))

@@ -1,0 +1,264 @@
+"""Chapter 17: the alert rules page for real faults, in time, and for nothing else."""
+
+from collections.abc import Callable
+from datetime import datetime
+
+import pytest
+
+from halab.core.timeouts import seconds
+from halab.drills import until
+from halab.grading.expect import Finding, all_equal, listed, require, require_soon
+from halab.lab.lab import Lab
+from halab.lab.node import Node
+
+from ..common.crash_test import happens
+from ..common.drill_steps import drilled
+from ..common.experiments import bring_service_to
+from ..common.facts import boot_problem, service_state
+from ..common.health import require_healthy, require_invariants, require_no_problem
+from ..common.marker import check
+from . import drills, monitoring
+from .monitoring import RULES, UNITS
+from .trial import Miss
+
+LOOK_AT = "corosync pacemaker"
+ALERTS = "promtool query instant http://localhost:9090 ALERTS; amtool alert"
+FILES = (
+    *("site-down", "node-lost", "no-quorum", "left-over"),
+    *("no-device", "recovered", "parked", "half-dead"),
+)
+
+
+@check(
+    1,
+    "`crm_mon -1 --inactive` shows what is not ready, and what has failed",
+    "repair the faults that you have tried out; `crm resource cleanup` clears a failure",
+    "crm_mon(8)",
+)
+def test_all_ready(lab: Lab) -> None:
+    """All nodes are ready, nothing has failed, and fencing is on"""
+    lab[1].run(drills.RELEASE)  # a check that was killed may have left the fence device stopped
+    require_healthy(*lab.nodes)
+    require_invariants(lab)
+
+
+def _unit_problem(node: Node) -> str:
+    for unit in UNITS:
+        if (state := service_state(node, unit)) != "active":
+            return f"{unit} is {state}"
+        if boot_problem(node, f"{unit}.service"):
+            return f"{unit} would not start after a boot"
+    return ""
+
+
+def _server_problem(node: Node) -> str:
+    count = len(node.lab.nodes)
+
+    def value(query: str) -> int:
+        found = monitoring.get(node, "Prometheus", "v1/query", query=query)["data"]["result"]
+        return int(float(found[0]["value"][1])) if found else 0
+
+    if (scraped := value("count(count by (instance) (ha_cluster_scrape_success))")) < count:
+        return f"Prometheus scrapes the cluster's exporter on only {scraped} of {count} nodes"
+    if not value("max(probe_success)"):
+        return "Prometheus has no successful probe of the site"
+    known = monitoring.get(node, "Prometheus", "v1/alertmanagers")["data"]["activeAlertmanagers"]
+    if len(known) < count:
+        return f"Prometheus knows only {len(known)} of {count} Alertmanagers"
+    cluster = monitoring.get(node, "Alertmanager", "v2/status")["cluster"]
+    if len(cluster.get("peers") or ()) < count:
+        return "Alertmanager has not joined those of all other nodes"
+    return ""
+
+
+@check(
+    3,
+    "each node needs all four units, and a unit reads its files only when it starts",
+    "run the cells above again, and then `systemctl enable` and `systemctl restart` each unit",
+    "prometheus(1), prometheus-alertmanager(1)",
+)
+def test_watchers(lab: Lab) -> None:
+    """Each node watches the whole cluster and the site, also after a boot"""
+    expected = f"{listed(UNITS)} run, and start at boot"
+    command = "systemctl status 'prometheus*' ha_cluster_exporter"
+    require_no_problem(lab, _unit_problem, expected, command)
+    expected = "Prometheus scrapes every node and the site, and all Alertmanagers work together"
+    command = "promtool query instant http://localhost:9090 up; amtool cluster show"
+    # A new server waits for five seconds before it looks for targets, and the cluster is idle then.
+    drilled(_await_servers, lab, bool)
+    require_no_problem(lab, _server_problem, expected, command)
+
+
+def _await_servers(lab: Lab) -> bool:
+    return happens(lambda: not any(map(_server_problem, lab)), "daemon", patience=seconds("daemon"))
+
+
+def _require_loaded(lab: Lab, file: str) -> None:
+    """Every Prometheus runs the rules of this file as it is on the disk, and all have the same."""
+    path = f"{RULES}/{file}.yml"
+
+    def own(node: Node) -> list[dict]:
+        return [rule for rule in monitoring.rules(node) if rule["file"] == file]
+
+    def problem(node: Node) -> str:
+        written = node.run("stat --format %%Y %s", path)
+        if not written.ok:
+            return f"{path} is missing"
+        if node.run("test %s -nt %s && ! cmp %s %s", *[f"/root/{file}.yml", path] * 2).ok:
+            return f"`deploy-rules` has not installed your last change of /root/{file}.yml"
+        loaded = monitoring.get(node, "Prometheus", "v1/status/runtimeinfo")["data"]
+        if int(written.stdout) > datetime.fromisoformat(loaded["lastConfigTime"]).timestamp():
+            return f"Prometheus has not loaded {path} since its last change"
+        for rule in own(node):
+            if error := rule.get("lastError"):
+                return f"Prometheus cannot evaluate {rule['name']}: {error}"
+        return "" if own(node) else f"Prometheus has no alert from {path}"
+
+    expected = f"Prometheus has loaded the alerts of {path}"
+    require_no_problem(lab, problem, expected, f"promtool check rules {path}")
+    require_soon(
+        lambda: lab.each(
+            lambda node: tuple(f"{r['query']} for {r['duration']}" for r in own(node))
+        ),
+        all_equal,
+        expected="the same rules on every node",
+        command=f"cat {path}",
+        says=lambda _: f"The nodes have different rules in {path}, and any of them may survive.",
+    )
+
+
+def _serving(lab: Lab) -> Node:
+    return lab.node(until.held(lab))
+
+
+def _judge(drill: drills.Drill, place: Callable[[Lab], Node], lab: Lab, *files: str) -> None:
+    """`place` chooses the node of the fault."""
+
+    def run(lab: Lab) -> Miss:
+        return drills.run(drill, place(lab), files)
+
+    run.__name__ = drill.__name__  # the evidence keeps a drill under its name
+    miss = drilled(run, lab, Miss)
+    require(
+        not miss.sentence,
+        expected="a page for the fault, and none without it",
+        observed="\n".join(miss.evidence),
+        command=ALERTS,
+        says=lambda: Finding(miss.sentence, miss.hint),
+    )
+
+
+def _on(number: int, *, serving: bool = False) -> Callable[[Lab], Node]:
+    def place(lab: Lab) -> Node:
+        if serving:
+            bring_service_to(lab[number])
+        return lab[number]
+
+    return place
+
+
+def requirement(points: int, *needs: str) -> pytest.MarkDecorator:
+    return check(
+        points,
+        "run the exercise's cell, and then the cell below it, which deploys the file",
+        "`promtool query instant http://localhost:9090 'EXPR'` shows what an expression returns",
+        "Prometheus, Alerting rules",
+        *("all_ready", "watchers", *needs),
+    )
+
+
+@requirement(2)
+def test_site_down(lab: Lab) -> None:
+    """A site that visitors cannot reach pages, and a short gap does not"""
+    _require_loaded(lab, "site-down")
+    _judge(drills.block_the_site, _serving, lab, "site-down")
+
+
+@requirement(2)
+def test_node_lost(lab: Lab) -> None:
+    """A node without power pages"""
+    _require_loaded(lab, "node-lost")
+    _judge(drills.cut_the_power, _on(3), lab, "node-lost")
+
+
+@requirement(2)
+def test_no_quorum(lab: Lab) -> None:
+    """Lost quorum pages, and a single missing node does not"""
+    _require_loaded(lab, "no-quorum")
+    _judge(drills.end_the_quorum, _on(3), lab, "no-quorum")
+
+
+@requirement(2)
+def test_left_over(lab: Lab) -> None:
+    """A forgotten maintenance mode or ban pages, and a planned move does not"""
+    _require_loaded(lab, "left-over")
+    _judge(drills.move_the_site, _serving, lab, "left-over")
+    _judge(drills.forget_the_maintenance, _on(3), lab, "left-over")
+    _judge(drills.forget_a_ban, _on(3), lab, "left-over")
+
+
+@requirement(2)
+def test_no_device(lab: Lab) -> None:
+    """A stopped fence device pages"""
+    _require_loaded(lab, "no-device")
+    _judge(drills.stop_the_devices, _on(3), lab, "no-device")
+
+
+@requirement(2)
+def test_recovered(lab: Lab) -> None:
+    """A resource that has failed pages, although pacemaker has restarted it"""
+    _require_loaded(lab, "recovered")
+    _judge(drills.kill_apache, _on(3, serving=True), lab, "recovered")
+
+
+@requirement(2)
+def test_parked(lab: Lab) -> None:
+    """A node in standby pages, unless it has a silence"""
+    _require_loaded(lab, "parked")
+    _judge(drills.park, _on(3), lab, "parked")
+
+
+@requirement(2)
+def test_half_dead(lab: Lab) -> None:
+    """A stopped pacemaker pages, although its exporter still answers"""
+    _require_loaded(lab, "half-dead")
+    _judge(drills.stop_pacemaker, _on(3), lab, "half-dead")
+
+
+# -- only at the end of the chapter ----------------------------------------------------------------
+
+
+@requirement(1, "node_lost")
+def test_another_node_lost(lab: Lab) -> None:
+    """Another node without power pages, too"""
+    _judge(drills.cut_the_power, _on(2), lab, "node-lost")
+
+
+@requirement(1, "left_over")
+def test_another_ban(lab: Lab) -> None:
+    """A ban from another node pages, too"""
+    _judge(drills.forget_a_ban, _on(2), lab, "left-over")
+
+
+@requirement(1, "recovered")
+def test_another_failure(lab: Lab) -> None:
+    """A failure on another node pages, too"""
+    _judge(drills.kill_apache, _on(2, serving=True), lab, "recovered")
+
+
+@requirement(1, "parked")
+def test_another_standby(lab: Lab) -> None:
+    """The standby of another node pages, too"""
+    _judge(drills.park, _on(2), lab, "parked")
+
+
+@requirement(1, "half_dead")
+def test_another_pacemaker(lab: Lab) -> None:
+    """A stopped pacemaker on another node pages, too"""
+    _judge(drills.stop_pacemaker, _on(2), lab, "half-dead")
+
+
+@requirement(1, "site_down", "left_over", "parked")
+def test_planned_work(lab: Lab) -> None:
+    """With all rules together, a planned move and a standby with a silence wake nobody"""
+    _judge(drills.work_as_planned, _serving, lab, *FILES)

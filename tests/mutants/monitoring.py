@@ -1,0 +1,111 @@
+"""Chapter 17: wrong rules, and other right ones.
+
+A check counts only the rules of its own file, so one mutant can try a rule for each requirement.
+"""
+
+import tomllib
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import yaml
+
+from tests.mutants import alternative, mutant
+
+STAGE = "17"
+RULES = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
+REQUIREMENTS = " ".join(f"17/{file.replace('-', '_')}" for file in RULES)
+SECOND = " ".join(
+    f"17/another_{x}" for x in ("node_lost", "ban", "failure", "standby", "pacemaker")
+)
+LATER = f"{SECOND} 17/planned_work"
+ALL_DRILLS = f"{REQUIREMENTS} {LATER}"
+
+
+def deploy(lab, file, rule):
+    """Install a file with one rule, or with `None` remove it."""
+    path = f"/etc/prometheus/rules/{file}.yml"
+    for node in lab:
+        if rule:
+            rules = [{"alert": "Mine", "expr": rule[0], "for": rule[1]}]
+            node.put(yaml.safe_dump({"groups": [{"name": "mine", "rules": rules}]}), path)
+        else:
+            node.check_output("rm -f %s", path)
+        node.check_output("systemctl reload prometheus")
+
+
+@contextmanager
+def replaced(lab, file, rule):
+    path = f"/etc/prometheus/rules/{file}.yml"
+    right = lab[1].get(path)
+    deploy(lab, file, rule)
+    yield
+    for node in lab:
+        node.put(right, path)
+        node.check_output("systemctl reload prometheus")
+
+
+@contextmanager
+def all_replaced(lab, choose):
+    with ExitStack() as stack:
+        for file, rules in RULES.items():
+            stack.enter_context(replaced(lab, file, choose(rules)))
+        yield
+
+
+@mutant(REQUIREMENTS, LATER, shows="is missing")
+def no_alert_rules(lab):
+    """No file of rules was deployed."""
+    with all_replaced(lab, lambda rules: None):
+        yield
+
+
+@mutant(REQUIREMENTS, LATER, shows="went from 1 to 0")
+def plausible_alert_rules(lab):
+    """Each file has the first of its wrong rules."""
+    with all_replaced(lab, lambda rules: next(iter(rules["wrong"].values()))):
+        yield
+
+
+@mutant(REQUIREMENTS, LATER, shows="even before the check has broken anything")
+def other_plausible_alert_rules(lab):
+    """Each file has the second of its wrong rules."""
+    with all_replaced(lab, lambda rules: list(rules["wrong"].values())[1]):
+        yield
+
+
+@mutant(SECOND)
+def alert_rules_for_one_node(lab):
+    """Wherever a node matters, the rule knows only the one that the exercise's check tries."""
+    with all_replaced(lab, lambda rules: rules.get("one-node", rules["valid"])):
+        yield
+
+
+@mutant("17/planned_work", shows="although the standby of")
+def a_lost_node_that_may_be_in_standby(lab):
+    """The rule for a lost node also fires for a standby, without the label of its silence."""
+    query = 'up{job="cluster"} == 0 or sum(ha_cluster_pacemaker_nodes{status="standby"}) > 0'
+    with replaced(lab, "node-lost", [query, "0s"]):
+        yield
+
+
+@mutant("17/watchers", ALL_DRILLS, shows="ha_cluster_exporter would not start")
+def an_exporter_until_the_reboot(lab):
+    """One node's exporter is started, but not enabled."""
+    lab[2].check_output("systemctl disable ha_cluster_exporter")
+    yield
+    lab[2].check_output("systemctl enable ha_cluster_exporter")
+
+
+@mutant("17/all_ready", ALL_DRILLS)
+def a_standby_that_was_only_a_test(lab):
+    """A student has tried a rule with a standby, and has not ended it."""
+    lab[1].check_output("crm_standby --node %s --update on", lab[3].name)
+    yield
+    lab[1].check_output("crm_standby --node %s --delete", lab[3].name)
+
+
+@alternative
+def other_alert_rules(lab):
+    """Each file has another right rule, and all rules have the same name."""
+    with all_replaced(lab, lambda rules: rules["valid"]):
+        yield
