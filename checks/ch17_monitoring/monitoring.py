@@ -104,10 +104,15 @@ def series(node: Node) -> dict[str, str]:
 
 
 def changes(before: dict[str, str], after: dict[str, str]) -> list[str]:
-    """One line for each series that has changed. One that comes or goes as 0 says little."""
+    """One line for each series that has changed."""
+
+    def only_in(one: dict[str, str], other: dict[str, str]) -> list[str]:
+        """A series that comes or goes as 0 says little, unless it says that a resource is down."""
+        return [k for k, v in one.items() if k not in other and (v != "0" or '"active"' in k)]
+
     lines = [f"{k} went from {before[k]} to {v}" for k, v in after.items() if before.get(k, v) != v]
-    lines += [f"{k} is new, with {v}" for k, v in after.items() if k not in before and v != "0"]
-    return lines + [f"{k} is gone" for k, v in before.items() if k not in after and v != "0"]
+    lines += [f"{key} is new, with {after[key]}" for key in only_in(after, before)]
+    return lines + [f"{key} is gone" for key in only_in(before, after)]
 
 
 class Recorder:

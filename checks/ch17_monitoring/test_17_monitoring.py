@@ -21,7 +21,6 @@ from . import drills, monitoring
 from .monitoring import RULES, UNITS
 from .trial import Miss
 
-LOOK_AT = "corosync pacemaker"
 ALERTS = "promtool query instant http://localhost:9090 ALERTS; amtool alert"
 FILES = (
     *("site-down", "node-lost", "no-quorum", "left-over"),

@@ -1,0 +1,56 @@
+"""How chapter 17 judges the alerts that it has recorded."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from halab._checks.ch17_monitoring import monitoring, trial
+from halab._checks.ch17_monitoring.monitoring import Alert
+
+LABELS = {"alertname": "Mine", "node": "pacemaker03"}
+
+
+@pytest.mark.parametrize(
+    ("state", "pages", "seen"),
+    [
+        ("pending", [], "pending"),
+        ("firing", [], "held"),
+        ("firing", [LABELS | {"node": "pacemaker02"}], "held"),
+        ("firing", [LABELS | {"monitor": "example"}], "paging"),
+    ],
+)
+def test_an_alert_pages_only_if_alertmanager_passes_it_on(monkeypatch, state, pages, seen):
+    rule = {"name": "Mine", "alerts": [{"labels": LABELS, "state": state}]}
+    answers = {
+        "v1/rules": {"data": {"groups": [{"file": "/rules/parked.yml", "rules": [rule]}]}},
+        "v2/alerts": [{"labels": labels} for labels in pages],
+    }
+    monkeypatch.setattr(monitoring, "get", lambda node, server, path, **_: answers[path])
+    assert monitoring.alerts(None) == [Alert("parked", "Mine", '{node="pacemaker03"}', seen)]
+
+
+def test_a_stopped_resource_shows_as_one_series_that_goes_and_one_that_comes():
+    started, stopped = (f'r{{role="{role}", status="active"}}' for role in ("started", "stopped"))
+    before = {started: "1", 'r{role="started", status="failed"}': "0", "up": "1", "same": "1"}
+    assert monitoring.changes(before, {stopped: "0", "up": "0", "same": "1"}) == [
+        "up went from 1 to 0",
+        f"{stopped} is new, with 0",
+        f"{started} is gone",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("file", "seconds", "passes"), [("mine", 4, True), ("mine", 2, False), ("another", 4, False)]
+)
+def test_only_a_lasting_page_from_the_right_file_counts(monkeypatch, file, seconds, passes):
+    page = [Alert(file, "Mine", "", "paging")]
+    samples = [(at / 2, page if at < 2 * seconds else []) for at in range(1, 20)]
+    judged = trial.Trial(SimpleNamespace(samples=samples, node=None), ["mine"])
+    monkeypatch.setattr(trial, "time", SimpleNamespace(monotonic=lambda: 0))
+    monkeypatch.setattr(judged, "_happens", lambda state, within: state())
+    monkeypatch.setattr(monitoring, "series", lambda node: {})
+    if passes:
+        judged.pages("a fault began")
+    else:
+        with pytest.raises(trial.Miss):
+            judged.pages("a fault began")
