@@ -5,10 +5,10 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from threading import Event
 
+from halab.access.http import ask
 from halab.cluster import corosync, pacemaker, stonith
 from halab.core.errors import StudentError
 from halab.drills import faults, until
-from halab.drills.probe import Probe
 from halab.lab.node import Node
 
 from ..common.crash_test import happens
@@ -59,7 +59,7 @@ def block_the_site(trial: Trial, node: Node) -> None:
             Event().wait(MOMENT)
         return time.monotonic() - begun
 
-    trial.forgives(gap, "the page was gone for only five seconds")
+    trial.forgives(gap, "the site was gone for only five seconds")
     with dropped(node, "tcp sport 80"):
         trial.pages("a firewall began to block the site")
 
@@ -97,14 +97,20 @@ def move_the_site(trial: Trial, node: Node) -> None:
     lab = node.lab
 
     def move() -> float:
-        home = lab.node(until.held(lab))
-        with Probe(lab, every=0.2) as probe:
-            begun = time.monotonic()
-            with faults.moved(home):
-                Event().wait(INTERVAL + 0.3)
-            lasted = time.monotonic() - begun
-            happens(lambda: probe.now and pacemaker.idle(node), "failover", every=0.2)
-        return max(lasted, probe.history.longest)
+        home, begun = lab.node(until.held(lab)), time.monotonic()
+        with faults.moved(home):
+            Event().wait(INTERVAL + 0.3)
+        unsettled = time.monotonic()
+
+        def is_over() -> bool:
+            nonlocal unsettled
+            if ask(f"http://{lab.virtual_ip}/"):
+                return pacemaker.idle(node)
+            unsettled = time.monotonic()
+            return False
+
+        happens(is_over, "failover", every=0.2)
+        return unsettled - begun
 
     trial.forgives(move, "the site only made a planned move")
 

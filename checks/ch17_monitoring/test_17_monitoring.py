@@ -94,7 +94,20 @@ def _await_servers(lab: Lab) -> bool:
 
 def _require_loaded(lab: Lab, file: str) -> None:
     """Every Prometheus runs the rules of this file as it is on the disk, and all have the same."""
-    path = f"{RULES}/{file}.yml"
+    path, draft = f"{RULES}/{file}.yml", f"/root/{file}.yml"
+    # Not a draft that the student has given up for a later edit of the installed file.
+    tested = lab[1].run("test ! %s -nt %s || promtool check rules %s 2>&1", draft, path, draft)
+    require(
+        tested.ok,
+        expected=f"promtool accepts {draft}",
+        observed=tested.stdout.partition("FAILED:")[2].strip(),
+        command=f"promtool check rules {draft}",
+        says=lambda: Finding(
+            f"promtool refuses {draft}, so `deploy-rules` cannot install it.",
+            "correct the line that it names; in YAML, `expr` and `for` must stand exactly below "
+            "`alert`",
+        ),
+    )
 
     def own(node: Node) -> list[dict]:
         return [rule for rule in monitoring.rules(node) if rule["file"] == file]
@@ -103,8 +116,8 @@ def _require_loaded(lab: Lab, file: str) -> None:
         written = node.run("stat --format %%Y %s", path)
         if not written.ok:
             return f"{path} is missing"
-        if node.run("test %s -nt %s && ! cmp %s %s", *[f"/root/{file}.yml", path] * 2).ok:
-            return f"`deploy-rules` has not installed your last change of /root/{file}.yml"
+        if node.run("test %s -nt %s && ! cmp %s %s", draft, path, draft, path).ok:
+            return f"`deploy-rules` has not installed your last change of {draft}"
         loaded = monitoring.get(node, "Prometheus", "v1/status/runtimeinfo")["data"]
         if int(written.stdout) > datetime.fromisoformat(loaded["lastConfigTime"]).timestamp():
             return f"Prometheus has not loaded {path} since its last change"
@@ -114,7 +127,7 @@ def _require_loaded(lab: Lab, file: str) -> None:
         return "" if own(node) else f"Prometheus has no alert from {path}"
 
     expected = f"Prometheus has loaded the alerts of {path}"
-    require_no_problem(lab, problem, expected, f"promtool check rules {path}")
+    require_no_problem(lab, problem, expected, f"diff {draft} {path}")
     require_soon(
         lambda: lab.each(
             lambda node: tuple(f"{r['query']} for {r['duration']}" for r in own(node))
@@ -168,28 +181,28 @@ def requirement(points: int, *needs: str) -> pytest.MarkDecorator:
 
 @requirement(2)
 def test_site_down(lab: Lab) -> None:
-    """A site that visitors cannot reach pages, and a short gap does not"""
+    """You are paged for an unreachable site, but not for a short gap"""
     _require_loaded(lab, "site-down")
     _judge(drills.block_the_site, _serving, lab, "site-down")
 
 
 @requirement(2)
 def test_node_lost(lab: Lab) -> None:
-    """A node without power pages"""
+    """You are paged for a node without power"""
     _require_loaded(lab, "node-lost")
     _judge(drills.cut_the_power, _on(3), lab, "node-lost")
 
 
 @requirement(2)
 def test_no_quorum(lab: Lab) -> None:
-    """Lost quorum pages, and a single missing node does not"""
+    """You are paged for lost quorum, but not for one missing node"""
     _require_loaded(lab, "no-quorum")
     _judge(drills.end_the_quorum, _on(3), lab, "no-quorum")
 
 
 @requirement(2)
 def test_left_over(lab: Lab) -> None:
-    """A forgotten maintenance mode or ban pages, and a planned move does not"""
+    """You are paged for a forgotten maintenance mode or ban, but not for a move"""
     _require_loaded(lab, "left-over")
     _judge(drills.move_the_site, _serving, lab, "left-over")
     _judge(drills.forget_the_maintenance, _on(3), lab, "left-over")
@@ -198,28 +211,28 @@ def test_left_over(lab: Lab) -> None:
 
 @requirement(2)
 def test_no_device(lab: Lab) -> None:
-    """A stopped fence device pages"""
+    """You are paged for a stopped fence device"""
     _require_loaded(lab, "no-device")
     _judge(drills.stop_the_devices, _on(3), lab, "no-device")
 
 
 @requirement(2)
 def test_recovered(lab: Lab) -> None:
-    """A resource that has failed pages, although pacemaker has restarted it"""
+    """You are paged for a failed resource, although pacemaker has restarted it"""
     _require_loaded(lab, "recovered")
     _judge(drills.kill_apache, _on(3, serving=True), lab, "recovered")
 
 
 @requirement(2)
 def test_parked(lab: Lab) -> None:
-    """A node in standby pages, unless it has a silence"""
+    """You are paged for a node in standby, unless it has a silence"""
     _require_loaded(lab, "parked")
     _judge(drills.park, _on(3), lab, "parked")
 
 
 @requirement(2)
 def test_half_dead(lab: Lab) -> None:
-    """A stopped pacemaker pages, although its exporter still answers"""
+    """You are paged for a stopped pacemaker, although its exporter answers"""
     _require_loaded(lab, "half-dead")
     _judge(drills.stop_pacemaker, _on(3), lab, "half-dead")
 
@@ -229,31 +242,31 @@ def test_half_dead(lab: Lab) -> None:
 
 @requirement(1, "node_lost")
 def test_another_node_lost(lab: Lab) -> None:
-    """Another node without power pages, too"""
+    """You are paged for another node without power, too"""
     _judge(drills.cut_the_power, _on(2), lab, "node-lost")
 
 
 @requirement(1, "left_over")
 def test_another_ban(lab: Lab) -> None:
-    """A ban from another node pages, too"""
+    """You are paged for a ban from another node, too"""
     _judge(drills.forget_a_ban, _on(2), lab, "left-over")
 
 
 @requirement(1, "recovered")
 def test_another_failure(lab: Lab) -> None:
-    """A failure on another node pages, too"""
+    """You are paged for a failure on another node, too"""
     _judge(drills.kill_apache, _on(2, serving=True), lab, "recovered")
 
 
 @requirement(1, "parked")
 def test_another_standby(lab: Lab) -> None:
-    """The standby of another node pages, too"""
+    """You are paged for the standby of another node, too"""
     _judge(drills.park, _on(2), lab, "parked")
 
 
 @requirement(1, "half_dead")
 def test_another_pacemaker(lab: Lab) -> None:
-    """A stopped pacemaker on another node pages, too"""
+    """You are paged for a stopped pacemaker on another node, too"""
     _judge(drills.stop_pacemaker, _on(2), lab, "half-dead")
 
 

@@ -43,8 +43,8 @@ class Trial:
         """The rules are quiet before the fault."""
         self._becomes_quiet(
             "even before the check has broken anything",
-            "a rule fires for each series that its `expr` returns, even one with the value 0; or "
-            "the cluster really has this fault, as the alert's labels would show",
+            "a rule fires for each series that its `expr` returns, whatever its value; also read "
+            "the alert's labels, in case your cluster really has this fault",
         )
         self.before = monitoring.series(self.recorder.node)
 
