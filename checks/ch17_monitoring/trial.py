@@ -61,10 +61,14 @@ class Trial:
         begun = time.monotonic()
 
         def lasting() -> bool:
-            first = None
+            # One page is enough: a resolved alert of the same name ends it in Alertmanager.
+            first, paged = None, False
             for at, alerts in self._since(begun):
-                first = (first or at) if _having(alerts, "paging") else None
-                if first and at - first > ROUND:
+                if len(_having(alerts, "pending")) == len(alerts):
+                    first, paged = None, False
+                    continue
+                first, paged = first or at, paged or bool(_having(alerts, "paging"))
+                if paged and at - first > ROUND:
                     return True
             return False
 

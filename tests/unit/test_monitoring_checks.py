@@ -43,8 +43,9 @@ def test_a_stopped_resource_shows_as_one_series_that_goes_and_one_that_comes():
     ("file", "seconds", "passes"), [("mine", 4, True), ("mine", 2, False), ("another", 4, False)]
 )
 def test_only_a_lasting_page_from_the_right_file_counts(monkeypatch, file, seconds, passes):
-    page = [Alert(file, "Mine", "", "paging")]
-    samples = [(at / 2, page if at < 2 * seconds else []) for at in range(1, 20)]
+    # Another rule's resolved alert of the same name makes it come and go in Alertmanager.
+    firing = [[Alert(file, "Mine", "", state)] for state in ("held", "paging")]
+    samples = [(at / 2, firing[at % 2] if at < 2 * seconds else []) for at in range(1, 20)]
     judged = trial.Trial(SimpleNamespace(samples=samples, node=None), ["mine"])
     monkeypatch.setattr(trial, "time", SimpleNamespace(monotonic=lambda: 0))
     monkeypatch.setattr(judged, "_happens", lambda state, within: state())
