@@ -495,7 +495,7 @@ def _status(node: Node) -> pacemaker.Status | None:
     daily_work.PLUGINS,
 )
 def test_standby_alarm(lab: Lab) -> None:
-    """If you have written check_db in an older edition, it notices a stopped standby"""
+    """Your check_db of an older edition, if any, notices a stopped standby"""
     first = lab.nodes[0]
     if not first.run("test -e %s", CHECK_DB).ok:
         return  # chapter 17 has replaced this exercise
