@@ -97,7 +97,7 @@ def compare(notebooks: Sequence[str]) -> int:
         "--nbval",
         "--nbval-current-env",
         f"--nbval-sanitize-with={RULES}",
-        f"--nbval-cell-timeout={seconds(chain.CELL_DEADLINE)}",
+        f"--nbval-cell-timeout={seconds(chain.CHECKS_DEADLINE)}",
         f"--maxfail={MAX_FAILURES}",
         "--color=no",
         *("-o", "verbosity_assertions=2"),

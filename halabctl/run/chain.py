@@ -9,6 +9,7 @@ there.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
@@ -44,6 +45,8 @@ if TYPE_CHECKING:
 
 #: Seconds that one cell may take.
 CELL_DEADLINE = 300
+#: The same for a cell that only runs checks, which may cause one fault after the other.
+CHECKS_DEADLINE = 900
 #: The same for a cell on nodes. It ends itself much earlier, unless an installation goes on.
 _ON_NODES = 1800
 #: What a kernel imports while it waits for its chapter. A reset draws no figures.
@@ -266,6 +269,8 @@ def _verdicts_to(report: Path) -> Iterator[None]:
 
 
 def _deadline(cell: NotebookNode) -> int:
+    if re.fullmatch(r'halab\.(check|points)\("[\w-]+"\)', cell.source.strip()):
+        return int(seconds(CHECKS_DEADLINE))
     return int(seconds(_ON_NODES if cell.source.startswith("%%node") else CELL_DEADLINE))
 
 

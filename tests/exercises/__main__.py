@@ -77,7 +77,7 @@ def execute(notebook: nbformat.NotebookNode, kernel: AsyncKernelManager) -> list
     client = NotebookClient(
         notebook,
         km=kernel,
-        timeout=int(seconds(chain.CELL_DEADLINE)),
+        timeout=int(seconds(chain.CHECKS_DEADLINE)),
         interrupt_on_timeout=True,
         allow_errors=True,
     )

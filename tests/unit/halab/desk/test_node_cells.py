@@ -137,6 +137,8 @@ def test_a_batch_run_gives_a_cell_on_nodes_time_for_that():
     shell, python = (SimpleNamespace(source=text) for text in ("%%nodes\ntrue", "pass"))
     assert chain._deadline(shell) > 5 * magics.DEADLINE
     assert chain._deadline(python) == chain.CELL_DEADLINE
+    checks = SimpleNamespace(source='halab.check("17-monitoring")')
+    assert chain._deadline(checks) == chain.CHECKS_DEADLINE
 
 
 def test_an_interrupt_lets_the_installer_finish_and_runs_no_further_line(cells, tmp_path):
