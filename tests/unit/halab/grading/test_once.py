@@ -36,7 +36,8 @@ def test_no_recorded_verdict_repeats_a_row_or_shows_a_python_value():
     for name, verdict in verdicts:
         rows = [row for mark, row in verdict.rows if mark != "✔"]
         answers = [found[2] for row in rows if (found := _prose.OF_NODE.fullmatch(row))]
-        answers = [one for one in answers if "pacemaker00" not in one]
+        # A placeholder makes different answers look the same.
+        answers = [one for one in answers if not re.search("pacemaker00|DIGEST", one)]
         assert len(set(answers)) == len(answers), name
         for text in (verdict.sentence, verdict.expected, *verdict.advice, *rows):
             assert not PYTHON.search(QUOTE.sub("x", text)), (name, text)
