@@ -133,11 +133,11 @@ def _node_at(lab: Lab, place: str) -> Node:
 def invalid(node: Node, verdict: str) -> Finding:
     """Why HAProxy would not start with a node's file."""
     if verdict != "not valid":
-        return Finding(
-            f"On {node.name}, {FILE} has no `bind` line, so HAProxy would listen at no port.",
-            "write a `frontend` with `bind` and a `backend`, then copy the file to every node",
-            command=f"cat {FILE}",
-        )
+        hint = "write a `frontend` with `bind` and a `backend`, then copy the file to every node"
+        if right := [one.name for one in node.lab if next_start.haproxy_test(one).ok]:
+            hint = f"the file on {right[0]} is valid, so copy it to every node"
+        sentence = f"On {node.name}, {FILE} has no `bind` line, so HAProxy would listen at no port."
+        return Finding(sentence, hint, command=f"cat {FILE}")
     answer = next_start.haproxy_test(node)
     alerts = re.findall(r"\[ALERT\][^:]*: (?:config : )?(.*)", answer.stderr + answer.stdout)
     hint = f"correct what it reports: `{alerts[0]}`" if alerts else ""

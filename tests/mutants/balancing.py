@@ -38,7 +38,7 @@ def a_typo_that_waits_for_a_restart(lab):
     everywhere(lab, "systemctl reload haproxy")  # saves later checks a copy of HAProxy
 
 
-@mutant("11/configured", f"11/proxies {AFTER_PROXIES}")
+@mutant("11/configured", f"11/proxies {AFTER_PROXIES}", shows="is valid, so copy it")
 def haproxy_with_debians_file(lab):
     """One node has the file of the package, whose only socket is for the administrator."""
     with edited([spare(lab)], HAPROXY, "/^frontend /,$d"):

@@ -72,6 +72,14 @@ def a_second_link_on_paper(lab):
     lab[3].check_output("ip route add 10.0.1.0/24 dev eth0")
 
 
+@mutant("13/links", f"13/link_fails {SPLIT}", shows="corosync refuses its file")
+def a_second_link_for_only_one_node(lab):
+    """The first node's file gives only that node a second address, so corosync refused it."""
+    with corosync_with(lab, "/ring1_addr/d"):
+        lab[1].check_output("sed -i %s %s", "0,/ring0_addr.*/s//&\\nring1_addr: 10.0.1.10/", FILE)
+        yield
+
+
 @mutant("13/newcomer")
 def a_newcomer_until_the_reboot(lab):
     """The new node was started, and not enabled."""
