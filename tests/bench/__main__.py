@@ -4,8 +4,8 @@
 
 Needs root and a quiet machine. Uses labs of its own, and ends them. Measures all sections in
 rounds, and prints each figure, then the table. A section that fails is reported, and the others go
-on. `--record` writes docs/speed.md, with `RESULT.json` after a run of all sections, and
-`FLOOR.json` after the section `chain`. The exit status is 3 if a section failed.
+on. `--record` replaces `RESULT.json` and its pages after each section, so a machine that goes down
+leaves the figures so far, and the name of the section. The exit status is 3 if a section failed.
 """
 
 import argparse
@@ -14,8 +14,10 @@ import os
 import sys
 import time
 from collections.abc import Sequence
+from typing import Any
 
 from halab.core.errors import HalabError
+from halab.core.files import write_text
 from tests.bench import page, table
 from tests.bench.measuring import Figures, conditions, halab
 from tests.bench.sections import ON_REQUEST, SECTIONS, Section, image
@@ -43,8 +45,6 @@ def arguments(argv: Sequence[str] | None = None) -> argparse.Namespace:
         if name not in known:
             parser.error(f'unknown section "{name}"; choose from {", ".join(known)}')
     chosen.sections = chosen.sections or [*SECTIONS]
-    if chosen.record and set(chosen.sections) - set(ON_REQUEST) not in ({"chain"}, set(SECTIONS)):
-        parser.error('cannot record only these sections; name no section, or only "chain"')
     return chosen
 
 
@@ -81,6 +81,14 @@ def end_lab() -> None:
         print(f"  the lab did not end: {error}", flush=True)
 
 
+def record(about: dict[str, Any], figures: Figures, failures: dict[str, list[str]]) -> None:
+    """Write the result and its pages, so that they survive a loss of power."""
+    result = {"about": about, "failures": failures, "figures": figures}
+    write_text(page.RESULT, json.dumps(result, indent=1) + "\n")
+    page.rewrite()
+    os.sync()
+
+
 def main() -> int:
     """Measure, and print the table. Return the exit status."""
     chosen = arguments()
@@ -90,13 +98,20 @@ def main() -> int:
     figures: Figures = {}
     failures: dict[str, list[str]] = {}
 
+    start = time.monotonic()
+    rounds = 0
+
+    def keep(failures: dict[str, list[str]]) -> None:
+        if chosen.record:
+            minutes = round((time.monotonic() - start) / 60)
+            record(about | {"rounds": rounds, "minutes": minutes}, figures, failures)
+
     def run(name: str, section: Section) -> None:
         print(name, flush=True)
+        keep(failures | {name: ["the benchmark ended during this section"]})
         if why := measure(section, figures):
             failures.setdefault(name, []).append(why)
 
-    start = time.monotonic()
-    rounds = 0
     try:
         while rounds < chosen.repeat and in_time(rounds, time.monotonic() - start, chosen.minutes):
             for name in chosen.sections:
@@ -105,24 +120,16 @@ def main() -> int:
         if chosen.image:
             run("image", image)
     except KeyboardInterrupt:
-        print("bench: interrupted; nothing was recorded", file=sys.stderr)
+        print("bench: interrupted", file=sys.stderr)
         return 130
     finally:
         end_lab()
-    about |= {"rounds": rounds, "minutes": round((time.monotonic() - start) / 60)}
+    keep(failures)
     print(table.markdown(figures))
     if "floor all" in figures:
         print(f"\n{table.floor(figures)}")
     for name, reasons in failures.items():
         print(f"{name} failed in {len(reasons)} of {rounds} rounds: {reasons[-1]}")
-    if chosen.record:
-        result = {"about": about, "failures": failures, "figures": figures}
-        recorded = json.dumps(result, indent=1) + "\n"
-        if set(chosen.sections) >= set(SECTIONS):
-            page.RESULT.write_text(recorded)
-        if "floor all" in figures:
-            page.FLOOR.write_text(recorded)
-        page.rewrite()
     return 3 if failures else 0
 
 

@@ -5,29 +5,22 @@ python -m tests.bench.page      # write the pages again, from RESULT.json
 
 import json
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 from halab.core.paths import ROOT
 from tests.bench import class_table, table, verdict_table
-from tests.bench.measuring import Figures
 
 RESULT = Path(__file__).with_name("RESULT.json")
 PROFILE = RESULT.with_name("PROFILE.json")
-FLOOR = RESULT.with_name("FLOOR.json")
 PAGE = ROOT / "docs" / "speed.md"
 #: The page for contributors.
 DETAILS = RESULT.with_suffix(".md")
 TEXT = """# Speed and memory
 
-{answers}
-
 These times are for three containers as nodes on {cores} cores, with our solutions and without any
 reading or typing. The first run also installs software and builds the image of the nodes, which
-adds a few minutes. For the length of a failover itself, see [the measured faults](measured.md).
-
-To repeat the measurements, run `make bench` and `make bench-class` as root on an idle machine.
-[Where the time goes](../tests/bench/RESULT.md) has the options and a profile.
+adds a few minutes. To repeat the measurements, run `make bench` and `make bench-class` as root on
+an idle machine. [Where the time goes](../tests/bench/RESULT.md) has the options and a profile.
 
 ## Commands and memory
 
@@ -40,13 +33,10 @@ To repeat the measurements, run `make bench` and `make bench-class` as root on a
 
 ## Each chapter
 
-Each chapter runs once, alone in a new lab. *Time* counts all its cells, with the final check.
-*Download* is the size of the packages that halab fetches when the chapter first begins, without
-Debian's package lists.
-
-The same run checks each exercise twice: *wrong* while it is still blank, and *right* after our
-solution. These columns show the median time until the verdict, with the longest in brackets.
-*Load* is the machine's load average at the end.
+Each chapter runs once, alone in a new lab. *Time* includes its final check, and *download* counts
+its packages without Debian's package lists. The run checks each exercise twice: *wrong* while it is
+still blank, and *right* after our solution. These columns show the median time until the verdict,
+with the longest in brackets. *Load* is the machine's load average at the end.
 
 {chapters}
 
@@ -68,8 +58,7 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
 A class with mistakes takes longer, because halab builds a new cluster after a chapter with lost
-points. By default, halab runs up to two labs per core. The table ends at three labs on two cores,
-so it does not show how many labs it takes until corosync loses members.
+points. By default, halab runs up to two labs per core, but we have measured only three in all.
 """
 DETAILS_TEXT = """# Where the time goes
 
@@ -111,7 +100,7 @@ Run these commands as root on an otherwise idle machine. All but the last three 
 
     make bench                                       # commands, baseline and chapters
     make bench IMAGE=1                               # also the image
-    .venv/bin/python -m tests.bench chain --record   # only the baseline
+    .venv/bin/python -m tests.bench up chain --record   # a result with only these sections
     .venv/bin/python -m tests.bench.verdicts 03 13 --record   # only these chapters
     make bench-class                                 # four hand-ins
     .venv/bin/python -m tests.bench.classes --students 60 --labs 3
@@ -126,9 +115,8 @@ def text(result: dict[str, Any]) -> str:
     """The users' page for a result, as `tests.bench` records it."""
     runs, classes = verdict_table.load(), class_table.load()
     return TEXT.format(
-        answers=answers(result["figures"], runs, classes),
         cores=result["about"]["cores"],
-        result=with_rounds(table.markdown(result["figures"]), result, RESULT),
+        result=with_rounds(table.markdown(result["figures"]), result),
         chapters=dated(verdict_table.markdown(runs), *(run.about for run in runs.values())),
         classes=dated(class_table.markdown(classes), *(run.about for run in classes)),
     )
@@ -137,38 +125,10 @@ def text(result: dict[str, Any]) -> str:
 def details() -> str:
     """The contributors' page: the notebooks beside their baseline, and the profile."""
     profile = json.loads(PROFILE.read_text())
-    floor = "The baseline has not been measured yet."
-    if FLOOR.exists():
-        recorded = json.loads(FLOOR.read_text())
-        floor = with_rounds(table.floor(recorded["figures"]), recorded, FLOOR)
+    floor, result = "The baseline has not been measured yet.", json.loads(RESULT.read_text())
+    if "floor all" in result["figures"]:
+        floor = with_rounds(table.floor(result["figures"]), result)
     return DETAILS_TEXT.format(floor=floor, profiles=dated(profiles(profile), profile["about"]))
-
-
-def answers(
-    figures: Figures, runs: dict[str, verdict_table.Run], classes: list[class_table.Run]
-) -> str:
-    """A table of the times that users ask for first, as far as they were measured."""
-    lines = [
-        ("how long does it take to …", "time"),
-        ("get from empty nodes to a graded Apache failover", table.usual(figures, "chain")),
-    ]
-    waits = [one for run in runs.values() for one in run.waits]
-    for kind in ("right", "wrong"):
-        if times := [spent for one in waits if (spent := getattr(one, kind))]:
-            span = f"{table.number(median(times))} s (median), at most {table.number(max(times))} s"
-            lines.append((f"get the verdict on an exercise that is {kind}", span))
-    if resets := [median(figures[name]) for name in figures if name.startswith("reset ")]:
-        span = f"{table.number(min(resets))} to {table.number(max(resets))} s"
-        lines.append(("reset the lab to a chapter up to 07", span))
-    seven = [run.seconds for name, run in runs.items() if name < "08" and run.seconds]
-    if len(seven) == 7:
-        lines.append(
-            ("run chapters 01 to 07", f"{sum(seven) / 60:.0f} minutes (sum of the chapters)")
-        )
-    if largest := max(classes, key=lambda run: run.students, default=None):
-        what = f"grade {largest.students} hand-ins of chapters 01 to 05"
-        lines.append((what, f"{largest.seconds / 60:.0f} minutes in {largest.labs} labs"))
-    return table.grid(lines)
 
 
 def dated(shown: str, *abouts: dict[str, Any]) -> str:
@@ -181,11 +141,11 @@ def dated(shown: str, *abouts: dict[str, Any]) -> str:
     return "\n".join([shown, "", *lines])
 
 
-def with_rounds(shown: str, result: dict[str, Any], file: Path) -> str:
-    """Add to a table the date, the rounds and the failures of the result in `file`."""
+def with_rounds(shown: str, result: dict[str, Any]) -> str:
+    """Add to a table the date, the rounds and the failures of a result."""
     parts = [f"{dated(shown, result['about'])} Rounds: {result['about']['rounds']}."]
     for name, reasons in result["failures"].items():
-        parts.append(f"Failures of the section `{name}`: {len(reasons)}. {file.name} says why.")
+        parts.append(f"Failures of the section `{name}`: {len(reasons)}. {RESULT.name} says why.")
     return "\n\n".join(parts)
 
 

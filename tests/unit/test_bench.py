@@ -85,7 +85,8 @@ def test_the_other_sections_go_on_and_the_result_names_the_failure(
     monkeypatch.setattr("os.geteuid", lambda: 0)
     monkeypatch.setattr(bench, "end_lab", lambda: None)
     monkeypatch.setattr(bench, "SECTIONS", {"labs": fails, "up": works})
-    for name in ("RESULT", "PAGE", "DETAILS", "FLOOR"):
+    monkeypatch.setattr("os.sync", lambda: None)
+    for name in ("RESULT", "PAGE", "DETAILS"):
         monkeypatch.setattr(page, name, tmp_path / name)
     monkeypatch.setattr("sys.argv", ["bench", "--repeat", "2", "--record"])
     assert bench.main() == 3
@@ -189,21 +190,21 @@ def test_the_floor_runs_only_in_a_lab_host(monkeypatch: pytest.MonkeyPatch) -> N
         floor.main()
 
 
-def test_recording_only_the_floor_keeps_the_other_figures(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    before = page.RESULT.read_text()
-    for name in ("RESULT", "PAGE", "DETAILS", "FLOOR"):
+def test_a_run_that_ends_early_leaves_its_figures_and_names_its_section(monkeypatch, tmp_path):
+    def never_ends():
+        raise KeyboardInterrupt
+
+    for name in ("RESULT", "PAGE", "DETAILS"):
         monkeypatch.setattr(page, name, tmp_path / name)
-    page.RESULT.write_text(before)
     times = {"notebook all": 30, "floor all": 20, "final check all": 4}
-    monkeypatch.setitem(SECTIONS, "chain", times.items)
+    monkeypatch.setattr(bench, "SECTIONS", {"chain": times.items, "drill": never_ends})
     monkeypatch.setattr(bench, "conditions", ABOUT.copy)
     monkeypatch.setattr(bench, "end_lab", lambda: None)
     monkeypatch.setattr("os.geteuid", lambda: 0)
-    monkeypatch.setattr("sys.argv", ["bench", "chain", "--record"])
-    assert bench.main() == 0
-    assert page.RESULT.read_text() == before
+    monkeypatch.setattr("os.sync", lambda: None)
+    monkeypatch.setattr("sys.argv", ["bench", "--record"])
+    assert bench.main() == 130
+    assert list(json.loads(page.RESULT.read_text())["failures"]) == ["drill"]
     assert "| all | 30 s | 20 s | 1.50 | 4.0 s |" in page.DETAILS.read_text()
 
 
