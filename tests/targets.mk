@@ -56,9 +56,10 @@ test-class: ## grade many hand-ins: right and wrong ones, of several editors, an
 	@sh install/setup node-configurable-http-proxy
 	$(PY) -m pytest $(SLOWEST) tests/live/test_class.py tests/live/test_term.py tests/live/test_hub.py -m slow
 
-test-vm: ## check that emulated machines give the same verdicts as containers, and test chapter 15 (some hours: every instruction is emulated)
+SAME_VERDICTS := tests/vm/test_same_verdicts.py::test_the_verdicts_are_the_same_as_on_containers
+test-vm: ## check that emulated machines give the same verdicts as containers, and test chapter 15 (some hours; KIND="vm, Open vSwitch": only this kind of lab)
 	@HALAB_ENGINE=vm HALAB_BRIDGE=openvswitch sh install/setup
-	$(PY) -m pytest tests/vm
+	$(PY) -m pytest $(if $(KIND),"$(SAME_VERDICTS)[$(KIND)]",tests/vm)
 
 STORAGE := HALAB_ENGINE=vm HALAB_NODES=2 HALAB_DISKS=true
 incidents-vm: ## prove the incident of chapter 15, on virtual machines (slow without KVM)

@@ -47,6 +47,7 @@ from halabctl.run import booting
 from tests.journeys import interruptions, routes
 from tests.journeys.interruptions import BACK, KERNEL, KINDS, STOP, Plan
 from tests.journeys.routes import Choice, Route
+from tests.sampling import ON_CONTAINERS
 from tests.twice import COLOURS, DEADLINE, LOST, Kernel, Try, reached_goal
 
 #: The incidents and the exam bring clusters of their own.
@@ -300,7 +301,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.journeys")
     parser.add_argument("journeys", nargs="*", help="plan-N, quick, or a seed")
     parser.add_argument("--from", dest="first", choices=numbers, default=numbers[0])
-    parser.add_argument("--to", dest="last", choices=numbers, default="14")  # 15 needs machines
+    parser.add_argument("--to", dest="last", choices=numbers, default=numbers[-1])
     parser.add_argument("--interrupt", nargs="*", default=[], metavar="CELL=KIND")
     parser.add_argument("--led", default="", help=argparse.SUPPRESS)
     parser.add_argument("--stopped-at", default="", help=argparse.SUPPRESS)
@@ -314,6 +315,8 @@ def main() -> int:
         if name not in planned and not name.isdecimal():
             parser.error(f'unknown journey "{name}"; give {", ".join(planned)}, or a number')
     chapters = [name for name in CHAPTERS if asked.first <= name[:2] <= asked.last]
+    # A chapter on virtual machines needs a lab of its own, so it runs only as the first.
+    chapters[1:] = [name for name in chapters[1:] if name in ON_CONTAINERS]
     if not chapters:
         parser.error("--from names a later chapter than --to")
     found = []

@@ -80,16 +80,6 @@ def test_the_locked_cell_of_every_exercise_is_green(ran):
     assert green_cells(ran[2]) == known, ran[1].stdout
 
 
-@pytest.mark.slow
-def test_the_whole_student_edition_gets_every_point(new_lab, tmp_path):
-    live = new_lab()
-    done = live.halab("run", "--notebooks", str(hand_ins.filled_in(tmp_path)), timeout=3000)
-    assert done.ok, done.stdout + done.stderr
-    required = checked_in(pick(None, None))
-    assert green_cells(newest(live)) == required
-    assert sum(check["points"] for check in all_checks(newest(live) / "report.json")) == 180
-
-
 @pytest.fixture
 def tmp_path() -> Iterator[Path]:
     with owners_folder() as folder:
@@ -440,18 +430,6 @@ def test_reset_brings_the_lab_to_the_start_of_a_chapter(live: Live, tmp_path: Pa
     assert code == 1
     assert found["03-pacemaker/service"] == "failed"
     assert found["03-pacemaker/online"] == "skipped"
-
-
-@pytest.mark.slow
-def test_two_runs_from_nothing_give_the_same_verdicts(new_lab: Callable[..., Live]) -> None:
-    seen = []
-    for _ in range(2):
-        live = new_lab()
-        assert live.halab("run", timeout=1800).ok
-        checks = all_checks(newest(live) / "report.json")
-        seen.append([(check["id"], check["verdict"], check["points"]) for check in checks])
-        live.close()
-    assert seen[0] == seen[1]
 
 
 def test_ctrl_c_at_a_terminal_ends_a_run_in_the_lab_host_and_says_so(

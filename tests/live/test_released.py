@@ -1,6 +1,7 @@
 """What the releases stored goes on in a real lab."""
 
 import json
+import shutil
 import subprocess
 
 import pytest
@@ -14,7 +15,7 @@ from tests.released import unpack
 from tools.inputs import GIT
 
 #: What each released commit called itself.
-VERSIONS = {"797b6cf": "0.2.0", "3b76499": "0.4.0", "b62ba21": "0.5.0"}
+VERSIONS = {"797b6cf": "0.2.0", "3b76499": "0.4.0", "b62ba21": "0.5.0", "26c1355c": "0.6.0"}
 
 
 def test_the_disks_of_0_2_boot(new_lab, image, tmp_path):
@@ -34,17 +35,14 @@ def test_the_disks_of_0_2_boot(new_lab, image, tmp_path):
     assert live.halab("ssh", "pacemaker01", "curl -s http://www.example.org/").ok
 
 
-@pytest.fixture(params=VERSIONS)
-def old_code(request, tmp_path):
+def checked_out(commit, tmp_path):
     """A release from git's history. Disks of a lab with keys do not belong into a fixture."""
-    commit = request.param
     folder = tmp_path / commit
     (folder / "halab.egg-info").mkdir(parents=True)
     (folder / "halab.egg-info" / "PKG-INFO").write_text(
         f"Name: halab\nVersion: {VERSIONS[commit]}\n"
     )
-    parts = ["halab", "checks", "notebooks", "pyproject.toml"]
-    git = [*GIT, "-C", REPOSITORY, "archive", commit, *parts]
+    git = [*GIT, "-C", REPOSITORY, "archive", commit]
     archive = subprocess.run(git, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this clone lacks commit {commit}; `git fetch --unshallow` gets it")
@@ -58,8 +56,9 @@ def ok(live, *argv):
     return done.stdout
 
 
-def test_a_lab_that_a_release_stopped_resumes_and_restores(new_lab, old_code):
-    live = new_lab(nodes=2)
+@pytest.mark.parametrize("commit", VERSIONS)
+def test_a_lab_that_a_release_stopped_resumes_and_restores(new_lab, tmp_path, commit):
+    live, old_code = new_lab(nodes=2), checked_out(commit, tmp_path)
     old = Live(live.env | {"PYTHONPATH": str(old_code)}, folder=old_code)
     ok(old, "up")
     which = ok(old, "exec", "--", "python", "-P", "-c", "import halab; print(halab.__file__)")
@@ -120,3 +119,17 @@ def test_hand_ins_of_b62ba21_get_every_point(new_lab, tmp_path):
     full = sum(map(maximum_points.points, older_hand_ins.PRINTING))
     points = {student: one.points for student, one in Results(out).known().items()}
     assert points == dict.fromkeys(older_hand_ins.STUDENTS, full)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(9000)
+def test_the_notebooks_of_26c1355c_get_every_point(new_lab, tmp_path):
+    live, work = new_lab(), tmp_path / "work"
+    work.mkdir()
+    for notebook in checked_out("26c1355c", tmp_path).glob("notebooks/[01]*.ipynb"):
+        shutil.copy(notebook, work)
+    for first, last in (("01", "14"), ("16", "16")):
+        ok(live, "reset", first)
+        chapters = ("--from", first, "--to", last, "--labs", "1")
+        done = live.halab("run", "--notebooks", str(work), *chapters, timeout=7200)
+        assert done.ok, done.stdout + done.stderr

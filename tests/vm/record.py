@@ -26,6 +26,7 @@ LABS = {
     "lxc, Debian 12": ("07", CONTAINERS | {"release": "bookworm"}),
     "vm, Debian 12": ("05", MACHINES | {"release": "bookworm"}),
     "vm": ("07", MACHINES),
+    "vm, Open vSwitch": ("05", MACHINES | {"bridge_type": "openvswitch"}),
 }
 HEAD = """\
 # The same verdicts in each kind of lab
