@@ -59,6 +59,7 @@ def setup(app: Sphinx) -> dict[str, bool]:
     parts = {
         "part-one": partial(book.contents, app, optional=False),
         "part-two": partial(book.contents, app, optional=True),
+        "menu": partial(book.menu, app),
         "failover": partial(book.failover, app),
         "commands": reference.commands_in_book,
     }

@@ -113,6 +113,23 @@ def contents(app: Sphinx, optional: bool | None = None) -> str:
     return "\n".join(lines)
 
 
+def menu(app: Sphinx) -> str:
+    """Make the book's menu from the first page's lists, because GitHub cannot show a toctree."""
+    groups = {
+        "Part one": ["/notebooks/tour", "/notebooks/0[1-7]*"],
+        "Part two": ["/notebooks/0[89]*", "/notebooks/1*"],
+    }
+    index = (Path(app.srcdir) / "docs" / "index.md").read_text()
+    for caption, links in re.findall(r"(?m)^- \*\*(.+):\*\* (.+)", index):
+        groups[caption] = re.findall(r"\]\((.+?)\.md\)", links)
+    groups["Appendix"].append("/tests/*/*")
+    trees = []
+    for caption, pages in groups.items():
+        options = ["```{toctree}", ":hidden:", ":glob:", f":caption: {caption}", ""]
+        trees.append("\n".join([*options, *pages, "```"]))
+    return "\n\n".join(trees)
+
+
 def failover(app: Sphinx) -> str:
     """The timeline of a failover as HTML: unlike the image in its place, it fits a phone."""
     return power_cut(_chapter(app, "06-drills"))["text/html"]

@@ -145,25 +145,17 @@ def _groups(measured: Iterable[Measurement]) -> Groups:
 
 
 def parts(measured: Iterable[Measurement]) -> str:
-    """A Markdown table of what a lost node's gap is made of (medians), and what is left (p90)."""
+    """A Markdown table of a lost node's gap with fencing: its parts (medians), and the rest."""
     rows = [
-        "| fault | fencing | detection | consensus | decision | fencing takes | recovery "
-        "| beyond (p90) |",
-        "|---|---|---|---|---|---|---|---|",
+        "| fault | detection | consensus | decision | fencing | recovery | beyond (p90) |",
+        "|---|---|---|---|---|---|---|",
     ]
     groups = _groups(measured)
     for fault, entry in FAULTS.items():
-        for fencing in (False, True):
-            group = groups.get((fault, fencing), [])
-            if group and group[0].predicted is not None:
-                rows.append(
-                    _row(
-                        entry.about,
-                        "on" if fencing else "off",
-                        *[_median_term(group, name) for name in TERMS],
-                        f"{p90([surplus(one) for one in group]):+.1f} s",
-                    )
-                )
+        group = groups.get((fault, True), [])
+        if group and group[0].predicted is not None:
+            terms = [_median_term(group, name) for name in TERMS]
+            rows.append(_row(entry.about, *terms, f"{p90([surplus(one) for one in group]):+.1f} s"))
     return "\n".join(rows)
 
 

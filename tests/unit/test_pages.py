@@ -78,7 +78,7 @@ def test_every_make_target_that_a_page_names_exists() -> None:
 def test_the_figures_of_the_readme_are_those_of_the_records() -> None:
     readme = (ROOT / "README.md").read_text()
     speed, drills = ((ROOT / "docs" / f"{name}.md").read_text() for name in ("speed", "measured"))
-    (failover,) = re.findall(r"(?m)^\| the power fails \| [\d.]+ s \| ([\d.]+ s)", drills)
+    failover, *_ = re.findall(r"(?m)^\| the power fails \| [\d.]+ s \| ([\d.]+ s)", drills)
     resets = re.findall(r"(?m)^\| `halab reset 0[2-7]` \| ([\d.]+) s", speed)
     (memory,) = re.findall(r"(?m)^\| lab after chapter 05, memory \| (\d+ MiB)", speed)
     assert f"is back in {failover} " in readme
@@ -97,3 +97,21 @@ def test_a_command_of_the_manual_or_the_makefile_runs_each_slow_test():
     ]
     assert slow
     assert [path for path in slow if path not in named and path.parent not in named] == []
+
+
+def test_the_index_links_every_page_without_a_build():
+    links = set(re.findall(r"\]\(([\w-]+\.md)\)", (ROOT / "docs/index.md").read_text()))
+    assert links == {page.name for page in ROOT.glob("docs/*.md")} - {"index.md"}
+
+
+def test_each_test_of_a_platform_runs_in_a_release_or_is_dated():
+    tested = (ROOT / "docs/other-systems.md").read_text().partition("## What was run")[2]
+    listed = (ROOT / "docs/testing.md").read_text().partition("## What a release runs")[2]
+    targets = set(re.findall(r"(?m)`(make [a-z-]+)` \|$", tested))
+    assert targets and {one for one in targets if not re.search(f"{one}[` ]", listed)} == set()
+
+
+def test_every_file_that_the_page_of_the_tests_names_exists():
+    text = (ROOT / "tests/README.md").read_text()
+    named = re.findall(r"`((?:unit|live|browser|vm|mutants|journeys)/[\w/]+\.\w+)`", text)
+    assert named and [path for path in named if not (ROOT / "tests" / path).exists()] == []

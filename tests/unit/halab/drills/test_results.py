@@ -93,10 +93,7 @@ def test_what_a_gap_is_made_of_is_told_for_lost_nodes() -> None:
     rows = results.parts(
         [one(), one(fencing=True, gap=6.0), one("move", predicted=None)]
     ).splitlines()
-    assert rows[2:] == [
-        "| the power fails | off | 1.6 s | 2.0 s | 1.0 s |  | 0.4 s | +1.0 s |",
-        "| the power fails | on | 1.6 s | 2.0 s | 1.0 s | 1.0 s | 0.4 s | +1.0 s |",
-    ]
+    assert rows[2:] == ["| the power fails | 1.6 s | 2.0 s | 1.0 s | 1.0 s | 0.4 s | +1.0 s |"]
 
 
 def test_what_lasts_until_it_is_repaired_has_no_length() -> None:
