@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.locks import only_one
+from halab.core.paths import NOTEBOOKS
 from halab.core.settings import load
 from halab.course import chapters
 from halabctl.classroom import job, planning
@@ -48,12 +50,27 @@ def grade(request: Request, terminal: Terminal) -> int:
         return grading.finish(kept, book)
 
 
+def _added_by_a_release(named: list[str], before: Collection[str], request: Request) -> list[str]:
+    """The chapters that an update has put between our chapter 15 and a teacher's own.
+
+    The same range as last week must not raise the maximum, so they count only if it names one.
+    """
+    records = chapters._records()
+    ours = [name for name in named if records[name].folder == NOTEBOOKS]
+    added = [name for name in ours if name[:2] > "15" and name not in before]
+    typed = re.findall(r"\d+", f"{request.first} {request.last} {request.listed}")
+    if "15-storage" not in before or any(name[:2] in typed for name in added):
+        return []
+    return [name for name in added if name < max(before)]
+
+
 class Grading:
     """One command. It reads the downloads at once, so that a mistake shows before sudo asks.
 
     Attributes:
         record, known: the class, and student -> outcome before any lab of this command.
         assigned, due: the chapters that count, and those of them that this command grades.
+        passed_over: the chapters in this command's range that the results do not take on.
         planned: the students in the downloads and on the roster.
         failed: how many students got no grade from this command.
     """
@@ -69,6 +86,8 @@ class Grading:
         graded = {name for outcome in self.known.values() for name in outcome.parts}
         before = self.record.assigned or graded
         named = chapters._chosen(request.first, request.last, request.listed)
+        self.passed_over = _added_by_a_release(named, before, request)
+        named = [name for name in named if name not in self.passed_over]
         if request.week:
             assigned = {*before, *request.week}
         elif request.regrade or not request.hand_ins:
@@ -101,6 +120,11 @@ class Grading:
             where = "the download has no" if request.hand_ins else "the results have no"
             fix = "correct --only, or name the download of that week"
             raise UsageError(f"{where} chapter {', '.join(missing)}", fix=fix)
+        if self.passed_over:
+            self.terminal.warn(
+                f"note: these results keep their chapters, without {_numbers(self.passed_over)}; "
+                f"--chapters {_numbers({*self.assigned, *self.passed_over})} would change that"
+            )
         left = {seen.chapter for seen, new in found if new.answered} - set(self.assigned)
         if week or request.first or request.last or request.listed:
             return

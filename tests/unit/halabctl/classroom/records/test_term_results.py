@@ -449,6 +449,17 @@ def test_the_folder_remembers_a_list_and_the_teacher_can_shorten_it(term):
     assert term.column("points") == ["15", "4", ""] and term.labs == []
 
 
+@pytest.mark.parametrize("same", [("--to", "50"), ("--chapters", "01-50")])
+def test_a_chapter_that_an_update_adds_to_a_range_leaves_the_maximum_alone(term, monkeypatch, same):
+    monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
+    term.week("01-16,50", ada={ONE: 10})
+    before = float(term.column("of")[0])
+    said = term.run(term.download(ben={ONE: 1}), *same)
+    assert float(term.column("of")[0]) == before and ",16,17,50 would" in said
+    term.run("--chapters", "01-17,50")
+    assert float(term.column("of")[0]) == before + 26
+
+
 @pytest.mark.parametrize(
     ("listed", "numbers"),
     [("01-03,12", "01 02 03 12"), (" 12, 1 – 2,2", "01 02 12"), ("05-apache,3", "03 05")],
