@@ -27,7 +27,7 @@ RULES = "/etc/prometheus/rules"
 #: Only what Alertmanager routes to this receiver wakes somebody.
 RECEIVER = "pager"
 #: Seconds between two samples of a `Recorder`.
-EVERY = 0.4
+EVERY = 0.2
 #: What a rule can use, without the series that change all the time or only repeat others.
 TELLING = """{__name__=~"up|probe_success|ha_cluster_(scrape_success|corosync_quor.*|pacemaker_.*)",
 __name__!~".*(last_change|threshold)", status!~"dc|expected_up|orphaned|blocked|failure_ignored"}"""
