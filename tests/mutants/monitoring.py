@@ -88,6 +88,16 @@ def a_lost_node_that_may_be_in_standby(lab):
         yield
 
 
+@mutant("17/node_lost", "17/another_node_lost", shows="promtool refuses /root/node-lost.yml")
+def a_rule_that_is_indented_wrongly(lab):
+    """The last change of a rule has a slip in its YAML, so the older file is still installed."""
+    draft = "/root/node-lost.yml"
+    right = lab[1].get(draft)
+    lab[1].check_output("sed -i 's/^    for:/  for:/' %s", draft)
+    yield
+    lab[1].put(right, draft)
+
+
 @mutant("17/watchers", ALL_DRILLS, shows="ha_cluster_exporter would not start")
 def an_exporter_until_the_reboot(lab):
     """One node's exporter is started, but not enabled."""
