@@ -79,13 +79,15 @@ class Trial:
         """Nothing has paged since that moment, and nothing is about to."""
         _steps.say(f"{situation}; nobody may be paged")
         now = time.monotonic()
+        # Work that is over has been scraped, so it lacks at most an evaluation.
+        evaluated = now + (ROUND if since else 2 * ROUND)
 
         def pages() -> list[Alert]:
             seen = [one for _, alerts in self._since(since or now) for one in alerts]
             return _having(seen, "paging")
 
         def decided() -> bool:
-            late = self._since(now + 2 * ROUND)
+            late = self._since(evaluated)
             return bool(pages()) or any(not _having(alerts, "pending") for _, alerts in late)
 
         self._happens(decided, DEADLINE)
