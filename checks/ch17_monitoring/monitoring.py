@@ -1,6 +1,8 @@
 """What Prometheus and Alertmanager say on a node, through their HTTP APIs."""
 
 import json
+import math
+import re
 import time
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -28,6 +30,8 @@ RULES = "/etc/prometheus/rules"
 RECEIVER = "pager"
 #: Seconds between two samples of a `Recorder`.
 EVERY = 0.2
+#: A query that looks into the past can wait without a `for`: a range, an offset, a recording rule.
+LOOKS_BACK = re.compile(r"\[|\b(offset|time|timestamp|ALERTS\w*)\b|\w:\w+:\w")
 #: What a rule can use, without the series that change all the time or only repeat others.
 TELLING = """{__name__=~"up|probe_success|ha_cluster_(scrape_success|corosync_quor.*|pacemaker_.*)",
 __name__!~".*(last_change|threshold)", status!~"dc|expected_up|orphaned|blocked|failure_ignored"}"""
@@ -74,6 +78,8 @@ class Alert:
     name: str
     labels: str
     state: str
+    #: Seconds after the first scrape of a fault at which it can fire, if the rule tells us.
+    wait: float = math.inf
 
 
 def alerts(node: Node) -> list[Alert]:
@@ -82,14 +88,14 @@ def alerts(node: Node) -> list[Alert]:
     query = {"silenced": "false", "inhibited": "false", "receiver": RECEIVER}
     pages = [one["labels"] for one in get(node, "Alertmanager", "v2/alerts", **query)]
     for rule in loaded:
+        wait = math.inf if LOOKS_BACK.search(rule["query"]) else rule["duration"]
         for alert in rule["alerts"]:
             labels, state = alert["labels"], alert["state"]
             if state == "firing":  # on its way, an alert may gain and lose labels
                 sent = any(all(page.get(k, v) == v for k, v in labels.items()) for page in pages)
                 state = "paging" if sent else "held"
-            found.append(
-                Alert(rule["file"], rule["name"], _in_braces(labels, ("alertname",)), state)
-            )
+            shown = _in_braces(labels, ("alertname",))
+            found.append(Alert(rule["file"], rule["name"], shown, state, wait))
     return found
 
 

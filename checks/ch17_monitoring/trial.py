@@ -15,6 +15,8 @@ from .monitoring import RECEIVER, Alert, Recorder
 DEADLINE = 20
 #: Seconds for which a gap or a planned move may last without a page.
 BRIEF = 6
+#: The files whose requirements name that time.
+PATIENT = ("site-down", "left-over")
 #: Seconds between two scrapes, and between two evaluations, in the chapter's configuration.
 INTERVAL = 2
 #: Seconds that include a scrape or an evaluation for certain.
@@ -97,20 +99,33 @@ class Trial:
 
     def forgives(self, work: Callable[[], float], situation: str) -> None:
         """`work` returns how long its effect has lasted. Only a brief one must not page."""
+        hint = f"with `for`, let it wait for at least {BRIEF} s"
         for _ in range(3):
             begun = time.monotonic()
             lasted = work()
             try:
-                self.is_silent(situation, f"with `for`, let it wait for at least {BRIEF} s", begun)
-                return
+                self.is_silent(situation, hint, begun)
             except Miss:
                 if lasted < BRIEF:
                     raise
-            self.end()
+                self.end()
+            else:
+                return self._was_not_lucky(begun, hint)
         raise LabError(
             f"this machine is too busy for a brief test, which took {lasted:.0f} s",
             fix="check again when it has less to do",
         )
+
+    def _was_not_lucky(self, begun: float, hint: str) -> None:
+        """How many scrapes see brief work is chance, so a short `for` may have got away with it."""
+        for _, alerts in self._since(begun):
+            for one in alerts:
+                if one.file in PATIENT and one.wait <= BRIEF - INTERVAL:
+                    sentence = (
+                        f"Your alert {one.name} waits for only {one.wait:g} s, so it can page for "
+                        f"something that is over within {BRIEF} s."
+                    )
+                    raise Miss(sentence, hint, _lines([one]))
 
     def _becomes_quiet(self, when: str, hint: str) -> None:
         begun = time.monotonic()

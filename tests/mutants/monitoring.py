@@ -73,6 +73,16 @@ def other_plausible_alert_rules(lab):
         yield
 
 
+@mutant("17/site_down 17/left_over", "17/another_ban 17/planned_work", shows="waits for only 4 s")
+def alert_rules_with_the_wait_of_the_example(lab):
+    """The rules that must forgive six seconds have the example's `for` of four."""
+    with ExitStack() as stack:
+        for file in ("site-down", "left-over"):
+            query = RULES[file]["wrong"]["without-a-wait"][0]
+            stack.enter_context(replaced(lab, file, [query, "4s"]))
+        yield
+
+
 @mutant(SECOND)
 def alert_rules_for_one_node(lab):
     """Wherever a node matters, the rule knows only the one that the exercise's check tries."""

@@ -20,13 +20,14 @@ LABELS = {"alertname": "Mine", "node": "pacemaker03"}
     ],
 )
 def test_an_alert_pages_only_if_alertmanager_passes_it_on(monkeypatch, state, pages, seen):
-    rule = {"name": "Mine", "alerts": [{"labels": LABELS, "state": state}]}
+    active = [{"labels": LABELS, "state": state}]
+    rule = {"name": "Mine", "query": "up == 0", "duration": 6, "alerts": active}
     answers = {
         "v1/rules": {"data": {"groups": [{"file": "/rules/parked.yml", "rules": [rule]}]}},
         "v2/alerts": [{"labels": labels} for labels in pages],
     }
     monkeypatch.setattr(monitoring, "get", lambda node, server, path, **_: answers[path])
-    assert monitoring.alerts(None) == [Alert("parked", "Mine", '{node="pacemaker03"}', seen)]
+    assert monitoring.alerts(None) == [Alert("parked", "Mine", '{node="pacemaker03"}', seen, 6)]
 
 
 def test_a_stopped_resource_shows_as_one_series_that_goes_and_one_that_comes():
@@ -55,3 +56,37 @@ def test_only_a_lasting_page_from_the_right_file_counts(monkeypatch, file, secon
     else:
         with pytest.raises(trial.Miss):
             judged.pages("a fault began")
+
+
+@pytest.mark.parametrize(
+    ("file", "query", "duration", "passes"),
+    [
+        ("site-down", "probe_success == 0", 2, False),
+        ("site-down", "probe_success == 0", 4, False),
+        ("site-down", "probe_success == 0", 5, True),
+        ("site-down", "max_over_time(probe_success[5s]) == 0", 4, True),
+        ("site-down", "probe_success + probe_success offset 2s == 0", 4, True),
+        ("site-down", "job:probe_success:max5s == 0", 4, True),
+        ("no-device", "absent(ha_cluster_pacemaker_resources)", 2, True),
+    ],
+)
+def test_a_wait_that_is_too_short_fails_even_if_this_gap_has_not_paged(
+    monkeypatch, file, query, duration, passes
+):
+    pending = [{"labels": LABELS, "state": "pending"}]
+    rule = {"name": "Mine", "query": query, "duration": duration, "alerts": pending}
+    answers = {
+        "v1/rules": {"data": {"groups": [{"file": f"/rules/{file}.yml", "rules": [rule]}]}},
+        "v2/alerts": [],
+    }
+    monkeypatch.setattr(monitoring, "get", lambda node, server, path, **_: answers[path])
+    samples = [(2, monitoring.alerts(None)), (9, [])]
+    judged = trial.Trial(SimpleNamespace(samples=samples, node=None), [file])
+    monkeypatch.setattr(trial, "time", SimpleNamespace(monotonic=lambda: 1))
+    monkeypatch.setattr(judged, "_happens", lambda state, within: state())
+    if passes:
+        judged.forgives(lambda: 5, "the site was gone")
+    else:
+        with pytest.raises(trial.Miss) as raised:
+            judged.forgives(lambda: 5, "the site was gone")
+        assert f"waits for only {duration} s" in raised.value.sentence
