@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.locks import only_one
@@ -29,8 +30,8 @@ from halabctl.editions import examination
 def grade(request: Request, terminal: Terminal) -> int:
     """Do what `halab grade` is asked to, and return its exit code. Raises UsageError, LabError."""
     request.refuse_wrong_use()
-    book = _gradebook(request, terminal)
     grading = Grading(request, terminal)
+    book = _gradebook(grading.request, terminal)
     grading.check_chapters()
     if request.hand_ins or request.regrade or request.again:  # old results must always open
         examination.examine_teachers_checks(grading.due, request.checks)
@@ -53,15 +54,18 @@ def grade(request: Request, terminal: Terminal) -> int:
 def _added_by_a_release(named: list[str], before: Collection[str], request: Request) -> list[str]:
     """The chapters that an update has put between our chapter 15 and a teacher's own.
 
-    The same range as last week must not raise the maximum, so they count only if it names one.
+    The same range as last week must not raise the maximum, so they count only if the command
+    names one of them, or if it is also the first to have a chapter next to them.
     """
     records = chapters._records()
     ours = [name for name in named if records[name].folder == NOTEBOOKS]
     added = [name for name in ours if name[:2] > "15" and name not in before]
-    typed = re.findall(r"\d+", f"{request.first} {request.last} {request.listed}")
-    if "15-storage" not in before or any(name[:2] in typed for name in added):
+    typed = re.findall(r"\d+", f"{request.first} {request.last} {request.listed} {request.only}")
+    if not added or any(name[:2] in typed for name in added):
         return []
-    return [name for name in added if name < max(before)]
+    below = [name for name in named if name < added[0]][-1:]
+    above = [name for name in named if name > added[-1]][:1]
+    return added if below and above and {*below, *above} <= set(before) else []
 
 
 class Grading:
@@ -85,11 +89,12 @@ class Grading:
         self.record, self.known = kept._opened() if kept else (ClassRecord(version=1), {})
         graded = {name for outcome in self.known.values() for name in outcome.parts}
         before = self.record.assigned or graded
-        named = chapters._chosen(request.first, request.last, request.listed)
+        named = request.week or chapters._chosen(request.first, request.last, request.listed)
         self.passed_over = _added_by_a_release(named, before, request)
         named = [name for name in named if name not in self.passed_over]
         if request.week:
-            assigned = {*before, *request.week}
+            self.request = replace(request, only=_numbers(named))
+            assigned = {*before, *named}
         elif request.regrade or not request.hand_ins:
             assigned = set(named if request.listed else before)
         elif self.record.listed:
@@ -98,7 +103,7 @@ class Grading:
         else:
             assigned = {*graded, *named}
         self.assigned = sorted(assigned)
-        self.due = request.week or self.assigned
+        self.due = self.request.week or self.assigned
 
     def _read_downloads(self) -> list[Planned]:
         request, warn = self.request, self.terminal.warn

@@ -449,15 +449,32 @@ def test_the_folder_remembers_a_list_and_the_teacher_can_shorten_it(term):
     assert term.column("points") == ["15", "4", ""] and term.labs == []
 
 
-@pytest.mark.parametrize("same", [("--to", "50"), ("--chapters", "01-50")])
-def test_a_chapter_that_an_update_adds_to_a_range_leaves_the_maximum_alone(term, monkeypatch, same):
+@pytest.mark.parametrize(
+    ("had", "same"),
+    [
+        ("01-16,50", ("--to", "50")),
+        ("01-16,50", ("--chapters", "01-50")),
+        ("01-16,50", ("--only", "01,16-50")),
+        ("01-14,16,50", ("--chapters", "01-14,16-50")),
+    ],
+)
+def test_a_chapter_that_an_update_adds_to_a_range_leaves_the_maximum_alone(
+    term, monkeypatch, had, same
+):
     monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
-    term.week("01-16,50", ada={ONE: 10})
+    term.week(had, ada={ONE: 10})
     before = float(term.column("of")[0])
     said = term.run(term.download(ben={ONE: 1}), *same)
     assert float(term.column("of")[0]) == before and ",16,17,50 would" in said
-    term.run("--chapters", "01-17,50")
+    term.run("--chapters", f"{had},17")
     assert float(term.column("of")[0]) == before + 26
+
+
+def test_a_range_that_the_teacher_widens_takes_on_all_its_chapters(term, monkeypatch):
+    monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
+    term.week("01-07,50", ada={ONE: 10})
+    assert "keep their chapters" not in term.run("--chapters", "01-50")
+    assert {"16-placement", "17-monitoring"} <= set(Results(term.out)._opened()[0].assigned)
 
 
 @pytest.mark.parametrize(
