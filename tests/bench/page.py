@@ -58,7 +58,7 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
 A class with mistakes takes longer, because halab builds a new cluster after a chapter with lost
-points. By default, halab runs up to two labs per core, but we have measured only three in all.
+points. We have measured at most three labs side by side.
 """
 DETAILS_TEXT = """# Where the time goes
 
