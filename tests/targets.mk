@@ -58,7 +58,7 @@ test-class: ## grade many hand-ins: right and wrong ones, of several editors, an
 
 SAME_VERDICTS := tests/vm/test_same_verdicts.py::test_the_verdicts_are_the_same_as_on_containers
 test-vm: ## check that emulated machines give the same verdicts as containers, and test chapter 15 (some hours; KIND="vm, Open vSwitch": only this kind of lab)
-	@HALAB_ENGINE=vm HALAB_BRIDGE=openvswitch sh install/setup
+	@HALAB_ENGINE=vm HALAB_BRIDGE_TYPE=openvswitch sh install/setup
 	$(PY) -m pytest $(if $(KIND),"$(SAME_VERDICTS)[$(KIND)]",tests/vm)
 
 STORAGE := HALAB_ENGINE=vm HALAB_NODES=2 HALAB_DISKS=true
