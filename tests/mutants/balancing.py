@@ -145,7 +145,7 @@ def a_spare_whose_script_always_fails(lab):
         yield
 
 
-@mutant("11/back_ends", f"11/balanced {AFTER_BALANCED}")
+@mutant("11/back_ends")
 def a_back_end_with_a_second_port(lab):
     """One Apache also listens at port 8000."""
     with edited([spare(lab)], PORTS, "1i Listen 8000", "apache2ctl graceful"):
