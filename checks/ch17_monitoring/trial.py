@@ -130,12 +130,19 @@ class Trial:
     def _becomes_quiet(self, when: str, hint: str) -> None:
         begun = time.monotonic()
 
-        def noise() -> list[Alert]:
-            latest = [one for _, alerts in self._since(begun)[-2:] for one in alerts]
-            return _having(latest, "paging") or _having(latest, "pending")
+        def latest() -> list[Alert]:
+            return [one for _, alerts in self._since(begun)[-2:] for one in alerts]
 
-        is_quiet = self._happens(lambda: len(self._since(begun)) > 1 and not noise(), DEADLINE)
-        if not is_quiet and (left := noise()):
+        def noise() -> list[Alert]:
+            return _having(latest(), "paging") or _having(latest(), "pending")
+
+        def is_quiet() -> bool:
+            # Another Prometheus may end an alert in Alertmanager first. Ours then seems to be
+            # held until its own next evaluation, and must not count for the next fault.
+            earliest = begun + 2 * ROUND if latest() else begun
+            return len(self._since(earliest)) > 1 and not noise()
+
+        if not self._happens(is_quiet, DEADLINE) and (left := noise()):
             state = "pages" if left[0].state == "paging" else "is pending"
             raise Miss(f"Your alert {left[0].name} {state}, {when}.", hint, _lines(left))
 
