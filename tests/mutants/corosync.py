@@ -598,6 +598,13 @@ def a_port_blocked_for_one_node(lab: Lab) -> Iterator[None]:
     node = spare(lab)
     other = next(one for one in lab if one is not node)
     with filtered(lab, node, f"input ip saddr {other.address} udp dport 5405 drop"):
+        # Totem now forms one ring after another. Pacemaker hears of none until one has lasted.
+        eventually(
+            lambda: len(pacemaker.status(other).online) < len(lab.nodes),
+            within=180,
+            retry=(HalabError,),
+            what="pacemaker has lost a node",
+        )
         yield
 
 
