@@ -8,6 +8,7 @@ from importlib import import_module
 LEFT = {
     "halab.classes._term": ("halab._compat.class_term", "is_graded repeated upgraded"),
     "halab.grading.checker": ("halab._checks", "Helpers=BareNames"),
+    "halab.grading.verdict": ("halab._compat.advice", "advice"),
     "halab.host.broker": (
         "halabctl.host.broker.listener",
         "LONGEST PATIENCE CONNECTIONS Program Broker peer read_line",
