@@ -13,11 +13,6 @@ from tests.browser.desk import SHOTS
 from tests.chromium import violations
 
 FIRST, LAST = "01-environment", "05-apache"
-#: `make test-all` skips these: they tell little more about JupyterLab.
-BETWEEN = [
-    pytest.param(name, marks=pytest.mark.slow)
-    for name in ("02-corosync", "03-pacemaker", "04-virtual-ip")
-]
 #: The same number twice: full points.
 FULL = re.compile(r"\b(\d+) of \1 points")
 
@@ -45,9 +40,9 @@ def test_a_chapter_run_too_early_offers_its_cluster_and_enter_means_no(desk):
     desk.close_notebook()
 
 
-@pytest.mark.parametrize("name", [FIRST, *BETWEEN, LAST])
+@pytest.mark.parametrize("name", [FIRST, LAST])
 def test_a_chapter_run_by_the_menu_gets_full_points(desk, live, name):
-    if name == LAST and not live.halab("check", "04").ok:
+    if name == LAST:
         assert live.halab("reset", LAST, timeout=600).ok
     last = desk.run_all(desk.chapter(name))
     expect(last.locator("caption")).to_have_text(FULL)

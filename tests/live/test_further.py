@@ -1,4 +1,4 @@
-"""`make further`: `halab grade` gives chapters 10 to 14 full points, with crm and with pcs."""
+"""`make further`: `halab grade` gives our answers to 10 to 14, 16 and 17 full points."""
 
 import json
 import os
@@ -43,6 +43,7 @@ def hand_in(name, tool):
 
 #: Chapter 14 has only pcs.
 CASES = [(name, tool) for name in NAMES for tool in ("crm", "pcs") if name < "14" or tool == "pcs"]
+CASES += [("16-placement", "crm"), ("17-monitoring", "crm")]
 
 
 @pytest.mark.parametrize(("name", "tool"), CASES)
@@ -55,11 +56,3 @@ def test_our_answers_get_full_points(name, tool, tmp_path):
     checks = json.loads(report.read_text())["chapters"][0]["checks"]
     assert [(one["id"], one["message"]) for one in checks if one["verdict"] != "passed"] == []
     assert sum(one["points"] for one in checks) == chapters._points(name)
-
-
-def test_our_answers_to_the_puzzles_get_full_points(tmp_path):
-    test_our_answers_get_full_points("16-placement", "crm", tmp_path)
-
-
-def test_our_alert_rules_get_full_points(tmp_path):
-    test_our_answers_get_full_points("17-monitoring", "crm", tmp_path)

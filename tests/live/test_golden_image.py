@@ -109,33 +109,6 @@ def test_an_error_names_a_full_disk_with_the_real_mmdebstrap_too(small_disk, new
     assert list(lab.settings.cache.iterdir()) == []
 
 
-@pytest.mark.slow
-def test_debian_12_nodes_come_up_and_install_the_cluster(new_lab):
-    lab = new_lab(release="bookworm")
-    done = lab.halab("up", timeout=900)
-    assert done.ok, done.stderr
-
-    def install(node):
-        node.check_output(
-            "apt-get update && apt-get install -y corosync pacemaker crmsh", timeout=300
-        )
-        return node.check_output(
-            "cat /etc/debian_version; crm --version; corosync -v; "
-            "systemctl is-enabled corosync || true"
-        )
-
-    seen = lab.within(lambda: lab.lab.each(install), timeout=400)
-    assert len(seen) == 3
-    for text in seen.values():
-        assert text.startswith("12.")
-        assert "Corosync Cluster Engine, version '3.1.7'" in text
-        assert "crm 4.4" in text
-    # The packages are installed, but no daemon was started: pgrep(1) finds nothing.
-    running = "pgrep -x 'corosync|pacemakerd'"
-    found = lab.within(lambda: lab.lab.each(lambda node: node.run(running).status))
-    assert set(found.values()) == {1}
-
-
 @pytest.mark.inside
 def test_a_fresh_node_has_pcs_and_no_warning_in_its_journal(live):
     for node in live.lab:

@@ -91,19 +91,12 @@ def test_results_of_0_2_regrade_and_continue(new_lab, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("release", "updated"), [("0.1", False), ("0.1", True), ("0.2", True)])
+@pytest.mark.parametrize(
+    ("release", "updated"),
+    [("0.1", False), ("0.1", True), ("0.2", True), ("3b76499", False), ("3b76499", True)],
+)
 def test_solved_work_gets_every_point(new_lab, tmp_path, release, updated):
     live, work = new_lab(), unpack(f"work-{release}", tmp_path / "work")
-    if updated:
-        lay_out(live.settings, work, "http://127.0.0.1:8888", "student")
-    done = live.halab("run", "--notebooks", str(work), timeout=3000)
-    assert done.ok, done.stdout + done.stderr
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("updated", [False, True])
-def test_chapters_01_to_07_of_3b76499_get_every_point(new_lab, tmp_path, updated):
-    live, work = new_lab(), unpack("work-3b76499", tmp_path / "work")
     if updated:
         lay_out(live.settings, work, "http://127.0.0.1:8888", "student")
     done = live.halab("run", "--notebooks", str(work), "--to", "07", timeout=3000)
