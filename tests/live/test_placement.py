@@ -157,7 +157,10 @@ def test_what_if_comes_to_rest_with_a_device_that_unfences(live):
 
 
 def test_what_if_comes_to_rest_after_an_agent_was_replaced(live):
-    cib = live.within(lambda: losses.simulate(live.lab[1], PUZZLES["ranking"].cib())).cib
+    def started():  # as text, because pickle cannot carry lxml's elements out of the lab host
+        return etree.tostring(losses.simulate(live.lab[1], PUZZLES["ranking"].cib()).cib)
+
+    cib = etree.fromstring(live.within(started))
     cib.find(".//primitive").set("provider", "heartbeat")
     assert "had work to do" in repr(what_if(live, cib, {}))
 
