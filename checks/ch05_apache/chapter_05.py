@@ -28,6 +28,8 @@ PUBLIC, LOCAL = "Listen 80", "Listen 127.0.0.1:80"
 LISTENS = r"^\s*Listen\s+(\S+:)?80\s*$"
 STATUS = "http://127.0.0.1/server-status"
 RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
+#: Stays behind when its last attribute goes, and crmsh shows it as a bare `meta`.
+EMPTY_META = "//primitive[@id='WebSite']/meta_attributes[@id and not(*)]"
 #: Succeeds on a node whose disk has work of this chapter.
 HAS_WORK = IN_CIB + "WebSite"
 
@@ -150,6 +152,7 @@ def _listen_locally(lab: Lab) -> None:
 def _listen_everywhere(lab: Lab) -> bool:
     # An interrupted restart leaves the resource stopped.
     lab.nodes[0].run("crm_resource --resource WebSite --meta --delete-parameter target-role")
+    lab.nodes[0].run("cibadmin --delete-all --force --xpath %s", EMPTY_META)
     overlapped = _part_overlapping(lab)
     until.runs(lab, "WebSite")
     until.idle(lab.nodes[0])
