@@ -32,6 +32,8 @@ RECEIVER = "pager"
 EVERY = 0.2
 #: A query that looks into the past can wait without a `for`: a range, an offset, a recording rule.
 LOOKS_BACK = re.compile(r"\[|\b(offset|time|timestamp|ALERTS\w*)\b|\w:\w+:\w")
+#: A label's value, such as a regular expression. Prometheus prints it in double quotes.
+QUOTED = re.compile(r'"(\\.|[^"\\])*"')
 #: What a rule can use, without the series that change all the time or only repeat others.
 TELLING = """{__name__=~"up|probe_success|ha_cluster_(scrape_success|corosync_quor.*|pacemaker_.*)",
 __name__!~".*(last_change|threshold)", status!~"dc|expected_up|orphaned|blocked|failure_ignored"}"""
@@ -87,16 +89,28 @@ def alerts(node: Node) -> list[Alert]:
     loaded, found = rules(node), []
     query = {"silenced": "false", "inhibited": "false", "receiver": RECEIVER}
     pages = [one["labels"] for one in get(node, "Alertmanager", "v2/alerts", **query)]
+    active = [alert["labels"] for rule in loaded for alert in rule["alerts"]]
+    sent = [labels for page in pages for labels in _sources(page, active)]
     for rule in loaded:
-        wait = math.inf if LOOKS_BACK.search(rule["query"]) else rule["duration"]
+        wait = math.inf if LOOKS_BACK.search(QUOTED.sub("", rule["query"])) else rule["duration"]
         for alert in rule["alerts"]:
             labels, state = alert["labels"], alert["state"]
-            if state == "firing":  # on its way, an alert may gain and lose labels
-                sent = any(all(page.get(k, v) == v for k, v in labels.items()) for page in pages)
-                state = "paging" if sent else "held"
+            if state == "firing":
+                state = "paging" if labels in sent else "held"
             shown = _in_braces(labels, ("alertname",))
             found.append(Alert(rule["file"], rule["name"], shown, state, wait))
     return found
+
+
+def _sources(page: dict[str, str], active: list[dict[str, str]]) -> list[dict[str, str]]:
+    """The alerts that fit this page best: on its way, an alert may gain and lose labels."""
+
+    def distance(labels: dict[str, str]) -> int:
+        return len(labels.keys() ^ page.keys())
+
+    fitting = [one for one in active if all(page.get(k, v) == v for k, v in one.items())]
+    least = min(map(distance, fitting), default=0)
+    return [one for one in fitting if distance(one) == least]
 
 
 def series(node: Node) -> dict[str, str]:

@@ -30,6 +30,21 @@ def test_an_alert_pages_only_if_alertmanager_passes_it_on(monkeypatch, state, pa
     assert monitoring.alerts(None) == [Alert("parked", "Mine", '{node="pacemaker03"}', seen, 6)]
 
 
+@pytest.mark.parametrize("others", [{}, {"instance": "pacemaker01:9664", "job": "cluster"}])
+def test_a_silenced_alert_is_not_blamed_for_the_page_of_a_namesake(monkeypatch, others):
+    noisy, groups = {"alertname": "Mine", **others}, []
+    for file, labels in (("parked", LABELS), ("left-over", noisy)):
+        active = [{"labels": labels, "state": "firing"}]
+        rule = {"name": "Mine", "query": "up", "duration": 6, "alerts": active}
+        groups.append({"file": f"/rules/{file}.yml", "rules": [rule]})
+    answers = {
+        "v1/rules": {"data": {"groups": groups}},
+        "v2/alerts": [{"labels": noisy | {"monitor": "example"}}],
+    }
+    monkeypatch.setattr(monitoring, "get", lambda node, server, path, **_: answers[path])
+    assert [one.state for one in monitoring.alerts(None)] == ["held", "paging"]
+
+
 def test_a_stopped_resource_shows_as_one_series_that_goes_and_one_that_comes():
     started, stopped = (f'r{{role="{role}", status="active"}}' for role in ("started", "stopped"))
     before = {started: "1", 'r{role="started", status="failed"}': "0", "up": "1", "same": "1"}
@@ -67,6 +82,8 @@ def test_only_a_lasting_page_from_the_right_file_counts(monkeypatch, file, secon
         ("site-down", "max_over_time(probe_success[5s]) == 0", 4, True),
         ("site-down", "probe_success + probe_success offset 2s == 0", 4, True),
         ("site-down", "job:probe_success:max5s == 0", 4, True),
+        ("left-over", r'constraints{constraint=~"cli-[a-z]+\"-.*",role!="time"}', 4, False),
+        ("left-over", 'min_over_time(constraints{constraint=~"cli-.*"}[5s])', 4, True),
         ("no-device", "absent(ha_cluster_pacemaker_resources)", 2, True),
     ],
 )
