@@ -60,7 +60,8 @@ def _added_by_a_release(named: list[str], before: Collection[str], request: Requ
     records = chapters._records()
     ours = [name for name in named if records[name].folder == NOTEBOOKS]
     added = [name for name in ours if name[:2] > "15" and name not in before]
-    typed = re.findall(r"\d+", f"{request.first} {request.last} {request.listed} {request.only}")
+    words = f"{request.first},{request.last},{request.listed},{request.only}"
+    typed = re.findall(r"\d+", re.sub(r"(?i)[a-z][^,]*", "", words))  # not 17 of 50-postgresql-17
     if not added or any(name[:2] in typed for name in added):
         return []
     below = [name for name in named if name < added[0]][-1:]
@@ -109,6 +110,9 @@ class Grading:
         request, warn = self.request, self.terminal.warn
         students = request.roster and roster.read(request.roster, lambda t: warn(f"note: {t}"))
         found = search.find(request.hand_ins, request.pattern)
+        for path in request.hand_ins:
+            if not request.roster and path.suffix.lower() in (".csv", ".tsv"):
+                warn(f"note: {path} is no hand-in; if it lists the class, write --roster {path}")
         if len(request.hand_ins) == 1:
             search._refuse_damaged(request.hand_ins[0], found)
         sources = {entry.student: entry.sources for entry in self.record.entries}

@@ -470,6 +470,26 @@ def test_a_chapter_that_an_update_adds_to_a_range_leaves_the_maximum_alone(
     assert float(term.column("of")[0]) == before + 26
 
 
+def test_a_number_in_the_name_of_a_chapter_names_no_other_chapter(term, monkeypatch):
+    course = unpack("course-797b6cf", term.folder / "course")
+    old, new = next(course.glob("50-*.ipynb")).stem, "50-postgresql-17"
+    for file in list(course.glob(f"{old}.*")):
+        file.write_text(file.read_text().replace(old, new))
+        file.rename(file.with_stem(new))
+    monkeypatch.setenv("HALAB_COURSE", str(course))
+    term.week("01-16,50", ada={ONE: 10})
+    before = term.column("of")[0]
+    term.run(term.download(ben={ONE: 1}), "--to", new)
+    assert term.column("of")[0] == before
+
+
+def test_a_roster_without_its_option_gets_a_note(term):
+    roster = term.folder / "ids.csv"
+    roster.write_text("id\nada\nben\n")
+    done = halab("grade", term.download(ada={ONE: 1}), str(roster), "--dry-run")
+    assert done.exit_code == 0 and f"write --roster {roster}" in done.output
+
+
 def test_a_range_that_the_teacher_widens_takes_on_all_its_chapters(term, monkeypatch):
     monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
     term.week("01-07,50", ada={ONE: 10})
