@@ -111,10 +111,11 @@ def _look(
         if not (every and note.startswith("not handed in")):  # an edition may lack chapters
             click.echo(f"note: {note}")
     if not begun:
-        raise UsageError(
-            f"{folder} has no chapter with an answer",
-            fix="save your notebooks, or name their folder",
-        )
+        fix = "save your notebooks, or name their folder"
+        if every:
+            raise UsageError(f"{folder.resolve()} has no chapter with an answer", fix=fix)
+        lack = f"{folder.resolve()} has no answer to {', '.join(chosen)}"
+        raise UsageError(lack, fix=f"correct --chapters, {fix}")
     unanswered = {name: list(seen.unanswered) for name, seen in begun.items() if seen.unanswered}
     manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
     notebooks = {name: Path(seen.file.place) for name, seen in begun.items()}
