@@ -570,7 +570,7 @@ def test_submit_refuses_a_folder_without_an_answer(teacher):
     assert done.exit_code == 2 and "no chapter with an answer" in done.output
 
 
-def test_submit_names_the_chosen_chapters_if_only_these_lack_an_answer(teacher):
+def test_submit_names_the_chosen_chapters_that_lack_an_answer(teacher):
     teacher.write(f"work/{ONE}.ipynb", untouched())
     done = halab("submit", str(teacher.folder / "work"), "--student", "aberg", "--chapters", "04")
     assert done.exit_code == 2 and "no answer to 04-virtual-ip" in done.output
