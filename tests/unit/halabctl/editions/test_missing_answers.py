@@ -22,8 +22,11 @@ NOTE = 'checks of this exercise, but your answer to "resolver" is missing from t
 
 
 @pytest.fixture(autouse=True)
-def new_kernel(monkeypatch):
-    monkeypatch.setattr(_hand_in_note, "RAN", {})
+def new_kernel():
+    """Forget the cells that other tests ran. Two modules hold this dictionary, so it stays."""
+    _hand_in_note.RAN.clear()
+    yield
+    _hand_in_note.RAN.clear()
 
 
 def save(folder, name=ONE, *, answer="", added_at=None, nodes="pacemaker"):
