@@ -27,6 +27,7 @@ from halab.host.lab_host import INSIDE
 from halab.lab.lab import Lab
 from halabctl.cli.lab_host_entry import as_owner
 from halabctl.host import ending
+from halabctl.run import chain
 
 REPOSITORY = Path(__file__).parents[2]
 NUMBER = count(1)
@@ -233,3 +234,12 @@ def labs() -> Iterator[Callable[..., Live]]:
             except Exception as error:  # the other labs must end as well
                 problems.append(f"{one.name}: {error}")
     assert not problems, "\n".join(problems)
+
+
+def newest(live: Live) -> Path:
+    """Return the folder of this lab's last run. `runs/latest` may belong to another lab."""
+    ours = []
+    for path in chain.RUNS.glob("2*/report.json"):
+        if json.loads(path.read_text())["lab"]["name"] == live.name:
+            ours.append(path.parent)
+    return max(ours, default=chain.RUNS / "none")

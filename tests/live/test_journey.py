@@ -26,22 +26,12 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halabctl.checker import runner
 from halabctl.cli.lab_host_entry import as_owner
-from halabctl.run import chain
 from tests.live import hand_ins
-from tests.live.livelab import Live, finish, labs, owners_folder
+from tests.live.livelab import Live, finish, labs, newest, owners_folder
 from tests.mutants import at_stage, everywhere, stop_in_turn
 from tests.sampling import sample
 
 CHAPTERS = pick(None, "05")
-
-
-def newest(live: Live) -> Path:
-    """Return the folder of this lab's last run. `runs/latest` may belong to another lab."""
-    ours = []
-    for path in chain.RUNS.glob("2*/report.json"):
-        if json.loads(path.read_text())["lab"]["name"] == live.name:
-            ours.append(path.parent)
-    return max(ours, default=chain.RUNS / "none")
 
 
 @pytest.fixture(scope="module")

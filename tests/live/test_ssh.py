@@ -11,8 +11,7 @@ import pytest
 
 from halab.access.keys import Keys, public
 from halab.grading.report import Report
-from tests.live.livelab import Live
-from tests.live.test_journey import newest
+from tests.live.livelab import Live, newest
 
 POWER = Path(__file__).with_name("power.py")
 #: Add a user who may use sudo without a password, as in a cloud's images.

@@ -13,8 +13,7 @@ import pytest
 from halab.core.paths import LabPaths
 from halab.core.timeouts import eventually
 from halab.grading.report import Report
-from tests.live.livelab import REPOSITORY, Live, labs
-from tests.live.test_journey import newest
+from tests.live.livelab import REPOSITORY, Live, labs, newest
 
 #: Seconds after which a step of these tests counts as hanging, on the busiest machine.
 TIME_LIMIT = 3600

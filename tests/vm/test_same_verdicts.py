@@ -11,8 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from halab.grading.report import Report
-from tests.live.livelab import Live, labs
-from tests.live.test_journey import newest
+from tests.live.livelab import Live, labs, newest
 from tests.vm import record
 from tools import inputs
 
