@@ -23,7 +23,7 @@ NOTE = 'checks of this exercise, but your answer to "resolver" is missing from t
 
 @pytest.fixture(autouse=True)
 def new_kernel():
-    """Forget the cells that other tests ran. Two modules hold this dictionary, so it stays."""
+    """Forget the cells that other tests ran. Clear in place, because two modules share `RAN`."""
     _hand_in_note.RAN.clear()
     yield
     _hand_in_note.RAN.clear()
