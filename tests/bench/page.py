@@ -21,6 +21,8 @@ These times are for three containers as nodes on {cores} cores, with our solutio
 reading or typing. The first run also installs software and builds the image of the nodes, which
 adds a few minutes. To repeat the measurements, run `make bench` and `make bench-class` as root on
 an idle machine. [Where the time goes](../tests/bench/RESULT.md) has the options and a profile.
+On a shared machine, the same code can take a third longer on another day, so compare versions
+with `make bench-pairs`.
 
 ## Commands and memory
 
