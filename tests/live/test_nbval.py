@@ -80,16 +80,17 @@ def test_one_later_chapter_prints_what_is_committed_and_its_checks_notice_a_muta
 def as_after_chapter_06(lab: Lab) -> None:
     """Set what the exercises of chapter 06 set, and let the node serve on which its drills end.
 
-    The place of the fence device follows from that, and chapter 07 prints which node has fenced.
+    The place of the fence device follows from that, and chapter 07 prints a plan that shows it.
     """
     for name in ("watch", "threshold", "token"):
         _, _, commands = exercises.find(name).solution.partition("\n")  # after `%%node pacemaker01`
         lab.nodes[0].check_output(magics.script(lab, commands))
-    first, second, _ = lab.nodes
-    first.check_output("crm_resource --move --resource WebSite --node %s", second.name)
-    until.held(lab, by=second)
-    until.idle(first)
-    first.check_output("crm_resource --clear --resource WebSite")
+    first = lab.nodes[0]
+    if first.check_output("crm_resource --locate --quiet --resource WebSite") != first.name:
+        first.check_output("crm_resource --move --resource WebSite --node %s", first.name)
+        until.held(lab, by=first)
+        until.idle(first)
+        first.check_output("crm_resource --clear --resource WebSite")
     until.idle(first)
 
 
