@@ -86,7 +86,8 @@ def as_after_chapter_06(lab: Lab) -> None:
         _, _, commands = exercises.find(name).solution.partition("\n")  # after `%%node pacemaker01`
         lab.nodes[0].check_output(magics.script(lab, commands))
     first = lab.nodes[0]
-    if first.check_output("crm_resource --locate --quiet --resource WebSite") != first.name:
+    serving = first.check_output("crm_resource --locate --quiet --resource WebSite").strip()
+    if serving != first.name:
         first.check_output("crm_resource --move --resource WebSite --node %s", first.name)
         until.held(lab, by=first)
         until.idle(first)
