@@ -11,6 +11,7 @@ red, or when a mutant turns none red and is not declared as an alternative; 3 wh
 
 import argparse
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Callable
@@ -30,8 +31,8 @@ from tools import inputs
 HEALTHY = 3
 #: Stage -> the same in a sweep. The checks of later chapters inject faults, and take minutes.
 IN_A_SWEEP = {"05": 20}
-#: Exit status of `halab exec` after Ctrl-C.
-INTERRUPTED = 130
+#: How `halab exec` ends after Ctrl-C: with an exit status, or by the signal itself.
+INTERRUPTED = (130, -signal.SIGINT)
 #: Stage -> what is left to try: names of mutants, and `healthy-STAGE`.
 Work = dict[str, Queue[str]]
 
@@ -78,7 +79,7 @@ def try_on_lab(lab: str, work: Work, good: Callable[[str], None], sweep: bool = 
                 worst = max(worst, code)
                 if code == 0:
                     good(name)
-                elif code == INTERRUPTED:
+                elif code in INTERRUPTED:
                     return code
                 elif code != 1:  # also after a signal, which may have left the mistake in place
                     ready = False
