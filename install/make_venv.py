@@ -58,6 +58,9 @@ def fetch(prefix: Path) -> None:
     # Trust what the machine trusts, such as a company's own authority.
     (prefix / "ssl/cert.pem").unlink()
     (prefix / "ssl/cert.pem").symlink_to(CERTIFICATES)
+    # Much of conda's bytecode is stale. Notebooks cannot renew it, and root would then own it.
+    library = prefix / f"lib/python{VERSION}"
+    subprocess.run([prefix / "bin/python", "-m", "compileall", "-q", library], check=True)
 
 
 def make(venv: Path) -> None:
