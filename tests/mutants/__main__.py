@@ -110,8 +110,8 @@ def try_mutant(lab: Lab, one: Mutant, checks: list[str]) -> tuple[list[str], boo
         finally:
             next(mistake, None)
         after = graded(lab, one.stage, only=sorted(again or quick))
-    except HalabError as error:
-        return [*found, f"the mistake could not be undone: {error}"], False
+    except Exception as error:  # also a fault in the mutant, which may have left its mistake
+        return [*found, f"the mistake could not be undone: {error!r}"], False
     left = [check for check in all_checks(after) if check.verdict != "passed"]
     found += [f"{check.id}: {check.verdict} after undoing: {check.message}" for check in left]
     return found, not left

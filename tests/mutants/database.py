@@ -3,9 +3,9 @@
 from contextlib import contextmanager
 from functools import partial
 
-from halab.core import manifests
-from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
+from halab.our_checks.ch12_database import chapter_12
+from halab.our_checks.ch12_database.database import DATA
 from tests.mutants import alternative, edited, everywhere, mutant
 from tests.mutants.pacemaker import configured
 
@@ -20,12 +20,8 @@ DRILL = "12/goes_on 12/no_lost_row"
 AFTER_ROLES = f"12/address 12/streaming 12/synchronous {DRILL}"
 
 
-def chapter():
-    return manifests.code(CHECKS / "ch12_database/chapter_12.py")
-
-
 def standby(lab):
-    return chapter()._standbys(lab)[-1]
+    return chapter_12._standbys(lab)[-1]
 
 
 def sql(node, statement):
@@ -60,7 +56,7 @@ def a_database_left_unmanaged(lab):
 @mutant("12/copies", f"12/roles {AFTER_ROLES}")
 def a_standby_without_its_signal(lab):
     """At its next start, one standby would be a second primary."""
-    node, signal = standby(lab), f"{chapter().DATA}/standby.signal"
+    node, signal = standby(lab), f"{DATA}/standby.signal"
     node.check_output("mv %s /root/", signal)
     yield
     node.check_output("mv /root/standby.signal %s", signal)
@@ -72,7 +68,7 @@ def a_base_backup_with_its_own_settings(lab):
     line = "$a primary_conninfo = 'user=postgres host=pacemaker01'"
     with (
         configured(lab, "crm resource maintenance DbClone on"),  # or the node would be fenced
-        edited([standby(lab)], f"{chapter().DATA}/postgresql.auto.conf", line),
+        edited([standby(lab)], f"{DATA}/postgresql.auto.conf", line),
     ):
         yield
 
@@ -95,15 +91,15 @@ def standbys_started_too_early(lab):
 def a_data_folder_that_all_can_read(lab):
     """`mkdir` has made the folder of one copy, so its server would refuse to start."""
     node = standby(lab)
-    node.check_output("chmod 755 %s", chapter().DATA)
+    node.check_output("chmod 755 %s", DATA)
     yield
-    node.check_output("chmod 700 %s", chapter().DATA)
+    node.check_output("chmod 700 %s", DATA)
 
 
 @mutant("12/copies", f"12/roles {AFTER_ROLES}")
 def a_recovery_file_of_old_days(lab):
     """One standby has a recovery.conf, with which no server since version 12 starts."""
-    with added([standby(lab)], f"{chapter().DATA}/recovery.conf", "standby_mode = on"):
+    with added([standby(lab)], f"{DATA}/recovery.conf", "standby_mode = on"):
         yield
 
 
@@ -131,7 +127,7 @@ def servers_that_ask_for_a_password(lab):
 @mutant("12/address", DRILL)
 def an_address_that_avoids_a_standby(lab):
     """A ban keeps the address, and with it the primary, from one node."""
-    with configured(lab, f"crm resource ban DbIP {chapter()._standbys(lab)[0].name}"):
+    with configured(lab, f"crm resource ban DbIP {chapter_12._standbys(lab)[0].name}"):
         yield
 
 
@@ -180,18 +176,18 @@ def orders_that_are_symmetrical(lab):
 @mutant("12/streaming", DRILL)
 def a_standby_that_replays_nothing(lab):
     """One standby streams, and its replay is paused."""
-    chapter()._pause(lab)
+    chapter_12._pause(lab)
     yield
-    chapter()._resume(lab)
+    chapter_12._resume(lab)
 
 
 @mutant("12/streaming", DRILL)
 def a_table_without_a_log(lab):
     """The table is unlogged, so no standby gets its rows."""
-    server = chapter().primary(lab).address
-    chapter().query(server, "alter table rows set unlogged")
+    server = chapter_12.primary(lab).address
+    chapter_12.query(server, "alter table rows set unlogged")
     yield
-    chapter().query(server, "alter table rows set logged")
+    chapter_12.query(server, "alter table rows set logged")
 
 
 @mutant("12/streaming", DRILL)
@@ -211,7 +207,7 @@ def replication_until_the_restart(lab):
 @mutant("12/streaming", DRILL)
 def a_standby_that_follows_one_node(lab):
     """One primary_conninfo names today's primary, and not the address that follows the role."""
-    with edited([standby(lab)], CLUSTER, f"s/host=[^ ]*/host={chapter().primary(lab).name}/"):
+    with edited([standby(lab)], CLUSTER, f"s/host=[^ ]*/host={chapter_12.primary(lab).name}/"):
         yield
 
 
@@ -225,7 +221,7 @@ def a_password_from_the_next_reload_on(lab):
 @mutant("12/streaming", DRILL)
 def a_slot_that_only_the_primary_has(lab):
     """One standby uses a replication slot, and no failover takes that along."""
-    server = chapter().primary(lab)
+    server = chapter_12.primary(lab)
     sql(server, "select pg_create_physical_replication_slot('third')")
     with added([standby(lab)], EXTRA, "primary_slot_name = third"):
         yield
@@ -242,7 +238,7 @@ def a_slot_on_every_node(lab):
     everywhere(lab, RELOAD)
     unused = "select 1 from pg_replication_slots where not active"
     for node in lab:  # this fails if the drill has lost the slot
-        eventually(partial(chapter().query, node.address, unused), within="fact")
+        eventually(partial(chapter_12.query, node.address, unused), within="fact")
         sql(node, "select pg_drop_replication_slot('third')")
 
 
@@ -256,7 +252,7 @@ def more_connections_on_one_standby(lab):
 @mutant("12/streaming", DRILL)
 def a_recovery_target_left_behind(lab):
     """The primary's files name a point in time, at which it would stop as a standby."""
-    with added([chapter().primary(lab)], EXTRA, "recovery_target_name = 'before the upgrade'"):
+    with added([chapter_12.primary(lab)], EXTRA, "recovery_target_name = 'before the upgrade'"):
         yield
 
 
@@ -315,16 +311,16 @@ def a_commit_that_waits_for_a_stranger(lab):
 @alternative
 def a_user_that_may_only_replicate(lab):
     """Only a user of its own may replicate, with a password from a file."""
-    sql(chapter().primary(lab), "create user copier replication password 'se:cret'")
-    entry = rf"{chapter().address(lab, chapter().PRIMARY)}:5432:replication:copier:se\:cret"
+    sql(chapter_12.primary(lab), "create user copier replication password 'se:cret'")
+    entry = rf"{chapter_12.address(lab, chapter_12.PRIMARY)}:5432:replication:copier:se\:cret"
     only = "/^host  *replication postgres/{s/postgres/copier/;s/trust/scram-sha-256/}"
     everywhere(lab, f"sed s/user=postgres/user=copier/ {CLUSTER} > {EXTRA}")
     with added(lab.nodes, PASSFILE, entry), edited(lab.nodes, HBA, only, RELOAD):
         yield
-        chapter().until_whole(lab)  # the drill has let the old primary rejoin
+        chapter_12.until_whole(lab)  # the drill has let the old primary rejoin
     everywhere(lab, f"rm {EXTRA}; {RELOAD}")
-    chapter().until_whole(lab)
-    sql(chapter().primary(lab), "drop user copier")
+    chapter_12.until_whole(lab)
+    sql(chapter_12.primary(lab), "drop user copier")
 
 
 @alternative
