@@ -1,7 +1,8 @@
 """The first processes of a lab host. Runs as root in the lab host's namespaces.
 
-    python -m halabctl.root_side.supervisor FOLDER hold: records itself, joins cgroups, becomes
-    unshare └── process 1 of the lab host: reaps, and ends when the server ends
+    python -m halabctl.root_side.supervisor FOLDER
+    hold: records itself, joins cgroups, becomes unshare
+    └── process 1 of the lab host: reaps, and ends when the server ends
         └── server: mounts, libvirtd, the outside world, the package server, the broker
 
     python -m halabctl.root_side.supervisor FOLDER repair: starts the daemons that are gone
