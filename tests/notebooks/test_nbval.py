@@ -92,6 +92,12 @@ def test_the_rules_hide_little_of_what_is_compared() -> None:
             "A new membership (1.12) was formed. Members joined: 1",
         ),
         ("status 8 at main.c:1456.", "status 8 at main.c:1460."),
+        ("1\tpacemaker02\treset\tpacemaker01", "0\tpacemaker02\treset\tpacemaker01"),
+        (
+            "The shop on pacemaker02\nacknowledged after 7.569434 s\n",
+            "The shop on pacemaker01\nacknowledged after 10.471029 s\n",
+        ),
+        ("#uname ne pacemaker02 (id: drbd-fence", "#uname ne pacemaker01 (id: drbd-fence"),
         (
             'alt="The DC is node pacemaker03." src="data:image/svg+xml,<svg>1</svg>">',
             'alt="The DC is node pacemaker01." src="data:image/svg+xml,<svg>22</svg>">',
@@ -116,6 +122,15 @@ def test_either_node_may_serve_the_shop_but_one_must():
     assert sanitised(first) == sanitised(second)
     assert sanitised(first) != sanitised(re.sub(r"Started \w+", "Stopped", first))
     assert sanitised(first) != sanitised(first.replace("* Promoted", "* Unpromoted"))
+
+
+def test_either_node_may_be_the_primary_when_replication_fails_but_only_one():
+    (first,) = [text for text in committed() if "* Promote    Disk" in text]
+    secondary, primary, plan = first.split("\n\n")
+    plan = plan.replace("Disk:0", "Disk:1").replace("pacemaker01", "pacemaker02")
+    assert sanitised(first) == sanitised(f"{primary}\n\n{secondary}\n\n{plan}")
+    assert sanitised(first) != sanitised(f"{primary}\n\n{primary}\n\n{plan}")
+    assert sanitised(first) != sanitised(first.replace("UpToDate", "Outdated", 1))
 
 
 @pytest.mark.parametrize(
