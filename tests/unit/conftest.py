@@ -7,6 +7,7 @@ import socket
 from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -19,6 +20,7 @@ from halab.grading import checked_chapters
 from halab.host.host_record import REVISION
 from halabctl import course_digest
 from halabctl.checker import runner
+from halabctl.classroom.graders import leftovers
 from halabctl.root_side import overlay_trial, permissions
 from tests.unit.halabctl.checker import forked
 
@@ -37,6 +39,12 @@ def own_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HALAB_CONFIG", "halab.toml")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("halabctl.cli.run_folder.RUNS", tmp_path / "runs")
+
+
+@pytest.fixture(autouse=True)
+def own_leftovers(tmp_path, monkeypatch):
+    """pytest is not halab, so a grading would remove the folders of another worker's graders."""
+    monkeypatch.setattr(leftovers, "tempfile", SimpleNamespace(gettempdir=lambda: str(tmp_path)))
 
 
 @pytest.fixture(autouse=True)

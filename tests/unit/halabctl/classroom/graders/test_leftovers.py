@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
@@ -28,12 +27,9 @@ def test_only_labs_without_a_grader_are_ended(
     assert ended.read_text().split() == [f"grade-aaaaaa-{gone.pid}"]
 
 
-def test_only_the_folders_of_graders_that_ended_are_removed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_only_the_folders_of_graders_that_ended_are_removed(tmp_path: Path) -> None:
     gone = subprocess.Popen([sys.executable, "-c", ""])
     gone.wait()
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     with subprocess.Popen(["sh", "-c", "read halab"], stdin=subprocess.PIPE) as grader:
         names = [f"halab-grade-{pid}-x" for pid in (gone.pid, grader.pid)]
         for name in (*names, "halab-grade-notes", "other"):
