@@ -45,12 +45,13 @@ for node in $NODES; do
     CIB_file=cib.xml cibadmin --create -o nodes -X "<node id='${node#pacemaker0}' uname='$node'/>"
 done
 """
-#: A command that repairs -> the fault that its chapter has made before.
-FAULTS = {
+#: A command -> what halab has done before it in the chapter: a fault, or the end of an experiment.
+BEFORE = {
     "crm resource param ClusterIP delete nic": "crm resource param ClusterIP set nic eth1",
     'crm resource param Fencing set pcmk_host_map "$map"': (
         "crm resource param Fencing set pcmk_host_map pacemaker03:pacemaker3"
     ),
+    "crm configure fencing_topology Liar": "crm configure delete fencing_topology",
 }
 #: One command and its pcs command, each on a copy of the configuration. The next step begins with
 #: the one that crm left.
@@ -83,8 +84,8 @@ def steps(image: Image, tmp_path_factory: pytest.TempPathFactory) -> Path:
     for number, command in enumerate(COMMANDS):
         same = pcs.find(command).with_words_of(command)
         file = "" if command.startswith("crm ra") else f"-f $PWD/{number}/pcs.xml"
-        if command in FAULTS:
-            text += f"CIB_file=$PWD/cib.xml {FAULTS[command]}\n"
+        if command in BEFORE:
+            text += f"CIB_file=$PWD/cib.xml {BEFORE[command]}\n"
         text += STEP.format(number=number, crm=command, pcs=same, file=file)
     (folder / "steps").write_text(text)
     argv = [*PRIVATE, "sh", str(SCRIPT), str(image.folder), str(folder)]
@@ -320,6 +321,7 @@ def add_a_quorum_device(lab):
             install, "qnetd" if node is server else "qdevice", timeout=WAITS["election"]
         )
     )
+    server.check_output("systemctl start corosync-qnetd")
     shown(
         first,
         "pcs quorum device add model net host=SERVER algorithm=ffsplit tls=required",
