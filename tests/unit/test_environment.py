@@ -49,13 +49,8 @@ def pip_part() -> list[str]:
     return part
 
 
-#: Names that differ: on conda-forge -> on PyPI.
-RENAMED = {"python-build": "build"}
-
-
 def conda_part() -> Bounds:
-    found = bounds([entry for entry in environment() if isinstance(entry, str)])
-    return {RENAMED.get(name, name): bound for name, bound in found.items()}
+    return bounds([entry for entry in environment() if isinstance(entry, str)])
 
 
 def pins() -> dict[str, set[Version]]:
@@ -68,9 +63,8 @@ def pins() -> dict[str, set[Version]]:
 
 
 def test_environment_and_pyproject_list_the_same_names_with_the_same_bounds() -> None:
-    listed = conda_part()
-    del listed["python"], listed["pip"]
-    assert listed | bounds(pip_part()) == wanted()
+    assert set(conda_part()) == {"python", "pip"}
+    assert bounds(pip_part()) == wanted()
 
 
 def test_environment_and_pyproject_require_the_same_python() -> None:
