@@ -43,7 +43,7 @@ def own_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def own_leftovers(tmp_path, monkeypatch):
-    """pytest is not halab, so a grading would remove the folders of another worker's graders."""
+    """A grading would take another pytest worker for a dead grader, and remove its folders."""
     monkeypatch.setattr(leftovers, "tempfile", SimpleNamespace(gettempdir=lambda: str(tmp_path)))
 
 
