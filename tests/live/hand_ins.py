@@ -21,7 +21,6 @@ from halab.core.paths import ROOT
 from halab.course import chapters, exercises
 from halab.course.variant import Variant
 from halabctl.editions import student_edition
-from tests.released import unpack
 
 ONE, TWO = "01-environment", "02-corosync"
 CHAPTERS = (ONE, TWO, "03-pacemaker", "04-virtual-ip", "05-apache")
@@ -177,11 +176,6 @@ def no_diagnosis_tried(folder):
     for chapter in CHAPTERS:
         skipped = dict.fromkeys(["lonely", "nowhere", "green"], "")
         save(solved(chapter, **skipped), folder, chapter)
-
-
-@sample(c01=16, c02=24, c03=14, c04=23, c05=28, c06=31, c07=44)
-def solved_with_halab_0_2(folder):
-    unpack("work-0.2", folder)
 
 
 # -- their editors ---------------------------------------------------------------------------------

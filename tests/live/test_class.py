@@ -38,7 +38,8 @@ def test_kernel(lab):
 
 def grade(folder: Path, *options: str, env: dict[str, str] | None = None, status: int = 0) -> str:
     """Grade the hand-ins in a folder, and return what the command prints."""
-    argv = ["grade", str(folder / "in"), "--out", str(folder / "out"), *options]
+    download = [] if "--regrade" in options else [str(folder / "in")]
+    argv = ["grade", *download, "--out", str(folder / "out"), *options]
     done = subprocess.run(
         python("halab", *argv),
         env=os.environ | (env or {}),
