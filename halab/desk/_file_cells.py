@@ -57,10 +57,11 @@ def fetch(node: Shell, path: str, names: Mapping[str, object]) -> str:
     return text
 
 
-def for_this_cluster(node: Shell, path: str, text: str) -> str:
-    """Give a corosync.conf that was fetched elsewhere the name, ports and key of this cluster.
+def for_this_cluster(node: Shell, path: str, text: str, graded: bool) -> str:
+    """Give a corosync.conf the name of this cluster, and in a hand-in also its ports and key.
 
-    A hand-in may be graded on our cluster, and no reload turns that into the student's.
+    No reload changes these, but the text may come from another cluster: our solution runs on the
+    student's, and the student's answer runs on ours after a reset or in a hand-in.
     """
     if not _absolute(path).endswith("/corosync.conf"):
         return text
@@ -70,8 +71,11 @@ def for_this_cluster(node: Shell, path: str, text: str) -> str:
         return text
     for option in FIXED:
         line = re.compile(rf"(?m)^[ \t]*{option}[ \t]*:.*\n")
-        if not line.search(present):
+        if graded and not line.search(present):
             text = line.sub("", text)
+    given = CLUSTER_NAME.search(text)
+    if given and given[0].split() != name[0].split():
+        print(f"kept `{name[0].strip()}`, because a reload cannot rename a cluster")
     return CLUSTER_NAME.sub(lambda _: name[0], text)
 
 

@@ -230,9 +230,9 @@ class LabMagics(Magics):
                 by_ssh = node.placed and not console
                 shells.append(node if by_ssh else stack.enter_context(node.console()))
             with self._try(lab, args, lambda undo: [shell.run(undo) for shell in shells]):
-                is_edit = args.exercise and self.last_exercise and self.last_exercise.edits_file
-                if is_edit and saved_clusters.confined(lab.settings.paths).exists():
-                    text = _file_cells.for_this_cluster(shells[0], args.file, text)
+                if args.exercise and self.last_exercise and self.last_exercise.edits_file:
+                    graded = saved_clusters.confined(lab.settings.paths).exists()
+                    text = _file_cells.for_this_cluster(shells[0], args.file, text, graded)
                 for shell in shells:
                     print(_file_cells.write(shell, args.file, text))
 

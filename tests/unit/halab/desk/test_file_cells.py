@@ -111,8 +111,8 @@ def test_an_exercise_without_text_leaves_its_file_alone(run, tmp_path):
     assert (tmp_path / "file").read_text() == "work\n"
 
 
-@pytest.mark.parametrize(("graded", "name"), [(True, "halab"), (False, "mine")])
-def test_grading_keeps_the_name_of_its_own_cluster(run, monkeypatch, tmp_path, graded, name):
+@pytest.mark.parametrize("graded", [True, False])
+def test_an_exercise_keeps_the_name_of_the_cluster(run, monkeypatch, tmp_path, capsys, graded):
     def begin(self, *_):
         self.last_exercise = exercises.find("third-vote")
         return nullcontext()
@@ -125,7 +125,8 @@ def test_grading_keeps_the_name_of_its_own_cluster(run, monkeypatch, tmp_path, g
     )
     text = "totem {\n  cluster_name: %s\n  token: 5\n}\n"
     run(f"%%node {LINE.format(file)}\n{text % 'mine'}")
-    assert file.read_text() == text % name
+    assert file.read_text() == text % "halab"
+    assert "kept `cluster_name: halab`" in capsys.readouterr().out
 
     # No reload moves the cluster to the student's port, but a newcomer would use it.
     run(f"%%node {LINE.format(file)}\n{text % 'mine'}interface {{\n  mcastport: 5500\n}}\n")
