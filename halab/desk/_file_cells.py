@@ -3,14 +3,16 @@
 import hashlib
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 
+from halab.cluster import corosync
 from halab.core.command import Result
-from halab.core.errors import CommandFailed, UsageError
+from halab.core.errors import CommandFailed, StudentError, UsageError
 from halab.core.settings import Settings
 from halab.core.shell import Shell
 
 VARIABLE = re.compile(r"(\\?)(\$(?:\{(\w+)\}|(\w+)))")
-CLUSTER_NAME = re.compile(r"(?m)^[ \t]*cluster_name[ \t]*:.*")
+CLUSTER_NAME = re.compile(r"(?m)^([ \t]*cluster_name[ \t]*:)(.*)")
 #: Options that a student's cluster may have, and that a reload cannot add (corosync.conf(5)).
 FIXED = ("mcastport", "knet_transport", "keyfile", "key")
 #: What comes along when somebody pastes from a web page or an editor on Windows.
@@ -66,7 +68,10 @@ def for_this_cluster(node: Shell, path: str, text: str, graded: bool) -> str:
     if not _absolute(path).endswith("/corosync.conf"):
         return text
     present = node.run("cat -- %s", _absolute(path)).stdout
-    name = CLUSTER_NAME.search(present)
+    written = CLUSTER_NAME.search(present)
+    name = written[2].strip() if written else None
+    with suppress(StudentError):  # the file may be what the student wants to repair
+        name = corosync.cmap(node).get("totem.cluster_name")
     if not name:
         return text
     for option in FIXED:
@@ -74,9 +79,10 @@ def for_this_cluster(node: Shell, path: str, text: str, graded: bool) -> str:
         if graded and not line.search(present):
             text = line.sub("", text)
     given = CLUSTER_NAME.search(text)
-    if given and given[0].split() != name[0].split():
-        print(f"kept `{name[0].strip()}`, because a reload cannot rename a cluster")
-    return CLUSTER_NAME.sub(lambda _: name[0], text)
+    if not given or given[2].strip() == name:
+        return text
+    print(f"kept `cluster_name: {name}`, because a reload cannot rename a cluster")
+    return CLUSTER_NAME.sub(lambda line: f"{line[1]} {name}", text)
 
 
 def advice(result: Result, cell: str) -> str:

@@ -7,13 +7,14 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.interactiveshell import InteractiveShell
 
+from halab.cluster import corosync
 from halab.core.errors import StudentError, UsageError
 from halab.core.shell import ThisMachine
 from halab.course import exercises, questions
 from halab.course.notebook_file import STUB
 from halab.course.own_answers import FETCHED
 from halab.desk import magics
-from halab.desk._file_cells import fetch, filled
+from halab.desk._file_cells import fetch, filled, for_this_cluster
 
 
 @pytest.mark.parametrize(
@@ -131,6 +132,14 @@ def test_an_exercise_keeps_the_name_of_the_cluster(run, monkeypatch, tmp_path, c
     # No reload moves the cluster to the student's port, but a newcomer would use it.
     run(f"%%node {LINE.format(file)}\n{text % 'mine'}interface {{\n  mcastport: 5500\n}}\n")
     assert ("mcastport" in file.read_text()) != graded
+
+
+@pytest.mark.parametrize("given", ["web", "halab"])
+def test_the_running_name_counts_if_the_file_has_another(monkeypatch, tmp_path, given):
+    monkeypatch.setattr(corosync, "cmap", lambda _: {"totem.cluster_name": "web"})
+    file, text = tmp_path / "corosync.conf", "totem {\n  cluster_name: %s\n}\n"
+    file.write_text(text % "halab")
+    assert for_this_cluster(ThisMachine(), str(file), text % given, False) == text % "web"
 
 
 @pytest.mark.parametrize(
