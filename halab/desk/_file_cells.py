@@ -13,8 +13,10 @@ from halab.core.shell import Shell
 
 VARIABLE = re.compile(r"(\\?)(\$(?:\{(\w+)\}|(\w+)))")
 CLUSTER_NAME = re.compile(r"(?m)^([ \t]*cluster_name[ \t]*:)(.*)")
-#: Options that a student's cluster may have, and that a reload cannot add (corosync.conf(5)).
-FIXED = ("mcastport", "knet_transport", "keyfile", "key")
+#: Options that a student's cluster may have, and that a reload cannot simply add or remove
+#: (remove_ro_entries in corosync's cfg.c, votequorum_readconfig in votequorum.c).
+FIXED = """mcastport knet_transport keyfile key ip_version netmtu wait_for_all
+    move_to_root_cgroup sched_rr priority qb_ipc_type state_dir""".split()
 #: What comes along when somebody pastes from a web page or an editor on Windows.
 PASTED = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Writes its input into a file, unless that file has this digest.
@@ -60,29 +62,46 @@ def fetch(node: Shell, path: str, names: Mapping[str, object]) -> str:
 
 
 def for_this_cluster(node: Shell, path: str, text: str, graded: bool) -> str:
-    """Give a corosync.conf the name of this cluster, and in a hand-in also its ports and key.
+    """Give a corosync.conf this cluster's name and `FIXED` options, and in a hand-in no others.
 
-    No reload changes these, but the text may come from another cluster: our solution runs on the
-    student's, and the student's answer runs on ours after a reset or in a hand-in.
+    The text may come from another cluster: our solution runs on the student's, and the student's
+    answer runs on ours after a reset or in a hand-in.
     """
     if not _absolute(path).endswith("/corosync.conf"):
         return text
     present = node.run("cat -- %s", _absolute(path)).stdout
     written = CLUSTER_NAME.search(present)
-    name = written[2].strip() if written else None
+    running = {"totem.cluster_name": written[2].strip()} if written else {}
     with suppress(StudentError):  # the file may be what the student wants to repair
-        name = corosync.cmap(node).get("totem.cluster_name")
+        running = corosync.settings(corosync.ask(node, corosync.ASK))
+    name = running.get("totem.cluster_name")
     if not name:
         return text
     for option in FIXED:
         line = re.compile(rf"(?m)^[ \t]*{option}[ \t]*:.*\n")
-        if graded and not line.search(present):
+        if line.search(present) and not line.search(text):
+            text = _with_option(text, option, running)
+        elif graded and not line.search(present):
             text = line.sub("", text)
     given = CLUSTER_NAME.search(text)
     if not given or given[2].strip() == name:
         return text
     print(f"kept `cluster_name: {name}`, because a reload cannot rename a cluster")
     return CLUSTER_NAME.sub(lambda line: f"{line[1]} {name}", text)
+
+
+def _with_option(text: str, option: str, running: Mapping[str, str]) -> str:
+    """Add an option at the top of its section, wherever the running corosync has it."""
+    for key, value in running.items():
+        found = re.fullmatch(rf"(\w+)\.(?:interface\.(\d+)\.)?{option}", key)
+        start = found and re.search(rf"(?m)^[ \t]*{found[1]}[ \t]*\{{.*\n", text)
+        if found and start:
+            lines = f"  {option}: {value}\n"
+            if found[2]:
+                lines = f"  interface {{\n    linknumber: {found[2]}\n  {lines}  }}\n"
+            text = text[: start.end()] + lines + text[start.end() :]
+            print(f"kept `{key}`, because the cluster runs with it")
+    return text
 
 
 def advice(result: Result, cell: str) -> str:

@@ -134,9 +134,44 @@ def test_an_exercise_keeps_the_name_of_the_cluster(run, monkeypatch, tmp_path, c
     assert ("mcastport" in file.read_text()) != graded
 
 
+RUNNING = "totem.cluster_name (str) = web\n"
+PLAIN = "totem {\n  cluster_name: web\n}\nquorum {\n}\nsystem {\n}\n"
+PORT = "  interface {\n    linknumber: 0\n    mcastport: 5500\n  }\n"
+
+
+@pytest.mark.parametrize(
+    ("section", "lines", "in_force"),
+    [
+        ("quorum", "  wait_for_all: 1\n", "Flags: Quorate WaitForAll"),
+        ("totem", "  ip_version: ipv4\n", "totem.ip_version (str) = ipv4"),
+        ("totem", "  keyfile: /etc/key\n", "totem.keyfile (str) = /etc/key"),
+        ("totem", PORT, "totem.interface.0.mcastport (u16) = 5500"),
+        ("system", "  sched_rr: no\n", "system.sched_rr (str) = no"),
+    ],
+)
+def test_an_answer_from_another_cluster_fits_this_one(
+    monkeypatch, tmp_path, section, lines, in_force
+):
+    own = PLAIN.replace(f"{section} {{\n", f"{section} {{\n{lines}")
+
+    def written(present, running, answer, graded):
+        (tmp_path / "corosync.conf").write_text(present)
+        monkeypatch.setattr(corosync, "ask", lambda *_: RUNNING + running)
+        return for_this_cluster(ThisMachine(), str(tmp_path / "corosync.conf"), answer, graded)
+
+    for graded in (True, False):
+        assert written(own, in_force, PLAIN, graded) == own
+        assert written(own, in_force, own, graded) == own
+        assert written(own, "", PLAIN, graded) == PLAIN  # a line that never took effect may go
+        assert written(PLAIN, in_force, PLAIN, graded) == PLAIN  # two_node implies wait_for_all
+    option = lines.rpartition(":")[0].split()[-1]
+    assert option not in written(PLAIN, "", own, True)
+    assert written(PLAIN, "", own, False) == own
+
+
 @pytest.mark.parametrize("given", ["web", "halab"])
 def test_the_running_name_counts_if_the_file_has_another(monkeypatch, tmp_path, given):
-    monkeypatch.setattr(corosync, "cmap", lambda _: {"totem.cluster_name": "web"})
+    monkeypatch.setattr(corosync, "ask", lambda *_: RUNNING)
     file, text = tmp_path / "corosync.conf", "totem {\n  cluster_name: %s\n}\n"
     file.write_text(text % "halab")
     assert for_this_cluster(ThisMachine(), str(file), text % given, False) == text % "web"
