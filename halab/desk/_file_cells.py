@@ -16,7 +16,7 @@ CLUSTER_NAME = re.compile(r"(?m)^([ \t]*cluster_name[ \t]*:)(.*)")
 #: Options that a student's cluster may have, and that a reload cannot simply add or remove
 #: (remove_ro_entries in corosync's cfg.c, votequorum_readconfig in votequorum.c).
 FIXED = """mcastport knet_transport keyfile key ip_version netmtu wait_for_all
-    move_to_root_cgroup sched_rr priority qb_ipc_type state_dir""".split()
+    allow_knet_handle_fallback move_to_root_cgroup sched_rr priority qb_ipc_type state_dir""".split()
 #: What comes along when somebody pastes from a web page or an editor on Windows.
 PASTED = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Writes its input into a file, unless that file has this digest.
@@ -94,13 +94,19 @@ def _with_option(text: str, option: str, running: Mapping[str, str]) -> str:
     """Add an option at the top of its section, wherever the running corosync has it."""
     for key, value in running.items():
         found = re.fullmatch(rf"(\w+)\.(?:interface\.(\d+)\.)?{option}", key)
-        start = found and re.search(rf"(?m)^[ \t]*{found[1]}[ \t]*\{{.*\n", text)
-        if found and start:
-            lines = f"  {option}: {value}\n"
-            if found[2]:
-                lines = f"  interface {{\n    linknumber: {found[2]}\n  {lines}  }}\n"
+        if not found:
+            continue
+        section, link = found.groups()
+        lines = f"  {option}: {value}\n"
+        if link:
+            if not re.search(rf"(?m)^[ \t]*ring{link}_addr", text):
+                continue  # the text removes this link, and corosync refuses one without members
+            lines = f"  interface {{\n    linknumber: {link}\n  {lines}  }}\n"
+        if start := re.search(rf"(?m)^[ \t]*{section}[ \t]*\{{.*\n", text):
             text = text[: start.end()] + lines + text[start.end() :]
-            print(f"kept `{key}`, because the cluster runs with it")
+        else:
+            text += f"{section} {{\n{lines}}}\n"
+        print(f"kept `{key}`, because the cluster runs with it")
     return text
 
 

@@ -135,8 +135,21 @@ def test_an_exercise_keeps_the_name_of_the_cluster(run, monkeypatch, tmp_path, c
 
 
 RUNNING = "totem.cluster_name (str) = web\n"
-PLAIN = "totem {\n  cluster_name: web\n}\nquorum {\n}\nsystem {\n}\n"
+NODES = "nodelist {\n  node {\n    ring0_addr: 10.0.0.1\n  }\n}\n"
+PLAIN = "totem {\n  cluster_name: web\n}\n" + NODES + "quorum {\n}\nsystem {\n}\n"
 PORT = "  interface {\n    linknumber: 0\n    mcastport: 5500\n  }\n"
+
+
+@pytest.fixture
+def written(monkeypatch, tmp_path):
+    """What an answer becomes on a node with this file, whose corosync says `running`."""
+
+    def written(present, running, answer, graded=False):
+        (tmp_path / "corosync.conf").write_text(present)
+        monkeypatch.setattr(corosync, "ask", lambda *_: RUNNING + running)
+        return for_this_cluster(ThisMachine(), str(tmp_path / "corosync.conf"), answer, graded)
+
+    return written
 
 
 @pytest.mark.parametrize(
@@ -149,16 +162,8 @@ PORT = "  interface {\n    linknumber: 0\n    mcastport: 5500\n  }\n"
         ("system", "  sched_rr: no\n", "system.sched_rr (str) = no"),
     ],
 )
-def test_an_answer_from_another_cluster_fits_this_one(
-    monkeypatch, tmp_path, section, lines, in_force
-):
+def test_an_answer_from_another_cluster_fits_this_one(written, section, lines, in_force):
     own = PLAIN.replace(f"{section} {{\n", f"{section} {{\n{lines}")
-
-    def written(present, running, answer, graded):
-        (tmp_path / "corosync.conf").write_text(present)
-        monkeypatch.setattr(corosync, "ask", lambda *_: RUNNING + running)
-        return for_this_cluster(ThisMachine(), str(tmp_path / "corosync.conf"), answer, graded)
-
     for graded in (True, False):
         assert written(own, in_force, PLAIN, graded) == own
         assert written(own, in_force, own, graded) == own
@@ -169,12 +174,20 @@ def test_an_answer_from_another_cluster_fits_this_one(
     assert written(PLAIN, "", own, False) == own
 
 
-@pytest.mark.parametrize("given", ["web", "halab"])
-def test_the_running_name_counts_if_the_file_has_another(monkeypatch, tmp_path, given):
-    monkeypatch.setattr(corosync, "ask", lambda *_: RUNNING)
-    file, text = tmp_path / "corosync.conf", "totem {\n  cluster_name: %s\n}\n"
-    file.write_text(text % "halab")
-    assert for_this_cluster(ThisMachine(), str(file), text % given, False) == text % "web"
+def test_a_removed_link_takes_its_port_along(written):
+    own = PLAIN.replace("totem {\n", "totem {\n" + PORT.replace(": 0", ": 1"))
+    assert written(own, "totem.interface.1.mcastport (u16) = 5500", PLAIN) == PLAIN
+
+
+def test_a_kept_option_brings_its_section(written):
+    without = PLAIN.removesuffix("system {\n}\n")
+    own = without + "system {\n  allow_knet_handle_fallback: yes\n}\n"
+    assert written(own, "system.allow_knet_handle_fallback (str) = yes", without) == own
+
+
+def test_the_running_name_counts_if_the_file_has_another(written):
+    other = PLAIN.replace("web", "halab")
+    assert written(other, "", other) == written(other, "", PLAIN) == PLAIN
 
 
 @pytest.mark.parametrize(
