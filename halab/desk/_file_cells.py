@@ -15,8 +15,8 @@ VARIABLE = re.compile(r"(\\?)(\$(?:\{(\w+)\}|(\w+)))")
 CLUSTER_NAME = re.compile(r"(?m)^([ \t]*cluster_name[ \t]*:)(.*)")
 #: Options that a student's cluster may have, and that a reload cannot simply add or remove
 #: (remove_ro_entries in corosync's cfg.c, votequorum_readconfig in votequorum.c).
-FIXED = """mcastport knet_transport keyfile key ip_version netmtu wait_for_all
-    allow_knet_handle_fallback move_to_root_cgroup sched_rr priority qb_ipc_type state_dir""".split()
+FIXED = """mcastport knet_transport keyfile key ip_version netmtu wait_for_all sched_rr priority
+    allow_knet_handle_fallback move_to_root_cgroup qb_ipc_type state_dir""".split()
 #: What comes along when somebody pastes from a web page or an editor on Windows.
 PASTED = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Writes its input into a file, unless that file has this digest.
