@@ -24,8 +24,9 @@ def losses(chapters: list[Chapter], absent: dict[str, float]) -> list[Loss]:
     by_title = {(one.name, check.title): check for one in chapters for check in one.checks}
     found: dict[str, Loss] = {}
     if absent:
-        sentence = "There was no work that halab could grade."
-        found[""] = Loss(", ".join(absent), sentence, sum(absent.values()))
+        names = ", ".join(absent)
+        sentence = f"halab found no work to grade for {names}."
+        found[""] = Loss(names, sentence, sum(absent.values()))
     for chapter in chapters:
         for check in chapter.checks:
             if check.points >= check.max_points:

@@ -189,6 +189,7 @@ def test_the_costliest_cause_comes_first_and_all_causes_add_up():
 def test_the_feedback_opens_with_the_chapters_that_are_missing(term):
     term.week("01-03", ada={ONE: 15})
     page = (term.out / "students/ada/feedback.html").read_text()
+    assert "no work to grade for 02-corosync, 03-pacemaker." in page
     assert page.index("02-corosync, 03-pacemaker, this cost 38") < page.index("this cost 1 point")
 
 
