@@ -22,12 +22,14 @@ CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 USABLE = """import ensurepip, os, sys, sysconfig
 assert os.path.exists(sysconfig.get_path("include") + "/Python.h")
 print(os.path.realpath(sys.executable))"""
-FETCH = """import asyncio, sys, rattler
+#: rattler's threads can abort Python while it shuts down (pyo3-async-runtimes #40), so skip that.
+FETCH = """import asyncio, os, sys, rattler
 async def fetch(spec, prefix):
     machine = rattler.VirtualPackage.detect()
     packages = await rattler.solve(["conda-forge"], [spec], virtual_packages=machine)
     await rattler.install(packages, prefix, show_progress=False)
-asyncio.run(fetch(*sys.argv[1:]))"""
+asyncio.run(fetch(*sys.argv[1:]))
+os._exit(0)"""
 
 
 def on_the_machine() -> Path | None:

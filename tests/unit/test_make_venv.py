@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from importlib import import_module
 
 import pytest
 
@@ -23,3 +24,16 @@ def test_the_old_environment_stays_until_the_new_one_exists(tmp_path, has_python
     assert (venv / "bin/activate").exists() == has_python
     assert (venv / ".lock").read_text() == ("all" if has_python else "all 0123\n")
     assert sorted(path.name for path in tmp_path.iterdir()) == ["archive", "my venv"]
+
+
+@pytest.mark.parametrize(("install", "status"), [("pass", 0), ("raise OSError", 1)])
+def test_a_crash_after_the_download_is_no_failure(tmp_path, monkeypatch, install, status):
+    (tmp_path / "rattler.py").write_text(
+        "import atexit, os\n"
+        "class VirtualPackage: detect = list\n"
+        "async def solve(*_, **__): pass\n"
+        f"async def install(*_, **__): {install}; atexit.register(os.abort)\n"
+    )
+    monkeypatch.syspath_prepend(ROOT / "install")
+    command = [sys.executable, "-c", import_module("make_venv").FETCH, "python", "prefix"]
+    assert subprocess.run(command, cwd=tmp_path, capture_output=True).returncode == status
