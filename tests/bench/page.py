@@ -58,8 +58,7 @@ Two labs on two cores grade 15 hand-ins of chapters 01 to 07 per hour, with 350 
 each. We timed `halab grade` on two hand-ins, one of them with mistakes, on 2027-01-06 at d6a02a81.
 In a pair on quiet cores, that took 478 s, and halab 0.7 took 739 s: 1.55 times as long.
 
-The table shows how grading scales. Each student hands in chapters 01 to 05 with our solutions, and
-every cell runs, even those that are only for show.
+The table shows how grading scales. Each student hands in chapters 01 to 05 with our solutions.
 With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 {classes}
@@ -72,7 +71,7 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
 A class with mistakes takes longer, because halab builds a new cluster after a chapter with lost
-points. We have measured at most three labs side by side.
+points. We have not measured a machine with more cores.
 """
 
 
