@@ -37,7 +37,7 @@ Replace the words in capitals; `…` stands for several. A command across both c
 crm nor pcs. The last column names a chapter that explains the command. With a `*`, crm and pcs
 differ in more than their words. That chapter says how, or else the list below the table. To print
 the tables alone, open this page in the book. Try an exercise before you look here: some rows give a
-step away.
+step away. A saved CIB can contain passwords, so keep such a FILE in `/root`.
 
 <table class="table sheet">
 <thead><tr><th>task</th><th>crm</th><th>pcs 0.12</th><th>ch.</th></tr></thead>
