@@ -40,6 +40,7 @@ from halabctl.root_side.engines.selection import engine_for
 from halabctl.root_side.images import mirror_access, package_requests
 from halabctl.root_side.images.machine_disk import MachineImage
 from halabctl.root_side.images.root_file_system import Image
+from halabctl.root_side.isolation import cgroups
 from halabctl.root_side.startup import start
 
 #: The exit code of a command that a person interrupted (bash(1): 128 + SIGINT).
@@ -143,6 +144,7 @@ def enter(*, machine: bool = False) -> Lab:
         command = _command_inside(lab.host, *sys.argv[1:], machine=machine, apart=_RELAYED)
         if lab.host.record.two_sides and not machine:  # our caller may have left us open files
             os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
+        _join_limits(lab.host)
         os.execvp(command[0], command)
     clusters.enter(lab)
     return lab
@@ -199,8 +201,13 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     package_requests.serve(host)
     command = _command_inside(host, *argv, machine=machine, apart=_SETSID)
-    hide = own_session.hide_keyboard if command[0] == _SETSID[0] else None
-    with subprocess.Popen(command, pass_fds=host.lock, preexec_fn=hide) as nsenter:
+
+    def prepare_child() -> None:
+        _join_limits(host)
+        if command[0] == _SETSID[0]:
+            own_session.hide_keyboard()
+
+    with subprocess.Popen(command, pass_fds=host.lock, preexec_fn=prepare_child) as nsenter:
         received = forward_signals(nsenter.pid)
         status = nsenter.wait()
     if signal.SIGINT in received or (received and status < 0):
@@ -211,6 +218,12 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
             f"lab {host.settings.name} was ended while this command ran in it", fix="halab up"
         )
     return status
+
+
+def _join_limits(host: Host) -> None:
+    """Put this process under the lab's limits for memory and processes."""
+    with suppress(FileNotFoundError):  # the lab has just ended, and the command will say so
+        cgroups.enter(host.settings.name)
 
 
 def _run_and_publish(host: Host, *options: str) -> int:

@@ -13,6 +13,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
@@ -23,8 +24,10 @@ from halab.core.errors import HalabError
 from halab.core.locks import only_one
 from halab.core.paths import IN_CHECKOUT, WRITABLE
 from halab.lab.lab import current
+from halabctl.jupyter import hub_account
 from halabctl.jupyter.proxy import Hub, open_jupyterlab
 from halabctl.root_side.isolation import cgroups
+from halabctl.root_side.isolation.limits import compute_limits
 
 #: The user's notebooks, in the home folder.
 FOLDER = "ha-workbook"
@@ -60,13 +63,19 @@ def main() -> int:
 
 def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.socket) -> int:
     """Start the lab and JupyterLab, and the proxy when JupyterLab answers."""
-    folder = Path(user.pw_dir, FOLDER)
-    subprocess.run([*_as(user), "mkdir", "--parents", str(folder)], check=True)
+    folder, host = Path(user.pw_dir, FOLDER), current().host
+    token = hub_account.read_token(user)
+    if host.folder.exists() and not hub_account.is_lab_of_account(host, user, token, folder):
+        name = hub_account.set_lab_aside(host)
+        print(f"halab: the lab of an earlier account with this user id is now {name}", flush=True)
+    subprocess.run([*hub_account.as_user(user), "mkdir", "--parents", str(folder)], check=True)
     up = python("halab", "up", "--empty", "--work", str(folder))
     if code := subprocess.run(up, check=False).returncode:
         return code
-    settings = current().settings
-    cgroups.limit(settings.name, memory=int(os.environ.get("MEM_LIMIT", cgroups.MEMORY)))
+    hub_account.record_token(host, token)
+    settings = host.settings
+    if memory := os.environ.get("MEM_LIMIT"):
+        cgroups.limit(settings.name, replace(compute_limits(settings), memory=int(memory)))
     with TemporaryDirectory(prefix="halab-hub-") as private, ExitStack() as stack:
         os.chmod(private, 0o711)  # it stays root's, and the socket in it will be the user's
         path = Path(private, "jupyterlab")
@@ -93,7 +102,7 @@ def _proxy(user: pwd.struct_passwd, hub: dict[str, str], path: Path) -> Iterator
 
     If the proxy ends, this program ends too.
     """
-    command = [*_as(user), *python("halabctl.jupyter.hub_proxy", str(path))]
+    command = [*hub_account.as_user(user), *python("halabctl.jupyter.hub_proxy", str(path))]
     env = {**os.environ, **hub, "HOME": user.pw_dir}
     with subprocess.Popen(command, env=env, cwd=user.pw_dir) as process:
 
@@ -106,14 +115,6 @@ def _proxy(user: pwd.struct_passwd, hub: dict[str, str], path: Path) -> Iterator
             yield
         finally:
             process.terminate()
-
-
-def _as(user: pwd.struct_passwd) -> list[str]:
-    """The beginning of a command that runs as this user (setpriv(1))."""
-    return [
-        *("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--init-groups"),
-        *("--pdeathsig", "TERM"),
-    ]
 
 
 if __name__ == "__main__":

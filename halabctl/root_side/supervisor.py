@@ -40,6 +40,7 @@ from halabctl.root_side import inherited, replays
 from halabctl.root_side.broker.listener import peer
 from halabctl.root_side.daemons import Daemons
 from halabctl.root_side.isolation import cgroups, idmap, student_namespaces
+from halabctl.root_side.isolation.limits import compute_limits
 
 #: Folders that are private to the lab host: two libvirtd that share one see each other's machines.
 PRIVATE = (
@@ -49,7 +50,7 @@ PRIVATE = (
     "/var/cache/libvirt",
     "/var/log/libvirt",
 )
-#: Where root controls the machine's kernel and hardware by writing a file (proc(5), sysfs(5)).
+#: Where root controls the machine's kernel and hardware by writing a file (proc(5)).
 KERNEL_CONTROLS = (
     "/proc/acpi",
     "/proc/bus",
@@ -58,8 +59,9 @@ KERNEL_CONTROLS = (
     "/proc/scsi",
     "/proc/sys",
     "/proc/sysrq-trigger",
-    "/sys",
 )
+#: Below this folder, a private lab host hides a second /proc.
+HIDDEN_PROC = Path("/run/halab-proc")
 #: With an uplink: the descriptor of the machine's own network, for the one program that uses it.
 MACHINE = 9
 
@@ -88,6 +90,8 @@ def hold(paths: LabPaths, *lock: int) -> None:
     if settings.capabilities.private_host:
         replays.offer(settings)
     cgroups.join(name)
+    if settings.capabilities.private_host:
+        cgroups.limit(name, compute_limits(settings))
     cgroups.own(name)
     for descriptor in lock:
         os.close(descriptor)
@@ -127,6 +131,7 @@ def serve(paths: LabPaths) -> None:
             student_namespaces.prepare(paths.folder)
         except OSError as error:  # a traceback would push the reason out of the log's last lines
             sys.exit(str(error))
+        protect_private_kernel()
         _start_daemons(paths, record, settings, daemons)
         daemons.open_to_notebooks(paths)
         while True:
@@ -150,9 +155,32 @@ def protect_kernel(*, owns_network: bool) -> None:
     Without a student's side, `%%host` cells run as the machine's root, so a line that is meant to
     crash a node would crash the machine. This prevents such slips, but root can undo it.
     """
-    if owns_network:  # a mount of its own stays writable
-        _run("mount", "--bind", "/proc/sys/net", "/proc/sys/net")
-    for path in KERNEL_CONTROLS:
+    if owns_network:
+        _keep_network_writable()
+    _make_read_only(*KERNEL_CONTROLS, "/sys")
+
+
+def protect_private_kernel() -> None:
+    """Make the controls in /proc read-only for the machine's side of a private lab host.
+
+    libvirt and the nodes need a writable /sys. A node also mounts a /proc of its own, which the
+    kernel allows only beside a /proc without covered parts (fs/namespace.c, mnt_already_visible).
+    So we mount such a /proc, and hide it under an empty folder.
+    """
+    (HIDDEN_PROC / "proc").mkdir(parents=True)
+    _run("mount", "-t", "proc", "-o", "nosuid,nodev,noexec", "proc", str(HIDDEN_PROC / "proc"))
+    _run("mount", "-t", "tmpfs", "-o", "ro,mode=000", "halab", str(HIDDEN_PROC))
+    _keep_network_writable()
+    _make_read_only(*KERNEL_CONTROLS)
+
+
+def _keep_network_writable() -> None:
+    """Give the network's controls a mount of their own, which does not become read-only."""
+    _run("mount", "--bind", "/proc/sys/net", "/proc/sys/net")
+
+
+def _make_read_only(*paths: str) -> None:
+    for path in paths:
         if not os.path.exists(path):
             continue
         if not os.path.ismount(path):
@@ -274,7 +302,7 @@ def _mount_private_folders(paths: LabPaths, settings: Settings) -> None:
         # Without `--privileged`, a container's /sys is read-only. A node mounts a /sys of its own,
         # and the kernel allows that only beside a writable one.
         _run("mount", "-o", "remount,rw", "/sys")
-    cgroups.remount()
+    cgroups.remount(compute_limits(settings))
     _copy_etc()
     for path in PRIVATE:
         Path(path).mkdir(parents=True, exist_ok=True)

@@ -142,3 +142,19 @@ def test_the_next_server_has_the_same_nodes(hub: httpx.Client) -> None:
     server_of(OWNER, hub).run(start + "lab.up(); lab[2].put('mine', '/root/notes')")
     hubs.stop(hub, OWNER)
     assert "mine" in server_of(OWNER, hub).run(start + "print(lab[2].get('/root/notes'))")
+
+
+def test_a_new_account_with_a_reused_id_gets_a_new_lab(hub: httpx.Client) -> None:
+    start = "import halab; lab = halab.lab(); "
+    server_of(OWNER, hub).run(start + "lab.up(); lab[2].put('mine', '/root/notes')")
+    hubs.stop(hub, OWNER)
+    uid = pwd.getpwnam(OWNER).pw_uid
+    subprocess.run(["userdel", "--remove", OWNER], check=True, capture_output=True)
+    subprocess.run(["useradd", "--create-home", f"--uid={uid}", OWNER], check=True)
+    old = Live({"HALAB_NAME": f"hub-{uid}-old1"})
+    try:
+        assert "absent" in server_of(OWNER, hub).run(start + "print(lab[2].state)")
+        assert "it is stopped" in old.halab("status").stdout
+    finally:
+        assert old.halab("down", "--yes").ok
+    assert not old.lab.host.folder.exists()

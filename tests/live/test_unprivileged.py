@@ -14,6 +14,7 @@ from halab.core.timeouts import eventually
 from halab.grading.report import Report
 from halab.host.user_ids import STUDENTS
 from halabctl.root_side.isolation import cgroups
+from halabctl.root_side.isolation.limits import compute_limits
 from tests.live.livelab import Live, labs
 
 #: Starts processes on a node until none starts any more, and prints how many there were.
@@ -117,6 +118,20 @@ def test_a_fork_bomb_on_a_node_harms_no_other_node(live: Live) -> None:
         return most
 
     assert live.within(explode) < cgroups.MOST
+
+
+def test_a_notebook_cannot_take_all_memory_of_the_machine(live: Live) -> None:
+    mebibytes = compute_limits(live.lab.settings).memory >> 20
+    greedy = f"taken = [b'x' * 2**20 for _ in range({mebibytes})]"
+    done = live.halab("exec", "--", "sh", "-c", f'{sys.executable} -c "{greedy}"; echo $?')
+    assert done.stdout.strip() == "137"  # killed
+    assert live.halab("status").ok
+
+
+def test_not_even_the_machines_side_can_write_to_the_kernels_controls(live: Live) -> None:
+    for path in filter(os.path.exists, ["/proc/sysrq-trigger", "/proc/sys/kernel"]):
+        mount = live.halab("exec", "--root", "--", "findmnt", "-no", "OPTIONS", "--target", path)
+        assert mount.stdout.startswith("ro,")
 
 
 def test_a_node_cannot_fill_the_machines_disk(live: Live) -> None:

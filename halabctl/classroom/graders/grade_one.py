@@ -168,7 +168,6 @@ def _begin_in_new_lab(lab: Commands, chapter: str) -> None:
     lab._fit(chapter)
     if failed or lab.run("reset", chapter, limit=limit):
         raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
-    cgroups.limit(lab.name)
     sandbox.confine(lab.host)
 
 

@@ -14,14 +14,12 @@ from pathlib import Path
 
 from halab.core.timeouts import eventually
 from halab.host.cgroup_tree import ROOT, folders, hierarchies, pure_v2
+from halabctl.root_side.isolation.limits import Limits
 
 V2_CONTROLLERS = ("cpu", "memory", "pids")
 LAUNCHER = Path("/usr/lib/libvirt/libvirt_lxc")
 #: Processes and threads that a node may have at once; about 150 are usual.
 MOST = 2000
-#: What a lab may use in grading and on a hub, with its nodes and notebooks: bytes, and processes.
-#: A lab of three nodes has about 1 GB and 600 processes.
-MEMORY, PROCESSES = 4_000_000_000, 6000
 #: Takes the place of libvirt's launcher, and gives each node two groups of its own in v1
 #: hierarchies that libvirt leaves alone. In systemd's ("never mkdir there": libvirt counts on
 #: machined), all nodes' systemds would share one tree, prune each other's groups, and now and then
@@ -61,15 +59,12 @@ def enter(lab: str) -> None:
         (group / "cgroup.procs").write_text(str(os.getpid()))
 
 
-def limit(lab: str, *, memory: int = MEMORY, processes: int = PROCESSES) -> None:
-    """Limit all of a lab that runs: its nodes, and its notebooks.
-
-    `memory` is in bytes. `processes` counts threads, too (cgroups(7), "pids").
-    """
+def limit(lab: str, limits: Limits) -> None:
+    """Limit all of a lab that runs: its nodes, and its notebooks."""
     values = {
-        "memory.max": memory,  # v2
-        "memory.limit_in_bytes": memory,  # v1
-        "pids.max": processes,
+        "memory.max": limits.memory,  # v2
+        "memory.limit_in_bytes": limits.memory,  # v1
+        "pids.max": limits.processes,
     }
     for folder in folders(lab):
         for file, value in values.items():
@@ -100,7 +95,7 @@ def own(lab: str) -> None:
         _enable(folder)
 
 
-def remount() -> None:
+def remount(limits: Limits) -> None:
     """Inside the lab host's mount and cgroup namespaces: make the subtree the whole tree.
 
     libvirt puts nodes into the group `machine`, which is made here. Of two nodes that start at
@@ -114,7 +109,7 @@ def remount() -> None:
         machine = ROOT / "machine"
         machine.mkdir()
         if (machine / "pids.max").exists():  # one limit for all nodes
-            (machine / "pids.max").write_text(str(3 * MOST))
+            (machine / "pids.max").write_text(str(limits.node_processes))
         return
     _run("mount", "-t", "tmpfs", "-o", "mode=755", "cgroup", str(ROOT))
     for name in names:

@@ -3,6 +3,7 @@ from pathlib import Path
 import pytest
 
 from halabctl.root_side.isolation import cgroups
+from halabctl.root_side.isolation.limits import Limits
 
 
 @pytest.fixture
@@ -36,7 +37,7 @@ def test_a_limit_is_for_the_whole_lab_on_v1_and_v2(
         for name in (file, "pids.max"):
             (folder / name).write_text("max")
         monkeypatch.setattr(cgroups, "folders", lambda lab, folder=folder: [folder])
-        cgroups.limit("ha", memory=1000, processes=10)
+        cgroups.limit("ha", Limits(memory=1000, processes=10, node_processes=5))
         assert (folder / file).read_text() == "1000"
         assert (folder / "pids.max").read_text() == "10"
 
