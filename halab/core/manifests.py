@@ -25,7 +25,7 @@ from halab.core import toml_files
 from halab.core.capabilities import Capabilities
 from halab.core.errors import UsageError
 from halab.core.paths import CHECKS, NOTEBOOKS
-from halab.core.settings import Settings, load
+from halab.core.settings import Settings, load, require_course
 from halab.core.validation import first_problem
 
 #: The name of a chapter. It becomes part of file names and of commands.
@@ -130,9 +130,12 @@ class Record(BaseModel):
 
 
 def own_folders() -> list[Path]:
-    """The folder of a teacher's chapters, if the settings name one."""
+    """The folder of a teacher's chapters, if the settings name one. Raises UsageError."""
     folder = load().course
-    return [folder] if folder else []
+    if not folder:
+        return []
+    require_course(folder)
+    return [folder]
 
 
 def records() -> dict[str, Record]:

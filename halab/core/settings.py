@@ -9,7 +9,7 @@ handbook.
 
 import os
 from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, lru_cache
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any, Literal
@@ -378,16 +378,20 @@ def _load(
     refuse_untrusted(settings.state, "state")
     refuse_untrusted(settings.folder, "state")
     refuse_untrusted(settings.cache, "cache")
-    if settings.course:
-        _refuse_course(settings.course)
     return settings
 
 
-def _refuse_course(folder: Path) -> None:
-    """Root runs the checks in this folder, so no notebook and no other user may write there."""
+@cache
+def require_course(folder: Path) -> None:
+    """Raise UsageError unless this folder can serve as the setting `course`.
+
+    Root runs the checks in it, so no notebook and no other user may write there. `load` does not
+    call this, because a lab must be able to stop without its course.
+    """
     if not (folder.is_absolute() and folder.is_dir()):
         message = f"course: {folder} is not the absolute path of a folder"
-        raise UsageError(message, fix="name the folder with your chapters, from / on")
+        fix = "name the folder with your chapters, from / on, or remove the setting"
+        raise UsageError(message, fix=fix)
     if any(folder.resolve().is_relative_to(place) for place in WRITABLE):
         raise UsageError(f"course: notebooks can write to {folder}", fix="choose another folder")
     if not MARK.exists():  # a lab host has checked it, and shows other owners to notebooks

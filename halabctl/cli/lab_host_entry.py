@@ -23,7 +23,7 @@ from halab.core.command import python
 from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
 from halab.core.files import caller
 from halab.core.paths import IN_CHECKOUT, RUNS, WRITABLE, LabPaths
-from halab.core.settings import PREFIX, Settings, load
+from halab.core.settings import PREFIX, Settings, load, require_course
 from halab.course import clusters
 from halab.drills import turns
 from halab.host import saved_clusters, student_side
@@ -284,6 +284,8 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     host.refuse_outdated()
     labs.migrate(host)
     settings = host.settings
+    if settings.course:
+        require_course(settings.course)
     golden = Image(settings) if settings.capabilities.makes_nodes else None
     facts: dict[str, object] = {}
     if not host.process:

@@ -14,7 +14,7 @@ from halab.core.command import python, run_here
 from halab.core.errors import ImageError, LabError, UsageError
 from halab.core.files import caller
 from halab.core.paths import IN_CHECKOUT, ROOT
-from halab.core.settings import PREFIX, Settings, load
+from halab.core.settings import LIST, PREFIX, Settings, config_file, load, require_course
 from halab.core.timeouts import seconds
 from halab.course import chapters
 from halab.host.lab_host import Host, readable
@@ -69,7 +69,17 @@ def doctor(as_json: bool, show: bool) -> int:
 
     Example: halab doctor --json
     """
-    settings = load()
+    try:
+        settings = load()
+    except UsageError as error:
+        if not show or LIST not in error.fix:
+            raise
+        if not as_json:
+            _print_defaults()
+        fix = f"correct or remove it, in the variables {PREFIX}… or in {config_file()}"
+        raise UsageError(error.expected, fix=fix) from None
+    if settings.course:
+        require_course(settings.course)
     if show:
         _print_settings(settings, as_json=as_json)
         return 0
@@ -84,6 +94,14 @@ def doctor(as_json: bool, show: bool) -> int:
                 screen.print(f"    fix: {finding.fix}")
     complete = all(finding.ok for finding in findings if "golden image" not in finding.what)
     return 0 if complete else 3
+
+
+def _print_defaults() -> None:
+    """Print a table of the settings with their defaults, for when the given ones are invalid."""
+    table = Table("setting", "default", "meaning")
+    for name, field in Settings.model_fields.items():
+        table.add_row(f"{PREFIX}{name.upper()}", str(field.default), field.description or "")
+    screen.print(table)
 
 
 def _print_settings(settings: Settings, *, as_json: bool) -> None:

@@ -81,13 +81,14 @@ def test_two_chapters_cannot_share_a_number(add):
         chapters.names()
 
 
-def test_root_runs_no_checks_from_a_folder_that_others_can_change(tmp_path):
+def test_root_runs_no_checks_from_a_folder_that_others_can_change(tmp_path, monkeypatch):
     (tmp_path / "open").mkdir()
     (tmp_path / "open").chmod(0o777)
     RUNS.mkdir(exist_ok=True)
     for folder in (tmp_path / "open", RUNS, "relative", tmp_path / "missing"):
+        monkeypatch.setenv("HALAB_COURSE", str(folder))
         with pytest.raises(UsageError, match="course"):
-            load(course=folder)
+            manifests.own_folders()
 
 
 def test_every_chapter_of_ours_has_its_record_and_knows_its_result():
