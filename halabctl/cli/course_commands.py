@@ -38,6 +38,7 @@ from halabctl.cli.lab_host_entry import (
     screen,
     started_host,
 )
+from halabctl.cli.refusals import LateRefusingCommand, refuse_wrong_use
 from halabctl.root_side import container, lent_folders
 from halabctl.run import exchange
 
@@ -108,7 +109,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
     )
 
 
-@click.command()
+@click.command(cls=LateRefusingCommand)
 @click.option("--from", "first", help="first chapter: its name or number")
 @click.option("--to", "last", help="last chapter: its name or number")
 @click.option("--chapters", "listed", metavar="LIST", help="these chapters, such as 01-07,12")
@@ -173,6 +174,7 @@ def run(
     with around if alone else nullcontext(run_folder.Begun(results)) as run:
         if markdown_file and not student_side.here():
             _forget(markdown_file)
+        refuse_wrong_use()
         request = run_command.Request(
             asked=chapter_choice.from_list(first, last, listed),
             notebooks=lent_folders.resolved(notebooks) if notebooks else None,

@@ -14,8 +14,6 @@ from typing import Any, NoReturn
 import click
 
 from halab.core.errors import HalabError, LabError, UsageError, from_os_error, unknown
-from halab.core.settings import CONFIG
-from halab.host.lab_host import INSIDE
 from halabctl.cli import (
     audit_command,
     class_commands,
@@ -27,9 +25,7 @@ from halabctl.cli import (
     tour_command,
 )
 from halabctl.cli.lab_host_entry import INTERRUPTED, end_at_once, handle_signals, screen
-
-#: A JupyterHub always names this file of settings, but need not have it.
-_OF_A_HUB = "/etc/halab.toml"
+from halabctl.cli.refusals import explain_unknown_option, require_settings_file
 
 
 class Commands(click.Group):
@@ -46,7 +42,7 @@ class Commands(click.Group):
         except HalabError as error:
             code = _report(error)
         except click.NoSuchOption as error:
-            code = _report(_unknown_option(error))
+            code = _report(explain_unknown_option(error))
         except click.ClickException as error:
             error.show()
             code = UsageError.exit_code
@@ -74,17 +70,10 @@ class Commands(click.Group):
             )
         if name not in known and not name.startswith("-"):
             raise unknown("command", name, known, see="halab --help")
-        if not {"-h", "--help"} & set(args):
-            _require_settings_file()
+        # `run` does this itself, when it has made the folder that records its errors.
+        if name != "run" and not {"-h", "--help"} & set(args):
+            require_settings_file()
         return super().resolve_command(ctx, args)
-
-
-def _require_settings_file() -> None:
-    """Raise UsageError if HALAB_CONFIG names no file. A lab host may hide it, and needs none."""
-    named = os.environ.get(CONFIG)
-    if named and named != _OF_A_HUB and INSIDE not in os.environ and not os.path.isfile(named):
-        message = f"{CONFIG} names {named}, which is not a file"
-        raise UsageError(message, fix=f"correct the path, or unset {CONFIG}")
 
 
 def _use_utf8() -> None:
@@ -110,18 +99,6 @@ def _report(error: HalabError) -> int:
     """Print an error; return its exit code."""
     click.echo(f"halab: {error}", err=True)
     return error.exit_code
-
-
-def _unknown_option(error: click.NoSuchOption) -> UsageError:
-    """The error for an option that a command does not have, with the ones that it has."""
-    if error.ctx is None:
-        return UsageError(error.format_message())
-    known = []
-    for parameter in error.ctx.command.get_params(error.ctx):
-        if isinstance(parameter, click.Option) and not parameter.hidden:
-            known += [*parameter.opts, *parameter.secondary_opts]
-    command = f"halab {error.ctx.info_name}" if error.ctx.parent else "halab"
-    return unknown("option", error.option_name, known, see=f"{command} --help")
 
 
 @click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})

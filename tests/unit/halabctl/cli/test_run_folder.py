@@ -58,12 +58,34 @@ def test_a_run_that_ends_early_leaves_its_error(earlier, tmp_path, monkeypatch, 
 
 @pytest.mark.parametrize(
     ("argv", "nodes", "why"),
-    [(["--to", "88"], "3", "88"), (["--notebooks", "gone"], "3", "gone"), ([], "many", "nodes")],
+    [
+        (["--to", "88"], "3", "88"),
+        (["--notebooks", "gone"], "3", "gone"),
+        ([], "many", "nodes"),
+        (["--too", "05"], "3", "--too"),
+        (["--labs", "0"], "3", "--labs"),
+        (["--to"], "3", "--to"),
+        (["05"], "3", "extra argument"),
+    ],
 )
 def test_so_does_a_wrong_request(earlier, monkeypatch, argv, nodes, why):
     monkeypatch.setenv("HALAB_NODES", nodes)
     assert halab("run", *argv).exit_code == 2
     assert_red(run_folder.RUNS / "latest", why)
+
+
+def test_a_mistyped_option_also_clears_the_named_results(earlier, tmp_path):
+    refused = halab("run", "--too", "05", "--results", str(earlier), "--markdown", "report.md")
+    assert refused.exit_code == 2
+    assert 'did you mean "--to"' in refused.output
+    assert_red(earlier, "--too")
+    assert not (tmp_path / "report.md").exists()
+
+
+def test_a_missing_file_of_settings_leaves_its_error(earlier, monkeypatch):
+    monkeypatch.setenv("HALAB_CONFIG", "gone.toml")
+    assert halab("run").exit_code == 2
+    assert_red(run_folder.RUNS / "latest", "gone.toml")
 
 
 def test_the_repeated_command_keeps_the_folder_and_its_error_wins(monkeypatch):
