@@ -8,8 +8,9 @@ WORKDIR /source
 COPY halabctl/machine/install-packages.sh halabctl/machine/programs.txt ./
 RUN sh install-packages.sh $(awk '$1 == "setup" { print $2 }' programs.txt)
 COPY .python-version requirements.lock ./
-COPY install/make_venv.py install/python_packages.py install/
+COPY install/fetch_python.py install/make_venv.py install/python_packages.py install/
 COPY halabctl/root_side/images/mirror_access.py halabctl/root_side/images/
+ARG CONDA_CHANNEL_ALIAS
 # The image needs neither the installers nor the groups after `student`, except for setuptools.
 RUN python3 -B install/make_venv.py /opt/halab \
     && sed --in-place -e '1,/^# group: student/d' \

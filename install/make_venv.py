@@ -22,14 +22,7 @@ CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 USABLE = """import ensurepip, os, sys, sysconfig
 assert os.path.exists(sysconfig.get_path("include") + "/Python.h")
 print(os.path.realpath(sys.executable))"""
-#: rattler's threads can abort Python while it shuts down (pyo3-async-runtimes #40), so skip that.
-FETCH = """import asyncio, os, sys, rattler
-async def fetch(spec, prefix):
-    machine = rattler.VirtualPackage.detect()
-    packages = await rattler.solve(["conda-forge"], [spec], virtual_packages=machine)
-    await rattler.install(packages, prefix, show_progress=False)
-asyncio.run(fetch(*sys.argv[1:]))
-os._exit(0)"""
+FETCH = Path(__file__).with_name("fetch_python.py")
 
 
 def on_the_machine() -> Path | None:
@@ -44,8 +37,8 @@ def on_the_machine() -> Path | None:
 
 
 def fetch(prefix: Path) -> None:
-    """Install conda-forge's Python into this folder, with the lock's rattler."""
-    (locked,) = re.findall(r"(?m)^py-rattler==.*\n(?: .*\n)*", LOCK.read_text())
+    """Install conda-forge's Python into this folder, with the lock's rattler and PyYAML."""
+    locked = "".join(re.findall(r"(?m)^(?:py-rattler|pyyaml)==.*\n(?: .*\n)*", LOCK.read_text()))
     with TemporaryDirectory() as folder:
         python = f"{folder}/bin/python"
         pip = [python, "-m", "pip", "--disable-pip-version-check"]
@@ -56,7 +49,7 @@ def fetch(prefix: Path) -> None:
         env["RATTLER_CACHE_DIR"] = f"{folder}/cache"
         install = [*pip, "install", "--no-deps", "--require-hashes", "--requirement=/dev/stdin"]
         subprocess.run(install, input=locked, text=True, env=env, check=True)
-        subprocess.run([python, "-c", FETCH, f"python={VERSION}", prefix], env=env, check=True)
+        subprocess.run([python, FETCH, f"python={VERSION}", prefix], env=env, check=True)
     # Trust what the machine trusts, such as a company's own authority.
     (prefix / "ssl/cert.pem").unlink()
     (prefix / "ssl/cert.pem").symlink_to(CERTIFICATES)
@@ -98,4 +91,7 @@ if __name__ == "__main__":
     try:
         main(Path(sys.argv[1]).absolute())
     except subprocess.CalledProcessError:
-        sys.exit(f"cannot fetch Python {VERSION}; install python{VERSION} outside your home")
+        sys.exit(
+            f"cannot fetch Python {VERSION}; name a mirror of conda-forge in CONDA_CHANNEL_ALIAS, "
+            f"or install python{VERSION} outside your home"
+        )

@@ -14,7 +14,8 @@ from install.guest import DATA, MIRROR, ROOT, Failure
 #: An uplink, or another kind of lab, would lead notebooks to this machine's network.
 FIXED = {"uplink": "false", "engine": "lxc", "host": "private"}
 PASSED = re.compile(
-    r"HALAB_(?!STATE|CACHE|CONFIG)\w+|(?i:(https?|no)_proxy)|PIP_INDEX_URL|NO_COLOR"
+    r"HALAB_(?!STATE|CACHE|CONFIG)\w+|(?i:(https?|no)_proxy)|NO_COLOR"
+    r"|PIP_INDEX_URL|CONDA_CHANNEL_ALIAS"
 )
 
 

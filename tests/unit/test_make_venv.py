@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from importlib import import_module
+from types import ModuleType
 
 import pytest
 
@@ -27,13 +28,35 @@ def test_the_old_environment_stays_until_the_new_one_exists(tmp_path, has_python
 
 
 @pytest.mark.parametrize(("install", "status"), [("pass", 0), ("raise OSError", 1)])
-def test_a_crash_after_the_download_is_no_failure(tmp_path, monkeypatch, install, status):
+def test_a_crash_after_the_download_is_no_failure(tmp_path, install, status):
     (tmp_path / "rattler.py").write_text(
         "import atexit, os\n"
         "class VirtualPackage: detect = list\n"
         "async def solve(*_, **__): pass\n"
         f"async def install(*_, **__): {install}; atexit.register(os.abort)\n"
     )
-    monkeypatch.syspath_prepend(ROOT / "install")
-    command = [sys.executable, "-c", import_module("make_venv").FETCH, "python", "prefix"]
-    assert subprocess.run(command, cwd=tmp_path, capture_output=True).returncode == status
+    command = [sys.executable, ROOT / "install/fetch_python.py", "python", "prefix"]
+    done = subprocess.run(command, env={"PYTHONPATH": str(tmp_path)}, capture_output=True)
+    assert done.returncode == status
+
+
+@pytest.mark.parametrize(
+    ("variables", "condarc", "channel"),
+    [
+        ({}, "", "conda-forge"),
+        ({}, "channels: [defaults, conda-forge]", "conda-forge"),
+        ({"CONDA_CHANNEL_ALIAS": "http://m/"}, "channel_alias: http://o", "http://m/conda-forge"),
+        ({"CONDA_CHANNELS": "defaults, https://m/conda-forge"}, "", "https://m/conda-forge"),
+        ({}, "\ufeffchannel_alias: https://m/conda\r\n", "https://m/conda/conda-forge"),
+        ({}, "custom_channels: {conda-forge: 'https://m/cloud'}", "https://m/cloud/conda-forge"),
+        ({}, "custom_channels: {conda-forge: 'https://m/conda-forge'}", "https://m/conda-forge"),
+        ({}, "channels: ['https://m/main', 'https://m/conda-forge/']", "https://m/conda-forge/"),
+    ],
+)
+def test_condas_settings_name_a_mirror(tmp_path, monkeypatch, variables, condarc, channel):
+    monkeypatch.setitem(sys.modules, "rattler", ModuleType("rattler"))
+    fetch_python = import_module("install.fetch_python")
+    (tmp_path / ".condarc").write_text(condarc)
+    monkeypatch.setattr(fetch_python, "CONDARC_FILES", [tmp_path / ".condarc"])
+    monkeypatch.setattr("os.environ", variables)
+    assert fetch_python.find_channel(fetch_python.read_conda_settings()) == channel
