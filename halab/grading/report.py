@@ -10,7 +10,9 @@ other formats.
 
 import json
 from collections.abc import Callable, Iterable, Mapping
+from operator import not_
 from pathlib import Path
+from typing import Literal
 
 from pydantic import BaseModel, Field, computed_field
 
@@ -36,6 +38,8 @@ COLOURS = {
 OUTCOMES = {0: "passed", 1: "falls short", 3: "lab error"}
 #: In the message of an error, this stands before the line at which a check's own code crashed.
 CRASHED = "a check crashed in"
+#: The id of the row with the credit of a second pass is the chapter's name, and this.
+CREDIT = "/carried-forward"
 
 _GUARDS = (
     "Some checks only guard the cluster, so they earn their points in full once you have half of "
@@ -48,7 +52,8 @@ class Check(BaseModel):
 
     `points` were earned of `max_points`. `seconds`: how long the check took. `attempts`: how
     often it was graded on this instance of the lab. `held_back`: it came from an instructor's
-    folder. `parts`: the message as fields; reports of earlier releases lack them.
+    folder. `guard`: it passes without any answer. `parts`: the message as fields. Reports of
+    earlier releases lack the last two.
     """
 
     id: str
@@ -60,7 +65,13 @@ class Check(BaseModel):
     seconds: float = Field(0, ge=0)
     attempts: int = Field(0, ge=0)
     held_back: bool = False
+    guard: bool = Field(False, exclude_if=not_)
     parts: Parts | None = None
+
+    @property
+    def is_credit(self) -> bool:
+        """True for the row that carries the credit of a second pass. It is no check."""
+        return self.id.endswith(CREDIT)
 
     @property
     def score(self) -> str:
@@ -91,12 +102,31 @@ class Check(BaseModel):
         return verdict_prose.html(self._worded(reword))
 
 
+class ExerciseVerdict(BaseModel):
+    """The verdict on the answer to a required exercise.
+
+    `checks` are the ids of its own checks. `weight` is their points, without guards, and at least 1.
+    """
+
+    name: str
+    checks: list[str]
+    weight: float = Field(ge=1)
+    verdict: Literal["right", "wrong", "missing"]
+
+
 class Chapter(BaseModel):
-    """A chapter's verdicts; `not_run` is the number of its held-back checks that were not run."""
+    """A chapter's verdicts.
+
+    `not_run` is the number of its held-back checks that were not run. Only the grading of a hand-in
+    has `exercises`. `mended_points` is what the cluster earned in a second pass, in which our
+    solutions stood in for the wrong and the missing answers.
+    """
 
     name: str
     checks: list[Check] = []
     not_run: int = Field(0, ge=0)
+    exercises: list[ExerciseVerdict] = Field([], exclude_if=not_)
+    mended_points: float | None = Field(None, ge=0, exclude_if=lambda points: points is None)
     #: False for the table of an exercise, whose sum belongs to no total. No part of a report.
     _scored: bool = True
     #: What the student should know besides the verdicts. No part of a report.
@@ -113,6 +143,18 @@ class Chapter(BaseModel):
     def max_points(self) -> float:
         """The points that could be earned with the checks that were run."""
         return sum(c.max_points for c in self.checks)
+
+    @property
+    def credit(self) -> float:
+        """The part of the points that a second pass has added."""
+        return sum(check.points for check in self.checks if check.is_credit)
+
+    @property
+    def right_share(self) -> float:
+        """The share of the required exercises that needed no help, by their weights."""
+        total = sum(exercise.weight for exercise in self.exercises)
+        right = sum(exercise.weight for exercise in self.exercises if exercise.verdict == "right")
+        return right / total if total else 0
 
     @property
     def is_full(self) -> bool:

@@ -453,6 +453,7 @@ def _enter(
         seconds=round(duration, 3),
         attempts=attempts,
         held_back=_held_back(item),
+        guard=bool(mark_of(item).get("guard")),
     )
     if new.id in item.config.stash[_GUARDS]:
         item.config.stash[_GUARDS][new.id] = new.points

@@ -42,7 +42,7 @@ def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
     cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
     answered = {name for name, cell in cells if is_answer(cell.source, _named(name, chapter))}
     own = own_texts(code, chapter) - given
-    if own and not answered >= set(_places(chapter).values()):
+    if own and not answered >= set(find_places(chapter).values()):
         answered |= _answered_beside(notebook, chapter, own)
     practices = {one.name for one in _exercises(chapter).values() if one.kind == "practice"}
     answered -= practices  # or they could decide which copy counts
@@ -87,7 +87,7 @@ def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set
     release = cell_matching.released_copy(chapter, Variant().node_name).cells
     texts, added = cell_matching.match_cells(notebook.cells, release)
     found = set()
-    for id, name in _places(chapter).items():
+    for id, name in find_places(chapter).items():
         sources = added[id] + ([texts.get(id, "")] if id in _exercises(chapter) else [])
         if any(source in own and is_answer(source, _named(name, chapter)) for source in sources):
             found.add(name)
@@ -95,7 +95,7 @@ def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set
 
 
 @cache
-def _places(chapter: str) -> dict[str, str]:
+def find_places(chapter: str) -> dict[str, str]:
     """The id of a cell -> the exercise that a cell below it answers, from the task to the check."""
     ids = [cell.id for cell in cell_matching.released_copy(chapter, Variant().node_name).cells]
     known = {id: one for id, one in _exercises(chapter).items() if one.kind != "practice"}

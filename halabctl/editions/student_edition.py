@@ -15,9 +15,11 @@ from pathlib import Path
 import nbformat
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
+from halab.core import manifests
 from halab.core.errors import UsageError
 from halab.core.files import write_bytes, write_text
 from halab.core.paths import NOTEBOOKS
+from halab.core.settings import Settings
 from halab.course import chapters, exercises, notebook_file, solution_markers
 from halab.course.exercises import BEGIN, END, in_notebook
 from halab.course.variant import Variant, adapted, renamed
@@ -176,6 +178,18 @@ def read(name: str, node_name: str | None = None) -> nbformat.NotebookNode:
         stop = new_code_cell(f"raise RuntimeError({error.expected!r})")
         notebook = new_notebook(cells=[title, stop], metadata={"unreadable": error.expected})
     return adapted(notebook, node_name) if node_name else notebook
+
+
+def read_solved(name: str, settings: Settings) -> nbformat.NotebookNode:
+    """Return a complete chapter, with the nodes' names and the solutions for these settings."""
+    return with_solutions(read(name, settings.node_name), draw_solutions(name, settings))
+
+
+def draw_solutions(name: str, settings: Settings) -> dict[str, str]:
+    """Return exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
+    record = chapters.all_records().get(name)
+    code = manifests.code(record.code) if record and record.code.exists() else None
+    return code.solutions(settings) if code and hasattr(code, "solutions") else {}
 
 
 def solutions_in(complete: nbformat.NotebookNode) -> dict[str, str]:

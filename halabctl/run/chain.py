@@ -23,7 +23,6 @@ from jupyter_client.utils import run_sync
 from nbclient.exceptions import CellTimeoutError, DeadKernelError
 from papermill.exceptions import PapermillExecutionError
 
-from halab.core import manifests
 from halab.core.errors import HalabError, LabError, StudentError
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
@@ -49,7 +48,7 @@ CHECKS_DEADLINE = 900
 #: The same for a cell on nodes. It ends itself much earlier, unless an installation goes on.
 _ON_NODES = 1800
 #: What a kernel imports while it waits for its chapter. A reset or a grading draws no figures.
-_FOR_A_RUN, _FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
+_FOR_A_RUN, FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
 #: A run shows so many lines of `CHAPTER.error`.
 _MOST_LINES = 28
 #: What a run says about a chapter, by its exit code.
@@ -105,9 +104,9 @@ class Run:
         self.folder.mkdir(parents=True, exist_ok=True)
         folders.point_latest(self.folder, RUNS)
         self._forget_earlier_results()
-        with _verdicts_to(self.path), clusters.one_command(), ExitStack() as stack:
+        with send_verdicts_to(self.path), clusters.one_command(), ExitStack() as stack:
             is_graded = saved_clusters.confined(self.lab.settings.paths).exists()
-            imports = _FOR_A_RESET if self.skips_lessons or is_graded else _FOR_A_RUN
+            imports = FOR_A_RESET if self.skips_lessons or is_graded else _FOR_A_RUN
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
             for k, name in enumerate(self.names):
                 if k and not chapters.goes_on(name, self.names[k - 1]):
@@ -159,7 +158,7 @@ class Run:
                 progress_bar=False,
                 log_output=False,
                 execution_timeout=int(seconds(CELL_DEADLINE)),
-                timeout_func=_deadline,
+                timeout_func=get_deadline,
                 interrupt_on_timeout=True,
                 halfway=halfway,
                 on_cell=partial(self.on_cell, name),
@@ -190,7 +189,7 @@ class Run:
 
     def _without_lessons(self, name: str) -> NotebookNode | None:
         """The cells of a chapter that a reset runs. None if the chapter marks no lesson."""
-        notebook = self._complete(name)
+        notebook = student_edition.read_solved(name, self.lab.settings)
         if not any(map(lessons.is_lesson, notebook.cells)):
             return None
         notebook.cells = lessons.building_cells(notebook)
@@ -202,14 +201,9 @@ class Run:
             return _plain(self.notebooks / f"{name}.ipynb")
         settings = self.lab.settings
         renamed = settings.node_name != Settings.model_fields["node_name"].default
-        if renamed or _solutions(name, settings):
-            return self._complete(name)
+        if renamed or student_edition.draw_solutions(name, settings):
+            return student_edition.read_solved(name, self.lab.settings)
         return _plain(chapters.path(name))
-
-    def _complete(self, name: str) -> NotebookNode:
-        """The course's own chapter, with the names and the solutions for this lab."""
-        notebook = student_edition.read(name, self.lab.settings.node_name)
-        return student_edition.with_solutions(notebook, _solutions(name, self.lab.settings))
 
     def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
         """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
@@ -248,7 +242,7 @@ class Run:
 
 
 @contextmanager
-def _verdicts_to(report: Path) -> Iterator[None]:
+def send_verdicts_to(report: Path) -> Iterator[None]:
     """Let the kernels that start in this block write to `report`. Runs can nest: a reset is one."""
     outer = os.environ.get("HALAB_REPORT")
     os.environ["HALAB_REPORT"] = str(report)
@@ -260,17 +254,11 @@ def _verdicts_to(report: Path) -> Iterator[None]:
             os.environ["HALAB_REPORT"] = outer
 
 
-def _deadline(cell: NotebookNode) -> int:
+def get_deadline(cell: NotebookNode) -> int:
+    """Return the seconds after which a run interrupts this cell."""
     if re.fullmatch(r'halab\.(check|points)\("[\w-]+"\)', cell.source.strip()):
         return int(seconds(CHECKS_DEADLINE))
     return int(seconds(_ON_NODES if cell.source.startswith("%%node") else CELL_DEADLINE))
-
-
-def _solutions(name: str, settings: Settings) -> dict[str, str]:
-    """Exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
-    record = chapters.all_records().get(name)
-    code = manifests.code(record.code) if record and record.code.exists() else None
-    return code.solutions(settings) if code and hasattr(code, "solutions") else {}
 
 
 class Kernels:

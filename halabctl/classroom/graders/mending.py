@@ -1,0 +1,95 @@
+"""Run a hand-in with our solutions in place of the answers that are missing or wrong."""
+
+from collections import defaultdict
+from collections.abc import Callable
+
+from nbformat import NotebookNode
+
+from halabctl.classroom.graders.required_exercises import RequiredExercise
+
+
+class Mending:
+    """One run through a notebook, which judges each required exercise as soon as it can.
+
+    `solutions` has the text of each cell with a solution, by its id. `run_cell` runs a text in the
+    kernel. `find_failing` runs the checks of some exercises, and returns those that do not pass.
+    """
+
+    def __init__(
+        self,
+        notebook: NotebookNode,
+        required: list[RequiredExercise],
+        solutions: dict[str, str],
+        run_cell: Callable[[str], None],
+        find_failing: Callable[[list[RequiredExercise]], list[RequiredExercise]],
+    ) -> None:
+        self.cells, self.required, self.solutions = notebook.cells, required, solutions
+        self.run_cell, self.find_failing = run_cell, find_failing
+        self.positions = {cell.id: position for position, cell in enumerate(self.cells)}
+        #: The exercises for which our solution runs.
+        self.replaced = {exercise for exercise in required if not exercise.answer}
+
+    def run(self) -> set[str]:
+        """Run all cells, and return the names of the exercises whose answers are wrong."""
+        judged_together = defaultdict(list)
+        for exercise in self.required:
+            if exercise.answer:
+                judged_together[exercise.after].append(exercise)
+        judged_at: dict[int, list[RequiredExercise]] = {}
+        for group in judged_together.values():
+            judged_at.setdefault(max(map(self._find_end, group)), []).extend(group)
+        for position in range(len(self.cells)):
+            self._run_position(position)
+            if position in judged_at:
+                self._mend(judged_at[position], position)
+        return {exercise.name for exercise in self.replaced if exercise.answer}
+
+    def _mend(self, group: list[RequiredExercise], end: int) -> None:
+        """Judge the exercises whose checks can pass after the cell `end`, and replace wrong ones.
+
+        One slip may fail the checks of several. So each suspect gets a trial in which our solutions
+        stand in for the later suspects. It goes in this order because a solution, once it has run,
+        could cover for the answer that it replaced.
+        """
+        suspects = self.find_failing(group)
+        settled = set(self.replaced)
+        for number, suspect in enumerate(suspects):
+            trial = settled | set(suspects[number + 1 :])
+            has_failed_so = suspect is suspects[-1] and not settled.intersection(suspects)
+            if not has_failed_so:
+                self._repeat(trial, end)
+            if has_failed_so or self.find_failing([suspect]):
+                settled.add(suspect)
+        self._repeat(settled, end)
+
+    def _repeat(self, replaced: set[RequiredExercise], end: int) -> None:
+        """Use our solutions for these exercises, and repeat the cells from the first change on.
+
+        The option `--exercise` of a cell takes the last try back.
+        """
+        changed, self.replaced = self.replaced ^ replaced, set(replaced)
+        starts = [self.positions[cell] for exercise in changed for cell in exercise.cells]
+        for position in range(min(starts, default=end + 1), end + 1):
+            self._run_position(position)
+
+    def _run_position(self, position: int) -> None:
+        """Run a code cell: the student's text, or ours for an exercise that we have replaced."""
+        cell = self.cells[position]
+        source = cell.source if cell.cell_type == "code" else ""
+        for exercise in self.replaced:
+            if cell.id in exercise.cells:
+                source = self.solutions.get(cell.id, "")  # a cell that the student added has none
+            elif self._is_prediction_of(exercise, position):
+                source = self.solutions.get(cell.id, source)
+        if source.strip():
+            self.run_cell(source)
+
+    def _is_prediction_of(self, exercise: RequiredExercise, position: int) -> bool:
+        """Tell whether a cell is a prediction between an exercise and the cell that judges it."""
+        if "prediction" not in self.cells[position].metadata.get("halab", {}) or not exercise.cells:
+            return False
+        return self.positions[exercise.cells[0]] < position < self._find_end(exercise)
+
+    def _find_end(self, exercise: RequiredExercise) -> int:
+        """Return the position of the cell `after`, or of a later one that the student added."""
+        return max(self.positions.get(cell, 0) for cell in (exercise.after, *exercise.cells))

@@ -1,0 +1,75 @@
+"""Find the required exercises in a hand-in, each with the cells of its answer."""
+
+from copy import deepcopy
+from dataclasses import dataclass
+
+from nbformat import NotebookNode
+
+from halab.course import exercises
+from halab.course.variant import Variant
+from halabctl.editions import answered_cells
+
+#: A chapter with an exercise of such a kind is graded by its end state alone.
+END_STATE_KINDS = ("exam", "incident")
+#: The id of a cell that a student has added: the id of the cell above it, this, and a number.
+ADDED = "-added-"
+
+
+@dataclass(frozen=True)
+class RequiredExercise:
+    """A required exercise in one hand-in. A file's edit and its reload are one exercise.
+
+    Attributes:
+        checks: the ids of its own checks.
+        cells: the ids of the cells that hold the answer, with those that the student added to it.
+        after: the id of the given cell after which its checks can pass.
+        answer: the text of those cells; empty if the answer is missing.
+    """
+
+    name: str
+    checks: tuple[str, ...]
+    cells: tuple[str, ...]
+    after: str
+    answer: str
+
+
+def find_required(notebook: NotebookNode, chapter: str, variant: Variant) -> list[RequiredExercise]:
+    """Return the required exercises of a notebook that `copies.copy_of` has made, in order.
+
+    The exam and the incidents have none.
+    """
+    known = exercises.of_chapter(chapter)
+    if any(exercise.kind in END_STATE_KINDS for exercise in known):
+        return []
+    answered = answered_cells.of(deepcopy(notebook), chapter, variant).answered
+    reloads = exercises.reloads(chapter)
+    found = []
+    for exercise in known:
+        if exercise.optional:
+            continue
+        parts = [exercise, reloads[exercise.name]] if exercise.name in reloads else [exercise]
+        cells = _find_answer_cells(notebook, parts)
+        text = "\n\n".join(cell.source.strip() for cell in cells if cell.source.strip())
+        required = RequiredExercise(
+            name=exercise.name,
+            checks=exercise.checks,
+            cells=tuple(cell.id for cell in cells),
+            after=exercise.after,
+            answer=text if exercise.name in answered else "",
+        )
+        found.append(required)
+    return found
+
+
+def _find_answer_cells(
+    notebook: NotebookNode, parts: list[exercises.Exercise]
+) -> list[NotebookNode]:
+    """Return the cells of these exercises, and those that the student added beside them."""
+    places = answered_cells.find_places(parts[0].chapter)
+    names, own_ids = {part.name for part in parts}, {part.cell for part in parts}
+    cells = []
+    for cell in notebook.cells:
+        cell_above = cell.id.rpartition(ADDED)[0]
+        if cell.cell_type == "code" and (cell.id in own_ids or places.get(cell_above) in names):
+            cells.append(cell)
+    return cells
