@@ -20,7 +20,7 @@ from halab.core.timeouts import eventually, seconds
 from halab.drills import measure, until
 from halab.drills.faults.administration import preferred
 from halab.drills.faults.catalogue import FAULTS, OF_THE_COURSE, Entry, find
-from halab.drills.heal import heal, quorate_node
+from halab.drills.heal import heal, problems, quorate_node
 from halab.drills.history import History
 from halab.drills.measure import SERVICE, Measurement
 from halab.drills.probe import Probe
@@ -103,8 +103,9 @@ def run(
             course's.
         target: what its client asks for: `http://ADDRESS[:PORT]/PATH` or `tcp://ADDRESS:PORT`.
 
-    Raises UsageError for an unknown fault or resource, if halab cannot tell what to watch, and if
-    another command holds the lab. Raises LabError if the cluster cannot be healed."""
+    Raises UsageError for an unknown fault or resource, if halab cannot tell what to watch, if the
+    cluster is not healthy, and if another command holds the lab. Raises LabError if the cluster
+    cannot be healed."""
     find(name)
     with turn(lab, "a drill"):
         resources, watched = _service(lab, name, service, target)
@@ -138,6 +139,7 @@ def _service(
     if idle := [*status.standby, *status.maintenance, *status.unmanaged]:
         message = f"the repair after a drill would end the standby or maintenance of {listed(idle)}"
         raise UsageError(message, fix="end it yourself, then repeat the drill")
+    _refuse_failures(status)
     resources, target = of_service(node, tuple(names), url) if names or url else (SERVICE, None)
     if target and fault in OF_THE_COURSE:
         raise UsageError(f"{fault} only breaks the course's page", fix="choose another fault")
@@ -145,7 +147,37 @@ def _service(
         raise UsageError(
             f"{target.url} does not answer even now", fix="check the port and the path"
         )
+    _require_health(lab, node, target)
     return resources, target
+
+
+def _refuse_failures(status: pacemaker.Status) -> None:
+    """The repair after a drill would erase a failure, or restart the cluster if it stays."""
+    if status.failures:
+        raise UsageError(
+            f"a drill needs a healthy cluster, but it lists a failure: {status.failures[0]}",
+            fix="remove the cause of each failure in `crm_mon -1rf`, run `crm resource refresh`, "
+            "and repeat the drill",
+        )
+
+
+def _require_health(lab: Lab, node: Node, target: Target | None) -> None:
+    """Raise UsageError for anything that the repair after a drill would take for its own work.
+
+    A cluster that has just been changed gets a moment to finish.
+    """
+
+    def first_problem() -> str:
+        _refuse_failures(pacemaker.status(node))
+        return next(problems(lab, target), "")
+
+    try:
+        eventually(first_problem, lambda problem: not problem, within="fact", every=0.5)
+    except DeadlinePassed as passed:
+        raise UsageError(
+            f"a drill needs a healthy cluster, but halab found this: {passed.seen}",
+            fix="correct that, or wait until the cluster is idle; then repeat the drill",
+        ) from None
 
 
 def _run(

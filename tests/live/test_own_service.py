@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+import halab
+from halab.core.errors import UsageError
 from halab.core.paths import ROOT
 from tests.live.livelab import labs
 
@@ -60,3 +62,40 @@ def test_each_node_takes_its_turn_and_the_configuration_stays(live, said):
     victims = [one and one["victim"] for one in found["drills"].values()]
     assert (found["survived"], victims) == (True, ["pacemaker01", "pacemaker02", None])
     assert configuration() == before
+
+
+@pytest.mark.parametrize(
+    ("harm", "repair", "named"),
+    [
+        (
+            "crm configure primitive Broken ocf:heartbeat:Dummy params state=/nonexistent/x "
+            "&& crm_resource --wait",
+            "crm --force --wait configure delete Broken; crm_resource --refresh",
+            "Broken_start_0",
+        ),
+        (
+            "touch /var/lib/pacemaker/cores/core",
+            "rm /var/lib/pacemaker/cores/core",
+            "pacemaker01: /var/lib/pacemaker/cores/core",
+        ),
+    ],
+    ids=["failed resource", "core file"],
+)
+def test_it_refuses_a_cluster_that_is_not_healthy_and_restarts_nothing(live, harm, repair, named):
+    def daemons():
+        ask = "pidof corosync pacemakerd"
+        return live.within(lambda: live.lab.each(lambda node: node.check_output(ask)))
+
+    def in_a_notebook():
+        with pytest.raises(UsageError, match=named):
+            halab.run_drill(live.lab, "power-cut")
+
+    before = daemons()
+    live.halab("ssh", "pacemaker01", harm).check()
+    try:
+        done = live.halab("drill", "power-cut")
+        assert (done.status, named in " ".join(done.stderr.split())) == (2, True), done.stderr
+        live.within(in_a_notebook)
+        assert daemons() == before
+    finally:
+        live.halab("ssh", "pacemaker01", f"{repair} && crm_resource --wait").check()
