@@ -9,6 +9,7 @@ from halab.cluster import pacemaker
 from halab.core.errors import HalabError
 from halab.grading import traffic
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -211,7 +212,8 @@ def no_ping(node: Node, silent: list[str]) -> Finding:
     hint = ""
     with suppress(HalabError):
         if other.run("sysctl -n %s", option).stdout.strip() == "1":
-            hint = f"{other.name} ignores pings because `{option}` is 1: set it to 0 with `sysctl`"
+            sentence = because(sentence, f"`{option}` is 1 on {other.name}")
+            hint = "set it to 0 with `sysctl`, so that this node answers pings"
         elif found := traffic.filtered(node, traffic.PING, sentence):
             return found
     return Finding(sentence, hint, command=f"ping -c 1 {other.name}")

@@ -156,52 +156,56 @@ def members(lab: Lab) -> Finding:
             f"The members have the IDs {listed(seen)}, but the nodes' numbers are {listed(want)}.",
             f"give each node its number as `nodeid` {RESTART}",
         )
-    return Finding(sentence, *_separated(lab, node, views))
+    return _separated(lab, sentence, views)
 
 
-def _separated(lab: Lab, node: Node, views: dict[str, list[int]]) -> tuple[str, str, str]:
-    """The hint, the further advice and the command for nodes that form no common membership."""
+def _separated(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
+    """Add the cause to the symptom of nodes that form no common membership."""
     complaints = lab.each(packets.complaint)
     errors = " ".join(complaints.values())
     journal = "journalctl -u corosync -n 20"
     for address in (lab.settings.host_address, lab.settings.uplink_address):
         if f"Packet rejected from {address}:" in errors:  # tests/live/test_nat.py proves it
-            return (
-                "corosync rejects its neighbours' packets, because they arrive with the host's "
-                f"address, {address}; limit your rule in the exercise `nat` of chapter 01 to "
-                "packets that leave through eth0, and run only that cell again",
-                "",
-                "nft list table ip halab  # on the host",
+            cause = f"corosync rejects packets that arrive with the host's address, {address}"
+            return Finding(
+                because(symptom, cause),
+                "limit your rule in the exercise `nat` of chapter 01 to packets that leave through "
+                "eth0, and run only that cell again",
+                command="nft list table ip halab  # on the host",
             )
     undecrypted = re.search("decrypt|Digest does not match", errors)
     digest = "sha256sum /etc/corosync/authkey"
     if len(set(lab.each(lambda one: one.run(digest).stdout).values())) > 1:
         if _diagnosing(lab):
-            return SEARCH, "", journal
+            return Finding(symptom, SEARCH, command=journal)
         if undecrypted:
-            hint = (
-                "the nodes have different keys, so they cannot decrypt each other's packets: copy "
-                "one authkey to all nodes, and restart corosync on each"
+            return Finding(
+                because(symptom, "nodes with different keys cannot decrypt each other's packets"),
+                "copy one authkey to all nodes, and restart corosync on each",
+                command=digest,
             )
-            return hint, "", digest
     if difference := _difference(lab, ignored=r"(?m)^\s*(#.*)?\n"):
         difference = re.sub(r" in line \d+", "", difference)  # counted without the comments
-        hint = f"{difference}: give all nodes the same file, and restart corosync on each"
-        return hint, "", f"cat {FILE}"
+        hint = "give all nodes the same file, and restart corosync on each"
+        return Finding(f"{symptom.rstrip('.')}, and {difference}.", hint, command=f"cat {FILE}")
     for one in (one for one in lab if views[one.name]):
         text = one.run("cat %s", corosync.file_read(one)).stdout
         for line in corosync.unloaded_options(text, corosync.cmap(one)):
             if riddles.unsolved(lab):
                 break
-            hint = f"on {one.name}, {line}: make the files right, then restart every corosync"
-            return hint, "", f"corosync-cmapctl totem.; cat {FILE}"
+            return Finding(
+                f"{symptom.rstrip('.')}, and on {one.name}, {line}.",
+                "make the files right, then restart every corosync",
+                command=f"corosync-cmapctl totem.; cat {FILE}",
+            )
     if undecrypted:
-        hint = (
-            "the nodes cannot decrypt each other's packets, although their files are the same: "
-            "restart corosync on each, because it keeps the key that it has read before"
+        return Finding(
+            because(symptom, "the nodes cannot decrypt each other's packets"),
+            "their files are the same, so restart corosync on each: it keeps the key that it has "
+            "read before",
+            command=journal,
         )
-        return hint, "", journal
-    return "", "", ""
+    return Finding(symptom)
 
 
 def _difference(lab: Lab, ignored: str = "") -> str:
@@ -261,13 +265,10 @@ def quorum(node: Node, _: object) -> Finding | str:
     cmap, count = corosync.cmap(node), len(node.lab.nodes)
     if "runtime.votequorum.this_node_id" not in cmap:
         return f"On {node.name}, corosync runs without a quorum provider, so it counts no votes."
-    cause = odd_votes(cmap, count)
-    return Finding(
-        f"{node.name} sees all {count} members, but has no quorum, which needs "
-        f"{corosync.needed(node)} votes.",
-        cause and f"{cause}: delete that line {RELOAD}",
-        HOW_TO_RELOAD,
-    )
+    sentence = f"{node.name} sees all {count} members, but has no quorum"
+    if cause := odd_votes(cmap, count):
+        return Finding(because(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
+    return Finding(f"{sentence}, which needs {corosync.needed(node)} votes.")
 
 
 def odd_votes(cmap: dict[str, str], count: int) -> str:

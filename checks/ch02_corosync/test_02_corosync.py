@@ -48,7 +48,7 @@ RESTS_ON = {"service": ("01-environment/running",)}
 
 @contextmanager
 def _naming_comments(lab: Lab) -> Iterator[None]:
-    """Give a hint to a finding that shows a comment of the file as a part of a value."""
+    """Explain a finding that shows a comment of the file as a part of a value."""
     try:
         yield
     except Mismatch as mismatch:
@@ -58,10 +58,13 @@ def _naming_comments(lab: Lab) -> Iterator[None]:
                 for number, line in enumerate(text.split("\n"), start=1):
                     option, mark, comment = line.strip().partition("#")
                     if option and mark and mark + comment in str(mismatch.seen):
+                        mismatch.sentence = (
+                            f"On {node.name}, corosync takes the comment `{mark}{comment}` in line "
+                            f"{number} of {FILE} for a part of the value."
+                        )
                         mismatch.hint = (
-                            f"corosync takes `{mark}{comment}` in line {number} of {FILE} for a "
-                            "part of the value: a comment needs its own line\nmove or remove it on "
-                            "every node, then `systemctl restart corosync` on each"
+                            "a comment needs its own line\nmove or remove it on every node, then "
+                            "`systemctl restart corosync` on each"
                         )
         raise
 

@@ -5,6 +5,7 @@ import re
 from halab.cluster import corosync, pacemaker
 from halab.cluster.pacemaker import Element, Status
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -84,13 +85,11 @@ def invalid(node: Node, errors: list[str], cib: Element) -> Finding | str:
     if not any("Resource start-up disabled" in error for error in errors):
         return f"On {node.name}, `crm_verify` rejects the configuration: `{errors[0]}`."
     hint = "switch fencing off with the property `stonith-enabled`, until there is a device"
+    sentence = "Fencing is on, but the cluster has no fence device, so it would start no resource."
     if names := option_names.unknown_names(node, cib):
-        hint = f"pacemaker ignores the unknown {options(names)}: delete that, and {hint}"
-    return Finding(
-        "Fencing is on, but the cluster has no fence device, so it would start no resource.",
-        hint,
-        "`crm configure property stonith-enabled=false`",
-    )
+        sentence = f"Pacemaker ignores the unknown {options(names)}. {sentence}"
+        hint = f"delete what is unknown, and {hint}"
+    return Finding(sentence, hint, "`crm configure property stonith-enabled=false`")
 
 
 def options(names: list[str]) -> str:
@@ -125,8 +124,8 @@ def other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
     owner = node.run("stat -c %%U:%%G %s", folder).stdout.strip()
     if owner != "hacluster:haclient":
         return Finding(
-            sentence,
-            f"{folder} belongs to {owner}: give it to hacluster:haclient, and restart pacemaker",
+            because(sentence, f"{folder} belongs to {owner}"),
+            "give that folder to hacluster:haclient, and restart pacemaker",
             command=f"ls -ld {folder}",
         )
     return sentence

@@ -1,7 +1,10 @@
 """What the verdicts of chapter 04 say."""
 
+import re
+
 from halab.access.addresses import Sight
 from halab.cluster import effective, pacemaker
+from halab.cluster.ignored_options import find_ignored
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, describe, listed
 from halab.lab.lab import Lab
@@ -69,24 +72,27 @@ def not_sticky(node: Node, cib: Element) -> Finding:
 def stickiness(cib: Element, value: str) -> Finding:
     """Say where the effective stickiness, `value`, comes from."""
     has = f"a stickiness of {value}" if value else "no stickiness"
-    sentence = f"ClusterIP has {has}, and a score of 50 for another node would move it."
+    effect = "a score of 50 for another node would move it"
+    sentence = f"ClusterIP has {has}, and {effect}."
     pair = f"nvpair[@name='{STICKINESS}']"
     hint = f"set `{STICKINESS}` in `rsc_defaults` to the task's 100 points"
     more = f"`crm configure rsc_defaults {STICKINESS}=100`"
-    if cib.findall(f".//primitive[@id='ClusterIP']/meta_attributes/{pair}"):
-        hint = f"ClusterIP's own `{STICKINESS}` overrides the default: remove it"
-        more = f"`crm resource meta ClusterIP delete {STICKINESS}`"
+    if ignored := [option for option in find_ignored(cib) if option.meant == STICKINESS]:
+        sentence, hint = f"{ignored[0].sentence} So ClusterIP has {has}.", ignored[0].hint
+    elif value and not re.fullmatch(r"[+-]?(\d+|INFINITY)", value):
+        sentence = f"The stickiness `{value}` of ClusterIP is no score, so {effect}."
+        hint = "write a score as a whole number without a unit, such as `100`"
+    elif cib.findall(f".//primitive[@id='ClusterIP']/meta_attributes/{pair}"):
+        sentence = f"ClusterIP's own `{STICKINESS}={value}` overrides the default, so {effect}."
+        hint, more = "remove that value", f"`crm resource meta ClusterIP delete {STICKINESS}`"
     elif cib.findall(f".//rsc_defaults/*[rule]/{pair}"):
-        hint = f"`{STICKINESS}` in `rsc_defaults` counts only while its rule holds: remove the rule"
+        sentence = f"A rule limits `{STICKINESS}` in `rsc_defaults`, so ClusterIP has {has} now."
+        hint = "remove the rule, so that the value always counts"
     elif len(cib.findall(f".//rsc_defaults/*/{pair}")) > 1:
-        hint = f"several sets in `rsc_defaults` have a `{STICKINESS}`: keep only one, with 100"
+        sentence = f"Several sets in `rsc_defaults` have `{STICKINESS}`, so ClusterIP has {has}."
+        hint = "keep only one of them, with 100"
     elif pacemaker.parse_score(value) >= 100:
         hint, more = "`crm_simulate -sL` shows the scores that outweigh it", ""
-    else:
-        for section in ("crm_config", "op_defaults", "rsc_defaults"):
-            for name in pacemaker.nvpairs(cib, section):
-                if "stick" in name.lower() and (section, name) != ("rsc_defaults", STICKINESS):
-                    hint = f"pacemaker ignores `{name}` in `{section}`; {hint}"
     return Finding(sentence, hint, more, "crm configure show")
 
 

@@ -130,11 +130,12 @@ def timeout(cib: Element, seen: object) -> Finding:
     """The default timeout is missing, too short or too long."""
     written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
     hint = f"correct `timeout={written}` in `op_defaults`; a number without a unit means seconds"
+    sentence = f"The default timeout of operations is {seen}, but the task asks for 240 s."
     if written is None:
         hint = "`op_defaults` has no `timeout`: set it there, not for one resource or operation"
     elif cib.findall(".//op_defaults/*[rule]/nvpair[@name='timeout']"):
-        hint = "`timeout` in `op_defaults` counts only while its rule holds: remove the rule"
-    sentence = f"The default timeout of operations is {seen}, but the task asks for 240 s."
+        sentence = f"A rule limits `timeout` in `op_defaults`, so the default is {seen}, not 240 s."
+        hint = "remove the rule, so that the value always counts"
     return Finding(sentence, hint, "`crm configure op_defaults timeout=240s`")
 
 

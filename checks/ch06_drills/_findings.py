@@ -6,6 +6,7 @@ import shlex
 from halab.cluster import corosync, effective, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.predictions import Registered
@@ -19,6 +20,7 @@ from .injected import Cut, Injected, Move
 LOCATIONS = "crm configure show type:location"
 DEFAULTS = "crm configure show WebSite type:rsc_defaults type:property"
 TIMEOUTS = "corosync-cmapctl -g runtime.config.totem.token runtime.config.totem.consensus"
+REMOVE_ON_FAIL = "that option replaces the usual recovery, so remove it"
 RELOAD = "`token` in corosync.conf on every node, and reload corosync"
 
 
@@ -40,7 +42,7 @@ def monitor(_: Node, wrong: dict[str, object]) -> Finding | None:
 
 
 def on_fail(cib: Element, resource: str, operation: str) -> str:
-    """A hint for an operation with an `on-fail` other than `restart`; empty without one."""
+    """Where an operation has an `on-fail` other than `restart`, as a clause; else empty."""
     path = f".//primitive[@id='{resource}']/operations/op[@name='{operation}']"
     own = [op.get("on-fail") for op in cib.iterfind(f"{path}[@on-fail]")]
     own += [pair.get("value") for pair in cib.iterfind(f"{path}//nvpair[@name='on-fail']")]
@@ -48,14 +50,15 @@ def on_fail(cib: Element, resource: str, operation: str) -> str:
     place = f"the {operation} of {resource}" if own else "`op_defaults`"
     for value in own or default:
         if value != "restart":
-            return f"{place} has `on-fail={value}`, which replaces the usual recovery; remove it"
+            return f"{place} has `on-fail={value}`"
     return ""
 
 
 def _no_recovery(cib: Element, sentence: str) -> Finding | None:
     """The `on-fail` that keeps the cluster from restarting Apache, if there is one."""
-    if hint := on_fail(cib, "WebSite", "monitor"):
-        return Finding(sentence, hint, command="crm configure show WebSite type:op_defaults")
+    if cause := on_fail(cib, "WebSite", "monitor"):
+        command = "crm configure show WebSite type:op_defaults"
+        return Finding(because(sentence, cause), REMOVE_ON_FAIL, command=command)
     return None
 
 
@@ -102,8 +105,9 @@ def threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
         return found
     value = effective.meta(node, "WebSite", "migration-threshold")
     if value != "2":
+        has = f"`migration-threshold={value}`" if value else "no `migration-threshold`"
         return Finding(
-            sentence,
+            f"WebSite has {has}. {sentence}",
             where_to_set(cib, "migration-threshold", value),
             "`crm configure rsc_defaults migration-threshold=2`",
             DEFAULTS,
@@ -147,8 +151,9 @@ def token(node: Node, seen: str, low: float, high: float) -> Finding:
         hint = f"`token` in corosync.conf is {values}; copy the right file to all, and reload"
         return Finding(sentence, hint, "`scp` the file, then `corosync-cfgtool -R`", command)
     if own and own != cmap.get("totem.token"):
-        hint = f"the file says `token: {own}`, but corosync has not loaded that; reload corosync"
-        return Finding(sentence, hint, "`corosync-cfgtool -R`; read its errors", command)
+        sentence = because(sentence, f"corosync has not loaded `token: {own}` from its file")
+        more = "`corosync-cfgtool -R`; read its errors"
+        return Finding(sentence, "reload corosync", more, command)
     effective_token, consensus = corosync.timeouts(cmap)
     says = f"`token: {own}`" if own else "the default"
     hint = (
@@ -239,10 +244,13 @@ def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
         times += [(f"When the service moved to {move.node}", one.nodes) for one in move.doubles]
     when, nodes = times[0]
     sentence = f"{when}, {listed(nodes)} held the virtual IP at the same time."
-    hint = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
-    if "=ignore`" in hint:
-        hint += ", and check that the stop succeeds within its `timeout`"
-        return Finding(sentence, hint, command="crm configure show ClusterIP type:op_defaults")
+    cause = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
+    if "=ignore`" in cause:
+        return Finding(
+            because(sentence, cause),
+            f"{REMOVE_ON_FAIL}, and check that the stop succeeds within its `timeout`",
+            command="crm configure show ClusterIP type:op_defaults",
+        )
     return Finding(sentence)
 
 

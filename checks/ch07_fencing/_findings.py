@@ -9,11 +9,12 @@ from pathlib import PurePosixPath
 from halab.cluster import effective, pacemaker
 from halab.grading import redaction, traffic
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import stonith
+from ..common import host_maps, stonith
 from ..common.symptoms import kept_from_booting
 from .chapter_07 import trouble
 from .fence_drill import Drill
@@ -104,21 +105,24 @@ def no_device(node: Node, targets: list[str]) -> Finding:
     for device in able:
         name, show = device.name, f"crm configure show {device.name}"
         if effective.meta(node, name, "target-role").lower() == "stopped":
-            hint = f"no node can use {name} while it has `target-role=Stopped`; start it"
-            return Finding(sentence, hint, f"`crm resource start {name}`", show)
+            stopped = because(sentence, f"{name} has `target-role=Stopped`")
+            return Finding(stopped, "start that resource", f"`crm resource start {name}`", show)
         if device.agent not in stonith.agents(node):
-            hint = f"the agent `{device.agent}` of {name} is not installed there; use `fence_xvm`"
-            return Finding(sentence, hint, command=f"{show}; stonith_admin --list-installed")
+            return Finding(
+                because(sentence, f"the agent `{device.agent}` of {name} is not installed there"),
+                "use the agent `fence_xvm`",
+                command=f"{show}; stonith_admin --list-installed",
+            )
         if ids := [f"`{one}`" for one in effective.locations(node, cib, name)]:
             hint = (
                 "a node cannot use a device that is banned from it; "
                 f"delete the bans among the location constraints of {name}: {listed(ids)}"
             )
             return Finding(sentence, hint, command="crm configure show type:location")
-    for device in filter(has_commas, devices.values()):
-        return replace(commas(device), sentence=sentence)
+    if found := host_maps.wrong_form(devices.values(), targets[0]):
+        return found
     for device in able:
-        if _named(device) and "pcmk_host_check" not in device.params:
+        if device.hosts and "pcmk_host_check" not in device.params:
             # Pacemaker 3.0.0 takes a deleted operation for a deleted device (fenced_cib.c).
             return Finding(
                 f"The fencer on {node.name} has lost the device {device.name}, although the "
@@ -128,42 +132,26 @@ def no_device(node: Node, targets: list[str]) -> Finding:
                 "stonith_admin --list-registered",
             )
     if not able:
-        names = listed(f"`{name}`" for one in devices.values() for name in _named(one))
+        names = listed(f"`{name}`" for one in devices.values() for name in one.hosts)
         sentence = f"No fence device names {listed(targets)}: your devices know only {names}."
     has = "; ".join(
         f"{name} has {listed(_quoted(one.params, 'pcmk_host.*') or ['no `pcmk_host_map`'])}"
         for name, one in devices.items()
     )
+    step = "add a pair `NODE:MACHINE` to the map, or a plain name to the list"
+    if any(device.hosts for device in able):
+        step = "the name is there, so look at `pcmk_host_check` and at failures of the device"
     return Finding(
         sentence,
-        f"the host map or list must name every node, and {has}",
+        f"{step}; {has}",
         "the map is `NODE:MACHINE;NODE:MACHINE`, in quotes, because `;` ends a shell command",
         f"crm configure show {' '.join(devices)}; stonith_admin --list {targets[0]}",
     )
 
 
-def _named(device: stonith.Device) -> list[str]:
-    """The nodes in a device's list and in its map."""
-    hosts = re.findall(r"[^\s,;]+", device.params.get("pcmk_host_list", "").lower())
-    return [*hosts, *device.aliases]
-
-
 def covers(device: stonith.Device, node: str) -> bool:
     """Whether the device's map or list names this node, or the device has neither."""
-    names = _named(device)
-    return not names or node.lower() in names
-
-
-def has_commas(device: stonith.Device) -> bool:
-    return any("," in name for name in device.aliases)
-
-
-def commas(device: stonith.Device) -> Finding:
-    return Finding(
-        f"The fencer ignores the pairs that commas join in `pcmk_host_map` of {device.name}.",
-        "separate the pairs of `pcmk_host_map` with `;`, not with commas, and put it in quotes",
-        command=f"crm configure show {device.name}",
-    )
+    return not device.hosts or node.lower() in device.hosts
 
 
 def setting(device: stonith.Device, action: str) -> str:
@@ -331,8 +319,8 @@ def false_success(node: Node, drill: Drill, sentence: str) -> Finding:
     for action in ("reboot", "off"):
         if f"'{action}'" in drill.attempts[-1] and device.runs(action) not in ("reboot", "off"):
             given = f"`{setting(device, action)}={device.runs(action)}`"
-            hint = f"with {given}, the device {device.name} cuts no power; delete that parameter"
-            return Finding(sentence, hint, command=show)
+            cause = f"{device.name} cuts no power with {given}"
+            return Finding(because(sentence, cause), "delete that parameter", command=show)
     if device.agent == "fence_xvm":
         return Finding(sentence, command=show)
     hint = (

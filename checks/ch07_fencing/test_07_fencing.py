@@ -24,7 +24,7 @@ from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import stonith, story
+from ..common import host_maps, stonith, story
 from ..common.facts import only_root_reads
 from ..common.invariants import (  # noqa: F401
     test_agreement,
@@ -339,10 +339,10 @@ def test_own_machine(lab: Lab) -> None:
         command="crm configure show Fencing; fence_xvm -o list",
         says=lambda: _findings.wrong_machine(lab, *mistaken[0]),
     )
-    for device in filter(_findings.has_commas, devices.values()):  # the drills decide
+    for device in filter(host_maps.has_commas, devices.values()):  # the drills decide
         warning = Mismatch("`;` between the pairs", device.params["pcmk_host_map"])
         warning.harmless = True
-        raise warning.explain(_findings.commas, device)
+        raise warning.explain(host_maps.commas, device)
 
 
 @pytest.mark.check(

@@ -90,8 +90,9 @@ def invalid(node: Node, _: object) -> Finding:
         sentence = f"On {node.name}, {FILE} has no `bind` line, so HAProxy would listen at no port."
         return Finding(sentence, hint, command=f"cat {FILE}")
     alerts = re.findall(r"\[ALERT\][^:]*: (?:config : )?(.*)", answer.stderr + answer.stdout)
-    hint = f"correct what it reports: `{alerts[0]}`" if alerts else ""
-    return Finding(f"On {node.name}, HAProxy rejects {FILE}, so it would not start.", hint)
+    if alerts:
+        return Finding(f"On {node.name}, HAProxy rejects {FILE}: `{alerts[0]}`.", RELOAD)
+    return Finding(f"On {node.name}, HAProxy rejects {FILE}, so it would not start.")
 
 
 def balance_flaw(text: str, idle: dict[str, str]) -> str:
@@ -113,7 +114,7 @@ def unbalanced(lab: Lab, found: dict[str, str]) -> Finding | None:
     if not lab.holder() and node.name not in place.split():  # the place is the virtual IP
         return None
     if flaw := balance_flaw(_haproxy_text(node), idle):
-        return Finding(sentence, f"its {FILE} {flaw}; {RELOAD}", command=f"cat {FILE}")
+        return Finding(because(sentence, f"its {FILE} {flaw}"), RELOAD, command=f"cat {FILE}")
     if len(idle) < len(lab.nodes):
         return Finding(sentence, "its file names these servers, so find out why it avoids them")
     return Finding(sentence, command="journalctl --unit haproxy")
@@ -187,8 +188,8 @@ def unserved(side: Lab) -> Finding | None:
     if len(set(has.values())) == 1:
         return Finding(sentence)
     each = listed(f"{name} has {line}" for name, line in has.items())
-    hint = f"give all nodes the same `{option}`: {each}; {RESTART}"
-    return Finding(sentence, hint, command=f"grep {option} {KEEPALIVED}")
+    hint = f"give all nodes the same `{option}`; {RESTART}"
+    return Finding(because(sentence, each), hint, command=f"grep {option} {KEEPALIVED}")
 
 
 def left_behind(side: Lab, mover: str, finding: str) -> Finding:
@@ -207,7 +208,8 @@ def left_behind(side: Lab, mover: str, finding: str) -> Finding:
             "succeed while `haproxy` runs, and fail when it has stopped"
         )
     else:
-        hint = f"{file} defines a test, but the instance does not use it: name it in `track_script`"
+        sentence = f"On {node.name}, keepalived's instance does not use your test. {sentence}"
+        hint = f"name that test in `track_script`, in {KEEPALIVED}"
     return Finding(sentence, f"{hint}; {RESTART}", command=f"cat {KEEPALIVED}")
 
 
@@ -221,6 +223,9 @@ def death_ignored(cib: Element) -> Finding:
         values = [op.get("on-fail") for op in cib.findall(f"{path}//op[@name='monitor'][@on-fail]")]
         values += [one.get("value") for one in cib.findall(f"{path}//nvpair[@name='on-fail']")]
         if values := [one for one in values if one != "restart"]:
-            hint = f"the monitor has `on-fail={values[0]}`: remove that option from {where}"
-            return Finding(sentence, hint, command="crm configure show | grep on-fail")
+            return Finding(
+                because(sentence, f"the monitor has `on-fail={values[0]}`"),
+                f"remove that option from {where}",
+                command="crm configure show | grep on-fail",
+            )
     return Finding(sentence)

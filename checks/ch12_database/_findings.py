@@ -7,6 +7,7 @@ from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -77,9 +78,8 @@ def _absent(lab: Lab) -> Finding | None:
     for node in lab:
         if node.name not in running and (error := last_error(node.run(LOG).stdout)):
             return Finding(
-                f"The cluster does not run Db on {node.name}.",
-                f"the server's last error there is `{error}`; remove its cause, then run "
-                "`crm resource refresh Db`",
+                f"The cluster does not run Db on {node.name}, where its last error is `{error}`.",
+                "remove the cause of that error, then run `crm resource refresh Db`",
                 command=LOG,
             )
     return None
@@ -196,7 +196,8 @@ def stale(lab: Lab, behind: list[str]) -> Finding:
     except StudentError as error:
         hint = f"{behind[0]} does not show the table: {error.seen}"
         if "unlogged" in hint:
-            hint = "the table `rows` is unlogged, so it writes no WAL: set it to logged"
+            sentence = because(sentence, "the table `rows` is unlogged")
+            hint = "such a table writes no WAL, so set it to logged"
     return Finding(sentence, hint, command=command)
 
 
@@ -266,6 +267,9 @@ def waiting_cause(lab: Lab, sentence: str, *, empty: bool) -> Finding:
             continue
         if database.flaw_of(value, others) and empty == (not value):
             wrong, step = names_flaw(value, others)
-            hint = f"on {node.name}, {wrong}: {step} on every node, and reload"
-            return Finding(sentence, hint, command=f"psql -h {node.name} -U app -c 'show {NAMES}'")
+            return Finding(
+                f"On {node.name}, {wrong}. {sentence}",
+                f"{step} on every node, and reload",
+                command=f"psql -h {node.name} -U app -c 'show {NAMES}'",
+            )
     return Finding(sentence)

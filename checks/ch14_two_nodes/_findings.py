@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from halab.cluster import effective, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, describe, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -155,9 +156,8 @@ def fence_loop(lab: Lab, problem: str) -> Finding:
     for node in members(lab):
         if ("wait_for_all", "0") in corosync_conf.on_disk(node, "quorum"):
             return Finding(
-                f"{problem}.",
-                f"a node that boots must wait for the other one, so remove `wait_for_all: 0` from "
-                f"{FILE} on {node.name}",
+                because(problem, f"{node.name} has `wait_for_all: 0`"),
+                f"a node that boots must wait for the other one, so remove that line from {FILE}",
                 command=f"ssh {node.name} grep -A 6 ^quorum {FILE}",
             )
     return Finding(f"{problem}.")

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -45,11 +46,12 @@ def _leftovers(cib: Element) -> list[str]:
 
 def barred(spare: Node) -> Finding:
     left = _leftovers(pacemaker.cib(spare))
+    sentence = f"Even before the drill, the cluster would not promote {spare.name}."
+    if not left:
+        return Finding(sentence, "`crm_simulate -sL` shows its promotion score")
     return Finding(
-        f"Even before the drill, the cluster would not promote {spare.name}.",
-        f"the constraint `{left[0]}` is left from earlier; delete it while both disks are UpToDate"
-        if left
-        else "`crm_simulate -sL` shows its promotion score",
+        because(sentence, f"the constraint `{left[0]}` is left from earlier"),
+        "delete it while both disks are UpToDate",
     )
 
 
@@ -75,9 +77,8 @@ def stale(lab: Lab, problem: str) -> Finding:
     for node in members(lab):
         if (policy := drbd.options(node).get("fencing")) != "resource-and-stonith":
             return Finding(
-                sentence,
-                f"on {node.name}, DRBD runs with `fencing {policy}`; choose the policy that holds "
-                f"writes back until the handler ends; {drbd.ADJUST}",
+                because(sentence, f"DRBD runs with `fencing {policy}` on {node.name}"),
+                f"choose the policy that holds writes back until the handler ends; {drbd.ADJUST}",
                 "write `fencing resource-and-stonith;` in the section `disk`",
                 "drbdsetup show --show-defaults data | grep fencing",
             )

@@ -2,7 +2,7 @@
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
-from halab.grading.expect import Finding, listed
+from halab.grading.expect import Finding
 from halab.lab.lab import Lab
 
 
@@ -33,8 +33,8 @@ def banned(lab: Lab, name: str) -> Finding | None:
         whole = one.get("rsc") == f"{name}Clone" and one.get("role") not in ("Promoted", "Master")
         if whole and one.get("node") in absent and one.get("score", "").startswith("-"):
             return Finding(
-                f"The cluster does not run {name} on {listed(absent)}.",
-                f"the constraint {one.get('id')} bans {name}Clone: remove it",
+                f"The constraint `{one.get('id')}` keeps {name}Clone off {one.get('node')}.",
+                f"remove that constraint, because every node must run {name}",
                 command="crm configure show",
             )
     return None

@@ -12,8 +12,14 @@ from ..trouble import diagnosis_runs
 
 
 def blamed(sentence: str, advice: str) -> Finding:
-    """A finding with the two lines of `causes.advice`, if there are any."""
+    """A finding with `causes.advice`, if there is any. The sentence names the settings to blame."""
     hint, _, more = advice.partition("\n")
+    settings = hint.removesuffix(causes.IS_THE_CAUSE).removeprefix(causes.ARE_THE_CAUSE)
+    if settings != hint:
+        sentence = f"{sentence.rstrip('.')}, because of {listed(settings.split('; '))}."
+        hint = (
+            f"correct or remove {'the wrong one of these' if '; ' in settings else 'that setting'}"
+        )
     return Finding(sentence, hint, more)
 
 
@@ -76,7 +82,7 @@ def unmanaged(node: Node, resource: str) -> Finding:
         transition = scheduler.simulate(node, scheduler.stopped(cib, resource))
         return resource in [op.resource for op in transition.operations if op.task == "stop"]
 
-    sentence = f"The cluster does not manage {resource}, so it would neither restart nor move it."
+    sentence = f"The cluster does not manage {resource}, and would neither restart nor move it."
     cib = pacemaker.cib(node)
     advice = "" if diagnosis_runs(node.lab) or stops(cib) else causes.advice(cib, stops)
     return blamed(sentence, advice)

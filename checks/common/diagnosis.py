@@ -1,7 +1,7 @@
 """Causes that a check looks for after a finding. Each hint is empty unless its cause is there."""
 
-import unicodedata
-
+from halab.grading import invisible
+from halab.grading.expect import Finding
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -14,22 +14,12 @@ JOURNAL = (
 KEEPS_OUT = "rejected|unable to form|Invalid packet|bad magic|Unsupported version|MTU"
 
 
-def invisible_character(lab: Lab, path: str) -> str:
-    """A hint for a character in a file that looks like a space, or like nothing."""
+def invisible_character(lab: Lab, path: str) -> Finding | None:
+    """Explain a character in a file that looks like a space, or like nothing."""
     for node in lab:
-        for number, line in enumerate(node.run("cat %s", path).stdout.split("\n"), start=1):
-            for character in line.partition("#")[0]:
-                if character.isascii() or character.isprintable():
-                    continue
-                name = unicodedata.name(character, "control character").lower()
-                old = "".join(f"\\x{byte:02x}" for byte in character.encode(errors="replace"))
-                new = " " if character.isspace() else ""
-                return (
-                    f"line {number} of {path} on {node.name} has an invisible character: a {name} "
-                    f"(U+{ord(character):04X})\n`sed -i 's/{old}/{new}/g' {path}` on each node "
-                    "that has it; then restart what reads the file"
-                )
-    return ""
+        if found := invisible.in_file(node.name, path, node.run("cat %s", path).stdout):
+            return found
+    return None
 
 
 def corosync_error(node: Node) -> str:

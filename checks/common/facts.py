@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Mapping
+from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
@@ -217,6 +218,8 @@ def require_managed(
         for name, value in {**seen, "agent": own.agent}.items():
             if name not in ("watched", "managed") and value != want[name]:
                 has = f"the {name} `{value}`" if value else f"no `{name}`"
+                if not value and (similar := get_close_matches(name, own.params, n=1)):
+                    has = f"`{similar[0]}` in place of `{name}`"
                 hint = f"correct the {name} in the definition of {resource}"
                 if cib.findall(f".//primitive[@id='{resource}']/instance_attributes/rule"):
                     hint += ", where a rule chooses among its parameters"

@@ -5,7 +5,7 @@ from halab.grading import traffic
 from halab.grading.expect import Finding, listed
 from halab.lab.node import Node
 
-from . import stonith
+from . import host_maps, stonith
 
 
 def cannot_fence(node: Node, target: Node, problem: str) -> Finding:
@@ -41,16 +41,20 @@ def _no_device(node: Node, target: Node, devices: dict[str, stonith.Device]) -> 
         if effective.meta(node, name, "target-role").lower() == "stopped":
             sentence = f"{cannot}, because the device {name} has `target-role=Stopped`."
             return Finding(sentence, "start that resource again", command="crm_mon -1r")
+    if found := host_maps.wrong_form(devices.values(), target.name):
+        return found
     given = listed(
         f"`{key}={value}` on {device.name}"
         for device in devices.values()
         for key, value in device.params.items()
         if key.startswith("pcmk_host") or key in ("port", "plug", "devices", "key_file")
     )
+    step = f"add {target.name} to a device's list, or as `NODE:MACHINE` to its map"
+    if any(target.name.lower() in device.hosts for device in devices.values()):
+        step = f"a device names that node, so look for a constraint that bans it from {node.name}"
     return Finding(
         f"{cannot}, because its fencer has no device for that node.",
-        f"a device must have {target.name} among its hosts, and no constraint may ban it from "
-        f"{node.name}; your settings are: {given}",
+        f"{step}; your settings are: {given}",
         "if `stonith_admin --list-registered` lacks a right device, restart pacemaker there",
         f"stonith_admin --list {target.name}",
     )

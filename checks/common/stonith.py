@@ -55,6 +55,12 @@ class Device:
         return found
 
     @property
+    def hosts(self) -> list[str]:
+        """The nodes in the device's list and in its map, in lower case."""
+        in_list = re.findall(r"[^\s,;]+", self.params.get("pcmk_host_list", "").lower())
+        return [*in_list, *self.aliases]
+
+    @property
     def argument(self) -> str:
         """The agent's parameter that names what to switch; `none` when it has no such parameter."""
         return self.params.get("pcmk_host_argument", "port")

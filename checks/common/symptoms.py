@@ -10,6 +10,7 @@ from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element, Status
 from halab.core.errors import HalabError, StudentError
 from halab.grading.expect import Finding, describe, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -231,8 +232,11 @@ def no_holder(lab: Lab) -> Finding:
             return found
         known = effective.resources(node, pacemaker.cib(node), node.name).get("ClusterIP")
         if known and (ip := known.params.get("ip")) and ip != str(lab.virtual_ip):
-            hint = f"ClusterIP has `ip={ip}`: correct that parameter"
-            return Finding(sentence, hint, command="crm configure show ClusterIP")
+            return Finding(
+                because(sentence, f"ClusterIP has `ip={ip}`"),
+                "correct that parameter",
+                command="crm configure show ClusterIP",
+            )
         return Finding(sentence)
     hint = f"we could not ask the cluster why: check the network, then `{MON}` on {node.name}"
     return Finding(sentence, hint)

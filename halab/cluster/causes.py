@@ -28,6 +28,9 @@ EARLIER_FAILURES = (
     "earlier failures still count: `crm_mon -1rf` lists them, and the journal says why they "
     "happened\nremove their cause first, and only then run `crm resource refresh`"
 )
+#: In the first line of `advice`, these words follow one setting, or precede several.
+IS_THE_CAUSE = " is the cause, so correct or remove it"
+ARE_THE_CAUSE = "these settings together are the cause: "
 #: How the names of the causes begin that protect a service, and only react to another setting.
 SAFEGUARDS = (
     "the constraint ",
@@ -89,10 +92,10 @@ def advice(cib: Element, right: Callable[[Element], bool]) -> str:
         name, undo = found[0].name, f"`{found[0].undo}`"
         if name.startswith("`#health"):  # Pacemaker Explained, tracking node health
             return f"{name} reports a problem there: find it, and repair it\nonly then run {undo}"
-        return f"{name} is the cause, so correct or remove it\n{undo}"
+        return f"{name}{IS_THE_CAUSE}\n{undo}"
     names = "; ".join(cause.name for cause in found)
     commands = " or ".join(f"`{cause.undo}`" for cause in found)
-    return f"these settings together are the cause: {names}\nremove only the wrong one: {commands}"
+    return f"{ARE_THE_CAUSE}{names}\nremove only the wrong one: {commands}"
 
 
 def _without_fail_counts(cib: Element) -> Element:

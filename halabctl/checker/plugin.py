@@ -63,6 +63,7 @@ from halab.lab.lab import Lab, current
 from halabctl.checker import attempts, deadlines, markers, runner, verdict
 from halabctl.checker.image_shell import ImageShell
 from halabctl.checker.look import gather, opening
+from halabctl.checker.look.hidden_causes import HiddenCause
 
 #: Seconds that one check may take: several of the longest named waits, on a busy machine.
 LIMIT = 400
@@ -379,6 +380,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
     if word == "failed":
         found = _evidence(item, parts)
         parts = opening.with_cause(parts, hint, found)
+        # A hidden cause is in the first sentence, or another cause has taken its place.
+        found = [piece for piece in found if not isinstance(piece, HiddenCause)]
         parts.evidence = [*getattr(error, "further_evidence", ()), *_not_shown_yet(item, found)]
     text = verdict_prose.as_message(parts) if word in ("failed", "warning") else from_prose(message)
     report = item.config.stash.get(REPORT, None)

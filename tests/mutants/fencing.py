@@ -169,6 +169,14 @@ def a_map_that_ends_too_early(lab: Lab) -> Iterator[None]:
         yield
 
 
+@mutant("07/device", AFTER_DEVICE, shows="but not as a pair `NODE:MACHINE`")
+def a_list_in_place_of_a_map(lab: Lab) -> Iterator[None]:
+    """The host map has every node, but only as a list of names."""
+    names = " ".join(node.name for node in lab)
+    with configured(lab, set_parameter("Fencing", "pcmk_host_map", names)):
+        yield
+
+
 @mutant("07/own_machine", AFTER_MACHINE)
 def a_map_with_two_machines_exchanged(lab: Lab) -> Iterator[None]:
     """The host map exchanges the machines of two nodes: fencing the failed node powers off the

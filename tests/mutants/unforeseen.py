@@ -95,6 +95,23 @@ def an_older_config_version(lab: Lab) -> Iterator[None]:
 
 
 @mutant(
+    f"02/service 03/service {NO_PACEMAKER}",
+    f"{AFTER_COROSYNC} {AFTER_PACEMAKER} {UNOBSERVED}",
+    shows="has an invisible character: a no-break space (U+00A0)",
+)
+def indented_with_no_break_spaces(lab: Lab) -> Iterator[None]:
+    """One node's corosync.conf was pasted from a web page, which indents with no-break spaces."""
+    node = spare(lab)
+    node.check_output("systemctl stop pacemaker corosync")
+    with edited([node], FILE, r"s/^[ \t]\+/\xc2\xa0\xc2\xa0/"):
+        node.run("systemctl start corosync")
+        yield
+    node.check_output("systemctl reset-failed; systemctl start corosync pacemaker")
+    until.all_ready(lab)
+    settled(lab)
+
+
+@mutant(
     f"03/online {NO_PACEMAKER}",
     f"{AFTER_ONLINE} 04/resource {AFTER_IP} 05/resource {AFTER_WEB}",
     shows="Invalid IPC credentials",

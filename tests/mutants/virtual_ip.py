@@ -264,6 +264,18 @@ def a_lost_address_is_ignored(lab: Lab) -> Iterator[None]:
 # -- a stickiness that is in force, or not ---------------------------------------------------------
 
 
+@mutant(
+    "03/verified 04/stickiness",
+    shows="Pacemaker ignores `resource-stickness` in `rsc_defaults`, because the option is spelt "
+    "`resource-stickiness`. So ClusterIP has no stickiness.",
+)
+def a_misspelt_stickiness(lab: Lab) -> Iterator[None]:
+    """The only stickiness is `resource-stickness=100`."""
+    misspelt = "crm_attribute --type rsc_defaults --name resource-stickness --update 100"
+    with configured(lab, NO_STICKINESS, misspelt):
+        yield
+
+
 @mutant("04/stickiness")
 def a_stickiness_of_the_past(lab: Lab) -> Iterator[None]:
     """The stickiness of 100 is in a set whose rule is over."""

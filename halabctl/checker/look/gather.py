@@ -15,7 +15,7 @@ from halab.grading.verdict_parts import Evidence, Parts
 from halab.lab import incident_record
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halabctl.checker.look import differences, last_words, survey
+from halabctl.checker.look import differences, hidden_causes, last_words, survey
 from halabctl.checker.look.last_words import PASSING, Failure
 from halabctl.checker.look.services import SERVICES
 from halabctl.checker.look.survey import Survey
@@ -40,6 +40,7 @@ def evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidence]:
         if not riddles.marked(surveys.get(lab.nodes[0], Survey())["marks"]):
             for one in findings(lab, services, surveys, rules, parts):
                 found.append(_printable(one))
+            found[:0] = _hidden_causes(surveys, parts, found)
         if not found and not surveys and all(node.state == "running" for node in lab):
             found.append(Evidence(title=LATE))
     return found[:PIECES]
@@ -86,6 +87,17 @@ def findings(
     yield from differences.relevant(surveys, parts)
     yield from _of_each(surveys, last_words.complaints)
     yield from _of_each(surveys, differences.from_daemons)
+
+
+def _hidden_causes(
+    surveys: dict[Node, Survey], parts: Parts, evidence: list[Evidence]
+) -> list[Evidence]:
+    """What explains the other evidence, and so comes before it."""
+    by_name = {node.name: survey for node, survey in surveys.items()}
+    return [
+        *hidden_causes.invisible_characters(by_name, parts, evidence),
+        *hidden_causes.ignored_options(by_name, parts),
+    ]
 
 
 def _of_each(

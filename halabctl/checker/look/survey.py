@@ -26,6 +26,7 @@ COMMANDS = {
     "pacemaker": {
         "status": "crm_mon -1 --output-as=xml",
         "resources": "cibadmin --query --scope resources",
+        "configuration": "cibadmin --query --scope configuration",
         "saved options": f"grep cib-bootstrap-options- {SAVED}",
         "agents": 'ps -o pid=,etimes=,args= --ppid "$(pidof -s pacemaker-execd)"',
     },

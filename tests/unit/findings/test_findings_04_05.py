@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from lxml import etree
 
-from halab.cluster import effective, pacemaker
+from halab.cluster import causes, effective, pacemaker
 from halab.core import timeouts
 from halab.grading.expect import Mismatch
 from halab.lab.lab import Lab
@@ -89,15 +89,31 @@ def test_the_node_with_the_rarest_view_comes_first(lab):
 
 
 @pytest.mark.parametrize(
-    ("text", "hint"),
+    ("section", "content", "value", "start"),
     [
-        ('<crm_config><nvpair name="default-resource-stickiness"/></crm_config>', "ignores"),
-        ('<rsc_defaults><a><rule/><nvpair name="resource-stickiness"/></a></rsc_defaults>', "rule"),
-        ("", "100 points"),
+        ("rsc_defaults", '<nvpair name="resource-stickness"/>', "", "Pacemaker ignores `resource"),
+        ("crm_config", '<nvpair name="default-resource-stickiness"/>', "", "Pacemaker ignores `d"),
+        ("rsc_defaults", '<rule/><nvpair name="resource-stickiness"/>', "", "A rule limits"),
+        ("rsc_defaults", '<nvpair name="resource-stickiness"/>', "lots", "The stickiness `lots`"),
+        ("rsc_defaults", "", "", "ClusterIP has no stickiness"),
     ],
 )
-def test_stickiness(text, hint):
-    assert hint in address.stickiness(cib(text), "").hint
+def test_the_reason_for_too_little_stickiness_comes_first(section, content, value, start):
+    found = address.stickiness(cib(f"<{section}><a>{content}</a></{section}>"), value)
+    assert found.sentence.startswith(start)
+
+
+@pytest.mark.parametrize(
+    ("advice", "end"),
+    [
+        (f"`a=1` of R{causes.IS_THE_CAUSE}\n`undo`", ", because of `a=1` of R."),
+        (f"{causes.ARE_THE_CAUSE}`a=1`; `b=2`\n`undo`", ", because of `a=1` and `b=2`."),
+        ("look at the journal\n`undo`", "."),
+    ],
+)
+def test_a_setting_that_the_scheduler_blames_is_in_the_sentence(advice, end):
+    found = definition_findings.blamed("R would not start.", advice)
+    assert (found.sentence, found.more) == (f"R would not start{end}", "`undo`")
 
 
 @pytest.mark.parametrize(

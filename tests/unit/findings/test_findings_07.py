@@ -5,6 +5,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from halab.our_checks.ch07_fencing import _findings
+from halab.our_checks.common import host_maps
 from halab.our_checks.common.stonith import Device
 
 UNIT = {
@@ -39,3 +40,25 @@ def test_the_wrong_machine_is_named_except_in_the_diagnosis(diagnosis):
     lab.nodes[0].run().ok = diagnosis
     text = str(_findings.wrong_machine(lab, DEVICE, "n2"))
     assert ("typo" in text, "pcmk_host_map" in text) == (not diagnosis, not diagnosis)
+
+
+@pytest.mark.parametrize(
+    ("parameter", "value", "form"),
+    [
+        ("pcmk_host_map", "n1 n2 n3", "`NODE:MACHINE;NODE:MACHINE`"),
+        ("pcmk_host_map", "n1,n2,n3", "`NODE:MACHINE;NODE:MACHINE`"),
+        ("pcmk_host_map", "n1:n1;N2", "`NODE:MACHINE;NODE:MACHINE`"),
+        ("pcmk_host_map", "n1 : n1; n2 : n2", "without spaces"),
+        ("pcmk_host_map", "n1:n1,n2:n2", "not with commas"),
+        ("pcmk_host_list", "n1:n1;n2:n2", "`NODE NODE`"),
+    ],
+)
+def test_a_node_that_is_named_in_the_wrong_form_gets_the_right_form(parameter, value, form):
+    device = Device("Fencing", "fence_xvm", {parameter: value}, True)
+    assert form in host_maps.wrong_form([device], "n2").hint
+
+
+@pytest.mark.parametrize("value", ["n1:n1", "n1:n2", "n1:n1;n2:n2", "n1:n1;n22:n22"])
+def test_the_form_of_a_map_with_only_pairs_is_not_blamed(value):
+    device = Device("Fencing", "fence_xvm", {"pcmk_host_map": value}, True)
+    assert host_maps.wrong_form([device], "n2") is None

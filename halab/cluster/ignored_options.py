@@ -1,0 +1,124 @@
+"""Options in a CIB that pacemaker stores but ignores, because they are misspelt or misplaced."""
+
+from dataclasses import dataclass
+from difflib import get_close_matches
+
+from halab.cluster.pacemaker import Element
+
+# The names are from Pacemaker Explained 3.0, and from pacemaker-fenced(7).
+CLUSTER = """
+    batch-limit cluster-delay cluster-infrastructure cluster-ipc-limit cluster-name
+    cluster-recheck-interval concurrent-fencing dc-deadtime dc-version election-timeout enable-acl
+    enable-startup-probes fence-reaction fence-remote-without-quorum fencing-action fencing-enabled
+    fencing-max-attempts fencing-reaction fencing-timeout fencing-watchdog-timeout have-watchdog
+    join-finalization-timeout join-integration-timeout last-lrm-refresh load-threshold
+    maintenance-mode migration-limit no-quorum-policy node-action-limit node-health-base
+    node-health-green node-health-red node-health-strategy node-health-yellow node-pending-timeout
+    pe-error-series-max pe-input-series-max pe-warn-series-max placement-strategy
+    priority-fencing-delay shutdown-escalation shutdown-lock shutdown-lock-limit
+    start-failure-is-fatal startup-fencing stonith-action stonith-enabled stonith-max-attempts
+    stonith-timeout stonith-watchdog-timeout stop-all-resources stop-orphan-actions
+    stop-orphan-resources stop-removed-actions stop-removed-resources symmetric-cluster
+    transition-delay""".split()
+RESOURCE = """
+    allow-migrate allow-unhealthy-nodes clone-max clone-min clone-node-max critical failure-timeout
+    globally-unique interleave is-managed maintenance master-max master-node-max migration-threshold
+    multiple-active notify ordered priority promotable promoted-max promoted-node-max provides
+    requires resource-stickiness target-role""".split()
+OPERATION = """
+    description enabled interval interval-origin on-fail record-pending role start-delay
+    timeout""".split()
+DEVICE = """
+    pcmk_action_limit pcmk_delay_base pcmk_delay_max pcmk_host_argument pcmk_host_check
+    pcmk_host_list pcmk_host_map""".split()
+DEVICE += [
+    f"pcmk_{action}_{option}"
+    for action in ("list", "monitor", "off", "on", "reboot", "status")
+    for option in ("action", "retries", "timeout")
+]
+#: Where the names of each kind have an effect, in the words of crmsh.
+PLACES = {
+    "`property`": CLUSTER,
+    "`rsc_defaults` or a resource's `meta`": RESOURCE,
+    "`op_defaults` or an `op`": OPERATION,
+    "the `params` of a fence device": DEVICE,
+}
+SECTIONS = {
+    "crm_config": ("`property`", CLUSTER),
+    "rsc_defaults": ("`rsc_defaults`", RESOURCE),
+    "op_defaults": ("`op_defaults`", OPERATION),
+}
+
+
+@dataclass(frozen=True)
+class IgnoredOption:
+    """The name that is `written` in a `place` of the CIB, and the one that was probably `meant`.
+
+    `right_place` is empty unless the option belongs somewhere else.
+    """
+
+    written: str
+    place: str
+    meant: str
+    right_place: str = ""
+
+    @property
+    def sentence(self) -> str:
+        """What is wrong."""
+        start = f"Pacemaker ignores `{self.written}` in {self.place}"
+        if not self.right_place:
+            return f"{start}, because the option is spelt `{self.meant}`."
+        option = "it" if self.written == self.meant else f"the option is `{self.meant}`, and"
+        return f"{start}, because {option} belongs in {self.right_place}."
+
+    @property
+    def hint(self) -> str:
+        """What to do."""
+        where = "in the right place" if self.right_place else "instead"
+        return f"delete `{self.written}` there, and set `{self.meant}` {where}"
+
+
+def find_ignored(cib: Element) -> list[IgnoredOption]:
+    """The options that resemble one of pacemaker's, but have no effect.
+
+    A name explains nothing if the option that it resembles is set, too, so it is left out.
+    """
+    found = []
+    effective = set()
+    for pair in cib.iter("nvpair"):
+        name = pair.get("name", "")
+        place, known = _place_of(pair)
+        if name in known:
+            effective.add(name)
+        elif place and (ignored := _explain(name, place, known)):
+            found.append(ignored)
+    return [option for option in found if option.meant not in effective]
+
+
+def _place_of(pair: Element) -> tuple[str, list[str]]:
+    """Where an nvpair is, and the names that pacemaker reads there. Empty outside of our places."""
+    above = {element.tag for element in pair.iterancestors()}
+    for section, place in SECTIONS.items():
+        if section in above:
+            return place
+    owner = next(pair.iterancestors("primitive", "template", "group", "clone"), None)
+    if owner is None:
+        return "", []
+    if "op" in above:
+        return f"an `op` of {owner.get('id')}", OPERATION
+    if "meta_attributes" in above:
+        return f"the `meta` of {owner.get('id')}", RESOURCE
+    is_device = owner.get("class") == "stonith" or "template" in owner.attrib
+    return f"the `params` of {owner.get('id')}", DEVICE if is_device else []
+
+
+def _explain(name: str, place: str, known: list[str]) -> IgnoredOption | None:
+    everything = [option for options in PLACES.values() for option in options]
+    if place.startswith("the `params`"):  # an agent may have a `timeout` or a `notify` of its own
+        everything = [option for option in everything if "-" in option or option in known]
+    # Before pacemaker 2.0, `default-resource-stickiness` was a cluster option.
+    plain = name.lower().removeprefix("default-")
+    for meant in get_close_matches(plain, everything, n=1, cutoff=0.82):
+        home = next(home for home, options in PLACES.items() if meant in options)
+        return IgnoredOption(name, place, meant, "" if meant in known else home)
+    return None
