@@ -1,10 +1,14 @@
 """The container of Docker or Podman that halab itself may run in."""
 
-import os
+from contextlib import suppress
 from pathlib import Path
+
+lazy import psutil
 
 #: Files that Docker and Podman put into each of their containers.
 MARKS = (Path("/.dockerenv"), Path("/run/.containerenv"))
+#: The programs that start a container's command as their first child, and end when it ends.
+INITS = ("tini", "tini-static", "docker-init", "podman-init", "catatonit", "dumb-init")
 
 
 def inside() -> bool:
@@ -14,4 +18,22 @@ def inside() -> bool:
 
 def ends_with_us() -> bool:
     """Does the container end with this process, as it does for the command of `docker run`?"""
-    return inside() and os.getppid() <= 1
+    return inside() and _is_main_command()
+
+
+def _is_main_command() -> bool:
+    """True for process 1, and for the command that it runs through nothing but INITS.
+
+    The parent alone does not tell, because process 1 also adopts every orphan.
+    """
+    process = psutil.Process()
+    with suppress(psutil.Error):
+        while process.pid != 1:
+            parent = process.parent()
+            if not parent or parent.name() not in INITS:
+                return False
+            oldest = min(parent.children(), key=lambda child: (child.create_time(), child.pid))
+            if process != oldest:
+                return False
+            process = parent
+    return process.pid == 1
