@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Iterable
-from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -12,7 +11,15 @@ from IPython.display import display
 from halab.core import work_steps
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
-from halab.course import batch_runs, clusters, exercises, hand_in_note, outlines, questions
+from halab.course import (
+    batch_runs,
+    clusters,
+    exercises,
+    hand_in_note,
+    outlines,
+    progress,
+    questions,
+)
 from halab.course.exercises import Exercise
 from halab.course.outlines import Outline
 from halab.course.variant import renamed
@@ -23,6 +30,7 @@ from halab.grading.report import SIGNS, Chapter, Report
 from halab.lab.lab import current
 
 _LOWER = "This result is lower than your earlier one"
+_POWER_ON = "run `halab up`, which powers on the nodes, and check again"
 #: The chapters whose last check in this kernel found the student's own work complete.
 finished: set[str] = set()
 
@@ -52,7 +60,7 @@ def check(chapter: str, only: str | None = None) -> None:
         return
     graded = _grade(chapter)
     if graded.exit_code:
-        raise FellShort(_shortfall(f"chapter {chapter}", graded), fix=_see_table())
+        raise _fell_short(f"chapter {chapter}", graded, _see_table())
 
 
 def _check_exercise(chapter: str, exercise: Exercise) -> None:
@@ -74,7 +82,8 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
                 "and at any repair that you have skipped after an experiment"
             ),
         )
-    exercises.keep_attempt(name, current().settings, exercise.chapter)
+    if not (progress.could_not_check(graded, None) and progress.describe_nodes_off(current())):
+        exercises.keep_attempt(name, current().settings, exercise.chapter)
     if other:
         raise FellShort(
             f'the exercise "{name}" cannot be checked before what failed above is right'
@@ -90,7 +99,7 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
             fix = _see_table()
         if graded._note.startswith(_LOWER):
             fix = "read the note above, because the cause may be the cluster and not your answer"
-        raise FellShort(_shortfall(f'the exercise "{name}"', graded), fix=fix)
+        raise _fell_short(f'the exercise "{name}"', graded, fix)
 
 
 def name_cause(cell: str, last: Exercise | None) -> None:
@@ -137,7 +146,7 @@ def points(chapter: str) -> float:
     graded = _grade(chapter)
     in_batch = get_ipython() and not questions.is_interactive()
     if graded.exit_code and in_batch and not os.environ.get(batch_runs.NBGRADER):
-        raise FellShort(_shortfall(f"chapter {chapter}", graded), fix=_see_table())
+        raise _fell_short(f"chapter {chapter}", graded, _see_table())
     earned = _Points(graded.points)
     subject = "This cluster gets" if graded._note else "You have"
     earned.sentence = f"{subject} <b>{graded.points:g} of {graded.max_points:g} points</b>."
@@ -196,6 +205,9 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
             f"{graded.crash_text}; it is not your fault", fix="show this to your teacher"
         )
     if graded.exit_code == 3:
+        if nodes_off := progress.describe_nodes_off(current()):
+            problem = f"halab could not check chapter {chapter}, because {nodes_off}"
+            raise LabError(problem + _for_a_log(graded), fix=_POWER_ON)
         raise LabError(
             f"the lab failed, so the checks of {chapter} have no verdict; it is not your fault"
             + _for_a_log(graded),
@@ -205,32 +217,42 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
 
 
 def _grade_into(path: Path, chapter: Outline, exercise: Exercise | None) -> tuple[Report, str]:
-    """Run the checks, and keep their report. Ours is not kept, nor a lower one of another cluster.
+    """Run the checks, and keep their report, unless it is about our solutions or is unfairly low.
 
     Returns the new report, and a note if it is not kept.
     """
     only = exercise.checks if exercise else ()
-    earned = None
-    with suppress(LabError):  # there is none yet
-        earned = Report.load(path).chapter(chapter.name) if questions.is_interactive() else None
-    standing = Standing(current(), chapter)
-    is_ours = questions.is_interactive() and standing.is_ours
-    if not (is_ours or (earned and standing.is_foreign)):
+    if not questions.is_interactive():
         return _verdicts(chapter.name, path, only=only), ""
+    standing = Standing(current(), chapter)
     with TemporaryDirectory() as folder:
         report = _verdicts(chapter.name, Path(folder, path.name), only=only)
-    if is_ours or not earned:
+    if standing.is_ours:
         note = "Our solutions have done this chapter on this cluster, so it earns you no points."
         return report, f"{note} To do it yourself, run `halab reset {chapter.name[:2]}`."
-    graded = report.chapter(chapter.name)
-    if (graded.points, not graded.exit_code) >= (earned.points, not earned.exit_code):
-        report.save(path)
+    graded, earned = report.chapter(chapter.name), progress.earlier_grade(path, chapter.name)
+    passed = progress.passed_exercises(path.parent, chapter.name)
+    is_lower = progress.is_lower(graded, exercise, earned, passed)
+    reason = _other_cause(graded, exercise, standing) if is_lower else ""
+    if not reason:
+        report.keep(path)
         return report, ""
-    stays = "your earlier result" if exercise else f"your {earned.score}"
-    note = f"{_LOWER}, because this lab now has {standing.whose}. The first page keeps {stays}."
+    stays = f"your {earned.score}" if earned and not exercise else "your earlier result"
+    note = f"{_LOWER}, because {reason}. The first page keeps {stays}."
     if standing.blocks_cells:
         note += " To go on with this chapter, run its first cell, which offers the right cluster."
     return report, note
+
+
+def _other_cause(graded: Chapter, exercise: Exercise | None, standing: Standing) -> str:
+    """What may have lowered this result besides the student's work; empty if nothing has."""
+    if standing.is_foreign:
+        return f"this lab now has {standing.whose}"
+    if nodes_off := progress.describe_nodes_off(standing.lab):
+        return nodes_off
+    if graded.exit_code == LabError.exit_code or progress.could_not_check(graded, exercise):
+        return "some checks could not run"
+    return ""
 
 
 def _verdicts(chapter: str, path: Path, *, only: Iterable[str]) -> Report:
@@ -253,11 +275,23 @@ def _missing_answer(graded: Chapter, exercise: Exercise | None) -> str:
     return hand_in_note.note(Path(shell.starting_dir), graded.name, right)
 
 
-def _shortfall(what: str, graded: Chapter) -> str:
-    verdicts = [check.verdict for check in graded.checks]
-    count = verdicts.count("failed") or verdicts.count("skipped")  # a failure explains the skipped
-    checks = "1 check" if count == 1 else f"{count} checks"
-    return f"{what} is not right yet: {checks} did not pass{_for_a_log(graded)}"
+def _fell_short(what: str, graded: Chapter, fix: str) -> FellShort:
+    """The error for checks that failed, or else for those that could not run."""
+    if count := sum(check.verdict == "failed" for check in graded.checks):
+        checks = "1 check" if count == 1 else f"{count} checks"
+        problem = f"{what} is not right yet: {checks} did not pass"
+    elif nodes_off := progress.describe_nodes_off(current()):
+        problem, fix = f"halab could not check {what}, because {nodes_off}", _POWER_ON
+    else:
+        first = next(check for check in graded.checks if not check.is_good)  # others may need it
+        reason = _printable(first.message).removeprefix("could not be checked: ")
+        problem = f"halab could not check {what}: {reason}"
+    return FellShort(problem + _for_a_log(graded), fix=fix)
+
+
+def _printable(text: str) -> str:
+    """The text in one line. A node's text must not steer the terminal."""
+    return "".join(filter(str.isprintable, " ".join(text.split())))
 
 
 def _for_a_log(graded: Chapter) -> str:
@@ -268,9 +302,7 @@ def _for_a_log(graded: Chapter) -> str:
     lines = ["", f"{graded.name}: {graded.score}"]
     for one in wrong or [one for one in graded.checks if one.verdict == "skipped"]:
         lines.append(f"{SIGNS[one.verdict]} {one.title} ({one.id})")
-        sentence = " ".join(one.as_verdict.sentence.split())
-        # A node's text must not steer the terminal.
-        lines.append("  " + "".join(filter(str.isprintable, sentence)))
+        lines.append("  " + _printable(one.as_verdict.sentence))
     return "\n  ".join(lines)
 
 

@@ -151,3 +151,19 @@ def test_of_the_optional_exercises_only_incidents_show_points(monkeypatch, name)
     report = SimpleNamespace(chapter=lambda _: graded)
     monkeypatch.setattr(checking.client, "grade", lambda *_, **__: report)
     assert ("points" in GRADE(exercise.chapter, exercise).score) == (exercise.kind == "incident")
+
+
+@pytest.mark.parametrize("only", ["hosts", None])
+def test_checks_that_a_node_without_power_has_skipped_blame_nobody(verdicts, monkeypatch, only):
+    verdicts["names"] = "skipped"
+    monkeypatch.setattr(checking.progress, "describe_nodes_off", lambda lab: "b is shut off")
+    with pytest.raises(FellShort, match=r"could not check .*, because b is shut off") as caught:
+        checking.check(ONE, only=only)
+    assert "halab up" in caught.value.fix and not tried("hosts")
+
+
+def test_any_other_skipped_check_gives_its_own_reason():
+    message = "could not be checked: corosync does not run"
+    skipped = Check(id="a", title="a", verdict="skipped", message=message)
+    error = checking._fell_short("chapter 02", Chapter(name=ONE, checks=[skipped]), "")
+    assert str(error).startswith("halab could not check chapter 02: corosync does not run")
