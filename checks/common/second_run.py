@@ -1,6 +1,6 @@
 """Where a chapter or its drill begins, also if its cell has run before or was interrupted."""
 
-from halab.core.errors import HalabError, StudentError, UsageError
+from halab.core.errors import HalabError, StudentError
 from halab.course import asking, batch_runs, bookmarks, exercises
 from halab.drills import faults, until
 from halab.drills.node_repair import status_if_healthy
@@ -33,7 +33,7 @@ def ask_first(lab: Lab, has_work: str) -> None:
             batch_runs.refuse(batch_runs.WOULD_UNDO)
         loss = "This cell undoes work that you have done in this chapter and after it."
         if not asking.agrees(f"{loss} To go on where you stopped, answer no.", "Start over?"):
-            raise UsageError("your work is kept", fix="go on with the cell where you stopped")
+            raise asking.Declined("your work is kept", fix="go on with the cell where you stopped")
 
 
 def require_measured(drills: dict, what: str) -> None:

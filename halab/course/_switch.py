@@ -7,7 +7,7 @@ always kept.
 from collections.abc import Callable
 from contextlib import suppress
 
-from halab.core.errors import LabError, UsageError
+from halab.core.errors import LabError
 from halab.course import asking, bookmarks, clusters, questions
 from halab.course.outlines import Outline
 from halab.course.whose_cluster import PRESENT, Fit, Offer, Standing
@@ -19,7 +19,7 @@ from halab.lab.lab import Lab
 def ask(lab: Lab, chapter: Outline, run_halab: Callable[..., int]) -> None:
     """Offer the right cluster, and switch to it after a yes. `run_halab` runs a command.
 
-    Raises UsageError if the chapter cannot go on after a no, LabError if the switch fails.
+    Raises Declined if the chapter cannot go on after a no, LabError if the switch fails.
     """
     step = chapter.find(questions.running_cell())
     if step and step not in chapter.first_cells:  # a later cell only reconnects
@@ -40,10 +40,7 @@ def ask(lab: Lab, chapter: Outline, run_halab: Callable[..., int]) -> None:
         if agreed:
             _switch(now, offer, run_halab)
         elif not now.decline():
-            raise UsageError(
-                "the lab is as it was, so this chapter has no cluster yet",
-                fix="run this cell again when you want to begin, and answer yes",
-            )
+            raise asking.Declined(f"nothing has changed, and this lab still has {now.whose}")
         return
 
 
@@ -93,7 +90,14 @@ def _switch(now: Standing, offer: Offer, run_halab: Callable[..., int]) -> None:
     words = ["reset", name]
     if offer.mark:
         words = ["restore", str(offer.number), *(["--copy"] if offer.copies else [])]
-    if run_halab(*words, quiet=True):
+    try:
+        status = run_halab(*words, quiet=True)
+    except KeyboardInterrupt:
+        print("You have stopped the switch, so the lab may have no nodes now.")
+        if present and present.chapter:
+            print(f"Nothing is lost: {present.how_to_get_back}.")
+        raise
+    if status:
         problem = "halab could not switch the cluster; the lines above say why"
         raise LabError(problem, fix="run this cell again; `halab status` lists your clusters")
     paths.last_reset.unlink(missing_ok=True)  # no notebook needs a notice of that reset

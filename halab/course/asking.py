@@ -2,8 +2,14 @@
 
 from threading import Event
 
+from halab.core.errors import UsageError
+
 #: Set while a question is open, so that no timer runs beside it.
 is_open = Event()
+
+
+class Declined(UsageError):
+    """The person has answered no. This ends the cell and "Run All", but looks like no error."""
 
 
 def agrees(stake: str, question: str) -> bool:

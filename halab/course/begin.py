@@ -26,6 +26,7 @@ from halab.course import (
     outlines,
     prerequisites,
     text_layout,
+    whose_cluster,
 )
 from halab.course.prerequisites import Prerequisite
 from halab.drills import turns
@@ -169,7 +170,8 @@ def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
         ways = [f'halab.reset("{chapter}") in a cell (it keeps your cluster for `halab restore`)']
         seen = in_words(passed.seen)
         if number == 1 and all(node.state is NodeState.ABSENT for node in lab):
-            seen = "this lab has no nodes yet"
+            aside = whose_cluster.left_aside(lab.settings.paths)
+            seen = "this lab has no nodes" + (f"; {aside.how_to_get_back}" if aside else " yet")
         elif number == 1:
             ways.insert(0, "`halab up` in a terminal (it powers on the nodes that are off)")
         if clusters.in_practice(lab):
@@ -212,7 +214,7 @@ def remove_nodes(lab: Lab) -> None:
             print(f"removing {loss}")
             agreed = True
         if not agreed:
-            raise UsageError("your nodes are kept", fix="go on with the next cell")
+            raise asking.Declined("your nodes are kept", fix="go on with the next cell")
     else:
         print("there are no nodes to remove")
     with turns.turn(lab, "a cell of chapter 01"):
@@ -226,7 +228,13 @@ def reset(chapter: str) -> None:
     chapter, LabError when the reset fails.
     """
     chapter = chapters.named(str(chapter))
-    if run_halab("reset", chapter):
+    try:
+        status = run_halab("reset", chapter)
+    except KeyboardInterrupt:
+        if aside := whose_cluster.left_aside(current().settings.paths):
+            print(f"Nothing is lost: {aside.how_to_get_back}.")
+        raise
+    if status:
         raise LabError(
             f"the lab did not reach the start of {chapter}; the lines above say why",
             fix="halab status",

@@ -66,6 +66,11 @@ class Bookmark(BaseModel):
         return "a cluster that halab has not finished"
 
     @property
+    def how_to_get_back(self) -> str:
+        """Where a student's cluster is after halab has set it aside, and what brings it back."""
+        return f"{self.whose} is kept, and the first cell of that chapter brings it back"
+
+    @property
     def number(self) -> int:
         """The number of the next step; 0 if an update has removed its cell."""
         if not self.cell:

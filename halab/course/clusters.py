@@ -161,7 +161,7 @@ def ask_at_limit(lab: Lab, by: str = "") -> None:
     with suppress(EOFError):
         agreed = asking.agrees("\n".join(loss(lab, one) for one in going), "Go ahead?")
     if not agreed:
-        raise UsageError("nothing was changed", fix="`halab status` lists your clusters")
+        raise asking.Declined("nothing was changed", fix="`halab status` lists your clusters")
     give_up(lab, going)
 
 

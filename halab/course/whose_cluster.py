@@ -99,11 +99,20 @@ class Standing:
     @property
     def whose(self) -> str:
         """The cluster in words, as in "This lab has …"."""
+        if self._waits_for_boot:
+            return f"{self.bookmark.whose}, which has not booted yet"
+        aside = left_aside(self.paths)
+        where = f"; {aside.how_to_get_back}" if aside else ""
         if clusters.is_empty(self.lab):
-            return "no cluster"
+            return f"no cluster{where}"
         if self.present:
-            return self.present.whose
+            return self.present.whose + ("" if self.present.reached else where)
         return "the tour's cluster" if clusters.on_tour(self.lab) else "the cluster of an incident"
+
+    @property
+    def _waits_for_boot(self) -> bool:
+        """True if an interrupt has kept the cluster's disks from booting."""
+        return bool(self.bookmark.reached) and saved_clusters.stopped(self.paths).exists()
 
     # -- for the chapter's first cell -------------------------------------------------------------
 
@@ -139,10 +148,10 @@ class Standing:
             return False
         if self.fit is Fit.START:
             _declined.append((self.chapter.name, self.present))
-        # The nodes can mislead us, and a student's own cluster gets to hear what it lacks.
-        is_doubtful = not self.is_recorded and not clusters.is_empty(self.lab)
-        is_on_the_way = self.fit is Fit.BEHIND and bool(self.present.chapter)
-        return self.fit in (Fit.START, Fit.BEYOND) or is_doubtful or is_on_the_way
+        if self.fit in (Fit.START, Fit.BEYOND):
+            return True
+        # Without a bookmark, the nodes may have misled us.
+        return not self.is_recorded and not clusters.is_empty(self.lab) and self.can_begin()
 
     def can_begin(self) -> bool:
         """True if the nodes have what the chapter begins with."""
@@ -160,8 +169,11 @@ class Standing:
         """True if the cells must wait for the first one: a kernel may be older than a switch."""
         if not any("halab.begin(" in step.source for step in self.chapter.first_cells):
             return False
+        if self._waits_for_boot:
+            return True
         if not self.in_practice:
-            if not self.bookmark.reached or self.fit is Fit.BEYOND:
+            is_unknown = not self.bookmark.reached and not left_aside(self.paths)
+            if is_unknown or self.fit is Fit.BEYOND:
                 return False
             if (self.chapter.name, self.present) in _declined:
                 return False
@@ -205,10 +217,26 @@ class Place:
     step: Step | None
     #: The chapter for which halab has built the cluster, until the student enters one.
     made_for: str
+    #: If the cluster is not in the lab: where it is, and what brings it back.
+    way_back: str = ""
+
+
+def left_aside(paths: LabPaths) -> Bookmark | None:
+    """The bookmark of the student's last cluster, if halab has set it aside and finished no other.
+
+    That is so during a switch or a reset, and after an interrupted one.
+    """
+    present = bookmarks.read(paths)
+    if present.reached or present.made_for:
+        return None
+    kept = _kept(paths)
+    return kept[-1][1] if kept and kept[-1][1].chapter else None
 
 
 def place(paths: LabPaths) -> Place:
-    """Where the student goes on with the lab's cluster."""
+    """Where the student goes on with the lab's cluster, or with the one that it had last."""
+    if not saved_clusters.practice(paths).exists() and (mark := left_aside(paths)):
+        return Place(mark.chapter, mark.next_step(paths), "", mark.how_to_get_back)
     mark = bookmarks.read(paths)
     return Place(mark.chapter, mark.next_step(paths), mark.made_for)
 

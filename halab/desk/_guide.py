@@ -15,7 +15,7 @@ from typing import Any
 from IPython.core.error import InputRejected
 from IPython.core.interactiveshell import ExecutionInfo, ExecutionResult
 
-from halab.core.errors import HalabError, StudentError, UsageError
+from halab.core.errors import HalabError, StudentError
 from halab.course import (
     asking,
     bookmarks,
@@ -36,7 +36,7 @@ from halab.host import saved_clusters
 from halab.lab.lab import Lab, current
 
 
-class NotRun(UsageError, InputRejected):
+class NotRun(asking.Declined, InputRejected):
     """The student has decided against a cell. As an error, it also ends "Run All"."""
 
 

@@ -7,6 +7,7 @@ read, and a wait in vain. Only the display changes: a front end still gets the t
 import builtins
 import re
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, partial
 from types import TracebackType
@@ -16,7 +17,7 @@ from IPython.core.interactiveshell import ExecutionResult
 
 from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, Unreachable, with_closest
 from halab.core.notebook_wording import sentence
-from halab.course import chapters, questions
+from halab.course import asking, chapters, questions
 from halab.desk import _directions, _guide, _repeats, _variables
 
 INTERRUPTED = "The cell was interrupted, by you or by its deadline. You can run it again."
@@ -50,10 +51,21 @@ def explain(shell: Any) -> None:
     if _name_pasted in shell.events.callbacks["post_run_cell"]:  # since the kernel's start
         return
     shell.set_custom_exc(SLIPS, _show)
+    shell._showtraceback = partial(_show_a_no_calmly, shell._showtraceback)
     shell.show_usage_error = partial(_show_wrong_magic, shell)
     shell.events.register("post_run_cell", _name_pasted)
     shell.events.register("post_run_cell", _name_shell_command)
     shell.events.register("post_run_cell", partial(_name_cause, shell))
+
+
+def _show_a_no_calmly(
+    show_error: Callable[..., None], kind: type, error: BaseException, lines: list[str]
+) -> None:
+    """Print a person's no as ordinary text, and pass any other error on."""
+    if isinstance(error, asking.Declined) and questions.is_interactive():
+        print(sentence(str(error)))
+    else:
+        show_error(kind, error, lines)
 
 
 def _show_wrong_magic(shell: Any, error: Exception) -> None:

@@ -17,7 +17,7 @@ from tests.journeys.__main__ import Walk
 from tests.journeys.kernel import DEADLINE, Kernel
 
 #: The only errors that a first cell may end with: after a no, and in a lab without machines.
-DECLINED, SECOND_LAB = "the lab is as it was", "open it in a second lab"
+DECLINED, SECOND_LAB = "Nothing has changed", "open it in a second lab"
 
 
 def look_around(after):

@@ -23,6 +23,7 @@ from io import BytesIO
 from halab.core.errors import HalabError
 from halab.core.template import render
 from halab.core.timeouts import seconds
+from halab.course import whose_cluster
 from halab.desk import colours
 from halab.lab.lab import current
 from halabctl.checker.busy import is_busy
@@ -78,6 +79,9 @@ class PictureHandler(BaseHTTPRequestHandler):
         elif self.path == "/now":
             now = self.server.poller.now() | {"incident": live_incident.clock(paths)}
             now |= {"pages": self.server._visitor.strip(now), "busy": is_busy(paths), "key": _KEY}
+            if all(node["state"] == "not made" for node in now["nodes"]):
+                aside = whose_cluster.left_aside(paths)
+                now["way_back"] = aside.how_to_get_back if aside else ""
             self._send("application/json", json.dumps(now).encode(), OWN)
         elif self.path == "/ticket":
             try:

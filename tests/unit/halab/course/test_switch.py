@@ -4,9 +4,18 @@ from types import SimpleNamespace
 
 import pytest
 
-from halab.core.errors import UsageError
+from halab.core.capabilities import NodeState
 from halab.core.records import write_record
-from halab.course import _switch, bookmarks, checking, outlines, questions, whose_cluster
+from halab.course import (
+    _switch,
+    asking,
+    bookmarks,
+    checking,
+    exercises,
+    outlines,
+    questions,
+    whose_cluster,
+)
 from halab.course.bookmarks import Bookmark
 from halab.grading.report import Chapter, Check, Report
 from halab.host import saved_clusters
@@ -14,6 +23,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from tests.run_folder import LAB
 
+FOUR = "04-virtual-ip"
 SEVEN, ELEVEN, TWELVE, SIXTEEN = "07-fencing", "11-load-balancing", "12-database", "16-placement"
 
 
@@ -68,7 +78,7 @@ def test_it_says_whose_cluster_the_lab_has_and_which_one_comes(opens):
 
 @pytest.mark.parametrize("answer", ["", "no", "maybe"])
 def test_the_default_is_no_and_ends_the_cell(lab, opens, answer):
-    with pytest.raises(UsageError, match="the lab is as it was"):
+    with pytest.raises(asking.Declined, match="nothing has changed"):
         opens(TWELVE, answer)
     assert in_the_way(lab, TWELVE) and not in_the_way(lab, ELEVEN)
 
@@ -179,3 +189,81 @@ def test_a_chapter_that_our_solutions_have_done_earns_nothing(
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: report.keep(path))
     _, note = checking._grade_into(path := tmp_path / "report.json", outlines.read("05"), None)
     assert path.exists() == counts and ("earns you no points" in note) != counts
+
+
+def test_a_no_to_a_later_chapter_is_one_sentence_and_no_complaint(lab, opens, monkeypatch):
+    bookmarks.write(lab.settings.paths, Bookmark(chapter=FOUR, cell="04-32"))
+    monkeypatch.setattr(whose_cluster.Standing, "can_begin", lambda _: False)
+    with pytest.raises(asking.Declined) as caught:
+        opens("06-drills", "no")
+    assert str(caught.value).endswith(f"this lab still has your cluster of chapter {FOUR}")
+
+
+def test_a_stopped_switch_says_where_the_cluster_is(lab, monkeypatch, capsys):
+    def stopped(*words, quiet):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("builtins.input", lambda question: "yes")
+    with pytest.raises(KeyboardInterrupt):
+        _switch.ask(lab, outlines.read(TWELVE), stopped)
+    assert f"your cluster of chapter {ELEVEN} is kept" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("state", [NodeState.ABSENT, NodeState.RUNNING])
+def test_after_a_stopped_switch_the_place_and_every_cell_lead_back(lab, opens, monkeypatch, state):
+    paths = lab.settings.paths
+    keep(lab, 1, bookmarks.read(paths))
+    before = whose_cluster.place(paths)
+    bookmarks.forget(paths)
+    saved_clusters.maker_mark(paths).write_text("reset")
+    monkeypatch.setattr(Node, "state", state)
+    place, where = whose_cluster.place(paths), f"your cluster of chapter {ELEVEN} is kept"
+    assert (place.chapter, place.step) == (ELEVEN, before.step) and where in place.way_back
+    assert where in in_the_way(lab, ELEVEN) and where in in_the_way(lab, TWELVE)
+    assert opens(ELEVEN, "yes").ran == ["restore 1"]
+
+
+def test_a_finished_reset_leads_to_its_own_chapter(lab):
+    keep(lab, 1, bookmarks.read(lab.settings.paths))
+    bookmarks.write(lab.settings.paths, Bookmark(made_for="01-environment"))
+    assert whose_cluster.place(lab.settings.paths).way_back == ""
+
+
+def test_a_cluster_whose_boot_was_stopped_leads_to_the_first_cell(lab):
+    saved_clusters.stopped(lab.settings.paths).touch()
+    assert in_the_way(lab, ELEVEN).endswith("which has not booted yet")
+
+
+def four(verdict):
+    """A report in which all checks of the exercise "stickiness" have this verdict."""
+    checks = [
+        Check(id=name, title=name, verdict=verdict, points=verdict == "passed", max_points=1)
+        for name in exercises.find("stickiness").checks
+    ]
+    return Report(schema=1, lab=LAB, chapters=[Chapter(name=FOUR, checks=checks)])
+
+
+@pytest.mark.parametrize("passed_in", [FOUR, f"{FOUR}-stickiness"])
+@pytest.mark.parametrize("checked", [FOUR, f"{FOUR}-stickiness"])
+@pytest.mark.parametrize(
+    ("verdict", "state", "reason"),
+    [
+        ("skipped", "running", "some checks could not run"),
+        ("error", "running", "some checks could not run"),
+        ("skipped", "shut off", "pacemaker01 is shut off"),
+        ("failed", "paused", "pacemaker01 is paused"),
+        ("failed", "running", ""),
+    ],
+)
+def test_only_a_failure_on_a_whole_cluster_takes_progress_away(
+    lab, monkeypatch, tmp_path, passed_in, checked, verdict, state, reason
+):
+    bookmarks.write(lab.settings.paths, Bookmark(chapter=FOUR))
+    monkeypatch.setattr(Node, "state", state)
+    monkeypatch.setattr(checking, "current", lambda: lab)
+    monkeypatch.setattr(checking.client, "grade", lambda _, path, only: four(verdict).keep(path))
+    four("passed").save(tmp_path / f"{passed_in}.json")
+    exercise = None if checked == FOUR else exercises.find("stickiness")
+    _, note = checking._grade_into(tmp_path / f"{checked}.json", outlines.read(FOUR), exercise)
+    kept = {Report.load(path).exit_code for path in tmp_path.glob("04-*.json")}
+    assert (kept == {0}) == bool(reason) == bool(note) and reason in note
