@@ -20,6 +20,7 @@ from halab.lab.lab import current
 from halabctl.classroom.job import Outcome
 from halabctl.cli.preview import printable
 from halabctl.editions import maximum_points
+from halabctl.jupyter import last_replay
 from halabctl.jupyter.first_page import Overview
 from halabctl.root_side import replays
 
@@ -43,6 +44,7 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
             with suppress(ConnectionError):  # refused while we still send: the answer says why
                 link.sendall(base64.b64encode(hand_in) + b"\n")
             outcome = Outcome.model_validate(read_answer(answers, "replay"))
+        last_replay.record(folder, outcome.chapters, packed)
         _say(*compared(outcome, shown, packed))
     except KeyboardInterrupt:
         _say("your hand-in is written, but untested: you stopped the replay")

@@ -88,7 +88,7 @@ def submit(
         raise UsageError(message, fix=f"{fix} another --out") from None
     click.echo(f"hand in this file: {out.absolute()}")
     if check:
-        return _check(out, list(notebooks), folder_name(manifest.student))
+        return _check(out, list(notebooks), folder_name(manifest.student), folder)
     if not no_replay:
         from halabctl.cli.replay import replay  # slow to import
 
@@ -143,11 +143,12 @@ def _look(
     return manifest, notebooks
 
 
-def _check(path: Path, packed: list[str], student: str) -> int:
+def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
     """Grade a hand-in with `halab grade`, and show the verdicts. Returns the exit code."""
     from halabctl.classroom.records.results import Results
     from halabctl.cli.replay import failed_cells
     from halabctl.editions import maximum_points
+    from halabctl.jupyter import last_replay
 
     with tempfile.TemporaryDirectory(prefix="halab-submit-", dir="/var/tmp") as name:
         # No notebook can read these. The file's name becomes the heading of the page.
@@ -174,6 +175,7 @@ def _check(path: Path, packed: list[str], student: str) -> int:
         why = outcomes[0].error if outcomes else "see above"
         raise LabError(f"your file is written, but it got no grade: {why}", fix="halab doctor")
     graded = outcomes[0].report.chapters
+    last_replay.record(folder, graded, packed)
     for one in graded:
         remarks = [check for check in one.checks if check.verdict != "passed"]
         click.echo(str(one) if remarks else f"{one.name}: {one.score}")

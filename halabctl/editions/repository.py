@@ -37,7 +37,7 @@ _PASS = """      # With fewer points, the run is red.
       pass_points: {:g}
 """
 #: What JupyterLab writes beside the notebooks.
-IGNORED = ".jupyter/\n.ipynb_checkpoints/\n"
+IGNORED = ".jupyter/\n.ipynb_checkpoints/\n.last-replay.json\n"
 
 
 def make(

@@ -23,6 +23,7 @@ from halab.grading.report import Chapter, Report
 from halab.lab import incident_record
 from halab.lab.lab import current
 from halabctl.editions import maximum_points, missing_answers, student_edition
+from halabctl.jupyter import last_replay
 
 #: The first page that a student sees, and the part of it that `overview.md.j2` writes.
 WELCOME = "welcome.md"
@@ -43,6 +44,8 @@ class Row:
     missing: str = ""
     #: An exercise has been checked that the grade does not know in this state.
     has_news: bool = False
+    #: The points of the last replay of a hand-in, if they differ from those of the grade.
+    replayed: float | None = None
 
     @property
     def is_finished(self) -> bool:
@@ -75,12 +78,15 @@ class Overview:
 
     def count(self) -> list[Row]:
         """The rows, with the student's present grades."""
+        replayed = last_replay.read(self.page.parent)
         for name, row in self.rows.items():
             row.grade = None
             with suppress(LabError):  # there is none, or an older halab wrote it
                 row.grade = Report.load(self.grades / f"{name}.json").chapter(name)
                 row.worth = row.grade.max_points or row.worth
             self._count(name, row)
+            is_same = row.grade and round(row.grade.points, 2) == replayed.get(name)
+            row.replayed = None if is_same else replayed.get(name)
         return list(self.rows.values())
 
     def text(self) -> str:
@@ -97,7 +103,8 @@ class Overview:
         if chosen and not step and not chosen.is_finished:
             following = chosen
         place = step and {"url": step.url, "title": renamed(step.place, self._node_name)}
-        return render("overview.md.j2", next=following, place=place, **values)
+        way = {"next": following, "place": place, "way_back": cluster.way_back}
+        return render("overview.md.j2", **way, **values)
 
     def _count(self, chapter: str, row: Row) -> None:
         """Judge each exercise by the chapter's grade or by a later check, and by its answer."""

@@ -20,6 +20,7 @@ from halab.grading.report import Chapter, Check, Report
 from halabctl.classroom.graders import pool
 from halabctl.classroom.job import Outcome, Part
 from halabctl.cli import replay, replay_service
+from halabctl.jupyter import last_replay
 from halabctl.machine import doctor
 from halabctl.root_side import replays
 from tests.downloads import ONE, TWO, answered, zipped
@@ -178,6 +179,17 @@ def test_the_file_comes_first_and_stays_without_a_replay(tmp_path, monkeypatch, 
     assert done.exit_code == 0 and f"written, but untested: {why}" in done.output
     done = halab("submit", "--student", "ada", "--no-replay")
     assert done.exit_code == 0 and done.output.endswith("ada.zip\n")
+
+
+def test_the_first_page_gets_the_points_of_a_replay(tmp_path, monkeypatch):
+    report = Report(schema=1, lab=FACTS, chapters=[chapter(ONE, x="passed", y="failed")])
+    outcome = Outcome(student="ada", digest="", report=report, parts={ONE: Part()})
+    ours, theirs = socket.socketpair()
+    monkeypatch.setattr(replay, "_connected", lambda: ours)
+    monkeypatch.setattr(replay, "read_answer", lambda *_: outcome.model_dump(by_alias=True))
+    with theirs:
+        replay.replay(b"zip", tmp_path, [ONE])
+    assert last_replay.read(tmp_path) == {ONE: 1}
 
 
 def test_sudo_is_never_allowed_to_ask(tmp_path, monkeypatch):

@@ -13,7 +13,7 @@ from halab.desk import _directions
 from halab.grading.report import Chapter, Check, LabFacts, Report
 from halab.lab.incident_record import Attempt
 from halabctl.editions import maximum_points
-from halabctl.jupyter import first_page, jupyterlab
+from halabctl.jupyter import first_page, jupyterlab, last_replay
 from halabctl.jupyter.first_page import Overview
 from tests.live.hand_ins import blank, solved
 
@@ -243,3 +243,26 @@ def test_only_a_note_inside_the_overview_gets_a_copy(overview, settings, tmp_pat
     jupyterlab.lay_out(settings, tmp_path, "/user/anna", "student")
     kept = [path.read_text() for path in tmp_path.glob("*-old-*")]
     assert kept == ([mine] if note else [])
+
+
+def replayed(overview, name, points, most, verdict="failed"):
+    """Note a replay as `halab submit` does."""
+    check = Check(id="a", title="a", verdict=verdict, points=points, max_points=most)
+    last_replay.record(overview.page.parent, [Chapter(name=name, checks=[check])], [name])
+
+
+def test_a_replay_with_other_points_stands_beside_the_grade_until_the_next_one(overview):
+    grade(overview, "04-virtual-ip", 23, 23)
+    replayed(overview, "04-virtual-ip", 21, 23)
+    replayed(overview, "04-virtual-ip", 0, 23, "error")
+    replayed(overview, "05-apache", 28, 28, "passed")
+    assert line(overview, "| [4. ").endswith("| ✔ 23 of 23; replay: 21 of 23 |")
+    assert line(overview, "| [5. ").endswith("| – of 28; replay: 28 of 28 |")
+    assert "the last replay of your hand-in got 21" in line(overview, "△")
+    replayed(overview, "04-virtual-ip", 23, 23, "passed")
+    assert line(overview, "| [4. ").endswith("| ✔ 23 of 23 |") and "△" not in overview.text()
+
+
+def test_a_damaged_note_of_a_replay_is_left_out(overview):
+    (overview.page.parent / last_replay.FILE).write_text('{"04-virtual-ip": [')
+    assert "replay" not in overview.text()
