@@ -1,14 +1,15 @@
 /* A JupyterLab extension: it saves the student's work, highlights shell syntax in shell cells, scrolls to a failed cell,
-   reloads the first page when it changes, opens a terminal for the live picture, and says how to go on when the server
-   does not answer.
+   reloads the first page when it changes, opens a terminal for the live picture, ends a question that a reload has
+   lost, and says how to go on when the server does not answer.
 
    It has the form that webpack's module federation would give it (https://webpack.js.org/concepts/module-federation/),
    so nobody has to build it. `halabctl.jupyter.jupyterlab` installs it. */
 "use strict";
 
-/* JupyterLab breaks long lines of output inside their words. */
+/* JupyterLab breaks long lines of output inside their words, and lets a sidebar squeeze the live picture. */
 document.head.append(Object.assign(document.createElement("style"), {
-  textContent: ".jp-OutputArea .jp-RenderedText pre { word-break: normal; overflow-wrap: anywhere }" }));
+  textContent: `.jp-OutputArea .jp-RenderedText pre { word-break: normal; overflow-wrap: anywhere }
+    #jp-main-dock-panel > .lm-DockPanel-widget:has(iframe[src$="/cluster/"]) { min-width: min(230px, 30vw) }` }));
 
 const SHELL = /^%%(host|nodes?|console)\b/;
 let shared; // JupyterLab's own modules: name -> version -> how to get it
@@ -42,21 +43,33 @@ function watch(notebook) {
   look();
 }
 
-/* In a notebook that has just opened, the cells above still grow, and push the linked one out of sight.
-   So follow it for some seconds, until the reader does anything. */
+/* Milliseconds for which we follow a linked cell. */
+const FOLLOW_FOR = 60000;
+
+/* In a notebook that has just opened, the cells above still grow, and push the linked one out of sight. So scroll to
+   it before each frame, until the reader does anything. A key that would run it out of sight only scrolls there. */
 function keepInView(notebook, index) {
-  const done = new AbortController(), stop = () => done.abort();
-  for (const kind of ["wheel", "keydown", "pointerdown"]) document.addEventListener(kind, stop, { capture: true, signal: done.signal });
-  const follow = async left => {
-    const cell = notebook.widgets[index];
-    if (!left || done.signal.aborted || notebook.isDisposed || cell !== notebook.activeCell) return stop();
+  const cell = notebook.widgets[index], end = performance.now() + FOLLOW_FOR, done = new AbortController();
+  const isFollowed = () => !done.signal.aborted && !notebook.isDisposed && cell === notebook.activeCell && performance.now() < end;
+  const isInSight = () => {
     const view = notebook.node.getBoundingClientRect(), { top, height } = cell.node.getBoundingClientRect();
-    if (notebook.isVisible && (!height || top < view.top - 20 || top > view.top + view.height / 2)) {
-      await notebook.scrollToItem(index, "start").catch(() => null);
-    }
-    setTimeout(follow, 200, left - 1);
+    return height > 0 && top > view.top - 20 && top < view.bottom - Math.min(height, view.height / 2);
   };
-  setTimeout(follow, 200, 50);
+  const scroll = () => cell.node.isConnected ? cell.node.scrollIntoView({ block: "start" }) : notebook.scrollToItem(index, "start").catch(() => null);
+  const readerActs = event => {
+    if (["Shift", "Control", "Alt", "Meta"].includes(event.key)) return;
+    if (event.key !== "Enter" || !isFollowed() || !notebook.node.contains(event.target) || isInSight()) return done.abort();
+    event.preventDefault();
+    event.stopImmediatePropagation();
+    scroll();
+  };
+  for (const kind of ["wheel", "keydown", "pointerdown"]) window.addEventListener(kind, readerActs, { capture: true, signal: done.signal });
+  const follow = () => {
+    if (!isFollowed()) return done.abort();
+    if (notebook.isVisible && !isInSight()) scroll();
+    requestAnimationFrame(follow);
+  };
+  requestAnimationFrame(follow);
 }
 
 /* A link to a cell only scrolls there, so Shift+Enter would run another cell, out of sight. */
@@ -70,6 +83,35 @@ function selectLinkedCells(_, { content: notebook }) {
     }
     return scroll(fragment);
   };
+}
+
+const LOST_CELL = "A cell from before the reload has ended. If it asked a question, the answer was no. Run it again to go on.";
+const greetedKernels = new WeakSet();
+
+/* A kernel asks only the page that ran the cell, so after a reload it would wait for ever. Our empty request ends
+   after all cells of that page. Until then we answer no; a kernel drops an answer for which it has not asked. */
+function declineLostQuestions(kernel, { Notification }) {
+  if (!kernel || greetedKernels.has(kernel)) return;
+  greetedKernels.add(kernel);
+  const decline = () => { if (kernel.connectionStatus === "connected") kernel.sendInputReply({ status: "ok", value: "no" }, {}); };
+  const timer = setInterval(decline, 1000);
+  let hadLostCell = false;
+  const listen = (_, { msg: { header, parent_header: request } }) => {
+    if (header.msg_type === "input_request") clearInterval(timer); // this page shows that question
+    hadLostCell ||= request?.msg_type === "execute_request" && request.session !== kernel.clientId;
+  };
+  kernel.anyMessage.connect(listen);
+  kernel.requestExecute({ code: "", silent: true, stop_on_error: false }).done.catch(() => null).then(() => {
+    clearInterval(timer);
+    kernel.anyMessage.disconnect(listen);
+    if (hadLostCell) Notification.info(LOST_CELL, { autoClose: 30000 });
+  });
+}
+
+function watchKernels({ sessionContext }, apputils) {
+  const greet = () => declineLostQuestions(sessionContext.session?.kernel, apputils);
+  sessionContext.kernelChanged.connect(greet);
+  greet();
 }
 
 /* "Run All" stops at the first error, but selects the last cell. A cell that never ran has no error name.
@@ -284,6 +326,7 @@ window._JUPYTERLAB.halab = {
     const activate = (_, tracker) => {
       tracker.widgetAdded.connect((_, panel) => panel.context.ready.then(() => watch(panel.content)));
       tracker.widgetAdded.connect(selectLinkedCells);
+      tracker.widgetAdded.connect((_, panel) => watchKernels(panel, apputils));
       NotebookActions.executed.connect(show);
       NotebookActions.executed.connect(takeFetched);
     };

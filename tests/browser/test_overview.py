@@ -1,11 +1,17 @@
 """The first page follows the student's grades while JupyterLab runs. No test here needs a lab."""
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
+from halab.course import bookmarks, outlines
+from halab.course.bookmarks import Bookmark
 from halab.course.chapters import MISSING
 from tests.chromium import violations
-from tests.unit.halabctl.jupyter.test_first_page import grade, incidents
+from tests.unit.halabctl.jupyter.test_first_page import grade, incidents, replayed
+
+FAR_DOWN = [step for step in outlines.steps("07-fencing") if step.is_required][-1]
 
 
 def test_points_and_incidents_appear_without_a_restart(served):
@@ -56,3 +62,58 @@ def test_the_folded_first_cell_says_what_it_does_and_opens(served):
     expect(desk.panel.locator("h1")).to_contain_text("1. The environment")
     expect(desk.code("Run this cell first")).not_to_contain_text("%load_ext")
     expect(desk.unfold("Run this cell first").locator(".cm-content")).to_contain_text("%load_ext")
+
+
+def test_a_replay_with_fewer_points_stands_beside_the_grade(served):
+    desk, overview = served
+    desk.tab("welcome.md")
+    replayed(overview, "02-corosync", 18, 24)
+    row = desk.first_page.locator("tr", has_text="2. Corosync")
+    expect(row).to_contain_text("20 of 24; replay: 18 of 24")
+    expect(desk.first_page).to_contain_text("the last replay of your hand-in got 18")
+    desk.shot("replay")
+
+
+#: From now on, `framesOutOfSight` counts the frames in which the selected cell is out of sight.
+#: A ResizeObserver reports after the page's own work for a frame, and before its paint.
+COUNT_FRAMES = """() => {
+  window.framesOutOfSight = 0;
+  const ruler = document.body.appendChild(document.createElement("div"));
+  new ResizeObserver(() => {
+    const cell = document.querySelector(".jp-NotebookPanel.jp-Activity .jp-Cell.jp-mod-active");
+    const { top } = cell?.getBoundingClientRect() ?? { top: 0 };
+    if (top < 0 || top > innerHeight) window.framesOutOfSight++;
+    requestAnimationFrame(() => { ruler.style.width = `${3 - ruler.offsetWidth}px`; });
+  }).observe(ruler);
+  ruler.style.cssText = "position: fixed; width: 1px; height: 1px";
+}"""
+
+
+def test_go_on_with_shows_its_cell_as_soon_as_it_is_selected(served):
+    desk, overview = served
+    overview.paths.progress.mkdir(parents=True, exist_ok=True)
+    bookmarks.write(overview.paths, Bookmark(chapter="07-fencing", cell=FAR_DOWN.cell))
+    link = desk.first_page.get_by_role("link", name=re.compile("7. .*, at "))
+    link.wait_for()
+    desk.page.evaluate(COUNT_FRAMES)
+    link.click()
+    desk._ready()
+    desk.page.wait_for_timeout(3000)  # the cells above still grow
+    selected = desk.panel.locator(".jp-Cell.jp-mod-active")
+    expect(selected).to_contain_text(f"Exercise: {FAR_DOWN.exercise.name}")
+    expect(selected).to_be_in_viewport()
+    desk.shot("go-on-with")
+    assert desk.page.evaluate("framesOutOfSight") == 0
+
+
+def test_the_file_list_leaves_the_live_picture_readable_in_a_small_window(served):
+    desk, _ = served
+    desk.page.locator(".jp-SideBar [data-id='filebrowser']").click()
+    expect(desk.page.locator("#filebrowser")).to_be_hidden()
+    desk.page.set_viewport_size({"width": 900, "height": 700})
+    desk.files()
+    desk.page.wait_for_timeout(500)
+    desk.shot("small-window")
+    picture = desk.page.locator('iframe[src*="/cluster/"]').bounding_box()
+    assert picture["width"] >= 220 and picture["x"] + picture["width"] <= 900
+    assert desk.panel.bounding_box()["width"] >= 300
