@@ -105,7 +105,7 @@ class Check(BaseModel):
 class ExerciseVerdict(BaseModel):
     """The verdict on the answer to a required exercise.
 
-    `checks` are the ids of its own checks. `weight` is their points, without guards, and at least 1.
+    `checks` are the ids of its own checks. It weighs their points, guards aside, and at least 1.
     """
 
     name: str

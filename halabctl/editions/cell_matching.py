@@ -12,6 +12,8 @@ from halabctl.editions import student_edition
 
 #: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
 SHARE = 0.2
+#: The id of a cell that a student has added: the id of the cell above it, this, and a number.
+ADDED = "-added-"
 #: A cell that only checks, and its chapter.
 CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
 

@@ -3,7 +3,7 @@
     python -m halabctl.run.cell_runner
 
 Each line of the input is the text of a cell, as a JSON string. When that cell has ended, the
-program writes the byte `SUCCEEDED` or `FAILED`. It ends with its input, or when the kernel dies.
+program writes a byte that says how. It ends with its input, or when the kernel dies.
 The second pass of a grading starts it on the student's side, so that no file has our solutions.
 """
 
@@ -21,8 +21,7 @@ from halab.course import clusters
 from halab.drills import turns
 from halab.lab.lab import current
 from halabctl.run import chain
-
-SUCCEEDED, FAILED = b".", b"!"
+from halabctl.run.outcomes import CELL_FAILED, CELL_SUCCEEDED
 
 
 def start_client(stack: ExitStack) -> NotebookClient:
@@ -57,7 +56,8 @@ def main() -> None:
     with ExitStack() as stack:
         client = start_client(stack)
         for line in sys.stdin:
-            os.write(answers, SUCCEEDED if run_cell(client, json.loads(line)) else FAILED)
+            has_succeeded = run_cell(client, json.loads(line))
+            os.write(answers, CELL_SUCCEEDED if has_succeeded else CELL_FAILED)
 
 
 if __name__ == "__main__":

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 #: What a run adds to the output of a cell that it has interrupted.
 OUT_OF_TIME = "this cell ran out of time, so halab interrupted it"
+#: What `halabctl.run.cell_runner` answers when a cell has ended.
+CELL_SUCCEEDED, CELL_FAILED = b".", b"!"
 
 
 class Watched(BaseModel):

@@ -10,7 +10,6 @@ from halab.core import manifests
 from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import Settings
 from halabctl.editions import student_edition
-from halabctl.run import chain
 
 checks = manifests.code(CHECKS / "ch06_drills/test_06_drills.py")
 #: The timeout that a monitor without its own has after chapter 05, in ms.
@@ -20,7 +19,9 @@ INHERITED = 240_000
 def answered(settings):
     """The timeouts in ms that our answer to the exercise `watch` sets."""
     notebook = nbformat.read(NOTEBOOKS / "06-drills.ipynb", 4)
-    cells = student_edition.with_solutions(notebook, chain._solutions("06-drills", settings)).cells
+    cells = student_edition.with_solutions(
+        notebook, student_edition.draw_solutions("06-drills", settings)
+    ).cells
     (cell,) = (one for one in cells if "--exercise watch\n" in one.source)
     script = 'crm() { echo "$@"; }\n' + cell.source.partition("\n")[2]
     printed = subprocess.check_output(["bash", "-ec", script], env={}, text=True)
@@ -44,10 +45,12 @@ def test_an_ordinary_machine_has_the_limit_in_the_title_of_the_check():
 
 
 def test_an_ordinary_lab_runs_the_answers_as_the_chapter_prints_them():
-    assert chain._solutions("06-drills", Settings(timeout_scale=1)) == {}
+    assert student_edition.draw_solutions("06-drills", Settings(timeout_scale=1)) == {}
 
 
 @pytest.mark.parametrize(("scale", "nodes", "token"), [(5, 3, 9350), (1, 4, 700)])
 def test_a_slow_or_a_large_lab_gets_its_own_token(scale, nodes, token):
-    answers = chain._solutions("06-drills", Settings(timeout_scale=scale, nodes=nodes))
+    answers = student_edition.draw_solutions(
+        "06-drills", Settings(timeout_scale=scale, nodes=nodes)
+    )
     assert f"/token: {token}/" in answers["token"]

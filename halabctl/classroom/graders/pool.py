@@ -102,7 +102,7 @@ def grade(job: Job, began: Began) -> Graded:
         user = caller()  # halab writes reports as this user
         os.chown(folder, user.pw_uid, user.pw_gid)
         (folder / "job.json").write_text(job.model_dump_json())
-        deadline = _deadline([*job.notebooks, *job.passed])
+        deadline = 2 * _deadline([*job.notebooks, *job.passed])  # each may get a second pass
         try:
             command = python("halabctl.classroom.graders.grade_one", str(folder))
             with (folder / "log").open("a") as log:

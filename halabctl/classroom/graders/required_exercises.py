@@ -8,11 +8,10 @@ from nbformat import NotebookNode
 from halab.course import exercises
 from halab.course.variant import Variant
 from halabctl.editions import answered_cells
+from halabctl.editions.cell_matching import ADDED
 
 #: A chapter with an exercise of such a kind is graded by its end state alone.
 END_STATE_KINDS = ("exam", "incident")
-#: The id of a cell that a student has added: the id of the cell above it, this, and a number.
-ADDED = "-added-"
 
 
 @dataclass(frozen=True)

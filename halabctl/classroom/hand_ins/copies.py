@@ -27,6 +27,7 @@ from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import decoding
 from halabctl.editions import student_edition
 from halabctl.editions.cell_matching import (
+    ADDED,
     CHECK,
     SHARE,
     grade_id,
@@ -203,7 +204,7 @@ def _fitted(
         if not is_locked(cell):
             cells.append(cell)
         for number, source in enumerate(added[cell.id], 1):
-            cells.append(new_code_cell(source, id=f"{cell.id}-added-{number}"))
+            cells.append(new_code_cell(source, id=f"{cell.id}{ADDED}{number}"))
     return cells
 
 

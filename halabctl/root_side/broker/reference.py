@@ -53,6 +53,13 @@ def borrow(host: Host, lender: Host, name: str) -> None:
         (_borrowed(host) / name).symlink_to(kept)
 
 
+def take_over(host: Host, disks: Path) -> None:
+    """Move another lab's kept disks into this lab, whose resets then prefer them to the cache's."""
+    saved_clusters.untouched(host.paths).unlink(missing_ok=True)
+    _borrowed(host).mkdir(mode=0o700, exist_ok=True)
+    disks.rename(_borrowed(host) / disks.name)
+
+
 def _borrowed(host: Host) -> Path:
     return host.paths.folder / "borrowed"
 

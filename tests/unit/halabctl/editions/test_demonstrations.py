@@ -111,3 +111,28 @@ def test_a_student_cannot_tag_a_cell():
     notebook = solved(FOUR)
     cell(notebook, "04-21").metadata.tags.append(lessons.FOR_SHOW)
     assert skipped(notebook) == skipped(solved(FOUR))
+
+
+def skipped_diagnosis(notebook):
+    reason = demonstrations.SKIPPED_DIAGNOSIS
+    return [cell.id for cell in graded(notebook).cells if cell.source.startswith(reason)]
+
+
+def test_an_optional_diagnosis_is_skipped_whole_even_beside_added_python():
+    notebook = with_cell(FOUR, "check-nowhere", "print(lab)")
+    assert skipped_diagnosis(notebook) == ["04-d1", "04-d3", "check-nowhere-added-1", "04-d4"]
+    assert skipped(notebook) == skipped(solved(FOUR))
+
+
+def test_a_cell_below_the_end_of_a_diagnosis_runs():
+    assert skipped_diagnosis(with_cell(FOUR, "04-d4", "print(lab)")) == ["04-d1", "04-d3", "04-d4"]
+
+
+def test_the_diagnosis_with_points_runs():
+    assert not skipped_diagnosis(solved("03-pacemaker"))
+
+
+def test_a_diagnosis_whose_fault_we_cannot_find_runs():
+    release = blank(FOUR)
+    cell(release, "04-d1").source = "tools.break_something(lab)"
+    assert not demonstrations._find_optional_diagnoses(release.cells, FOUR)

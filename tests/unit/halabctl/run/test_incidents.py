@@ -23,7 +23,7 @@ from halab.course.variant import Variant
 from halab.host import saved_clusters
 from halab.lab import incident_record as record
 from halabctl.cli import incident_commands as command
-from halabctl.run import chain
+from halabctl.editions import student_edition
 from halabctl.run import incident_service as service
 from tests import listing
 from tests.sweep import Sweep
@@ -191,7 +191,7 @@ def test_a_class_gets_different_exams():
 def test_the_committed_solutions_are_those_of_the_default_edition(name):
     notebook = nbformat.read(NOTEBOOKS / f"{name}.ipynb", as_version=4)
     found = {one.name: one.solution for one in exercises.in_notebook(notebook, name)}
-    wanted = chain._solutions(name, Settings())
+    wanted = student_edition.draw_solutions(name, Settings())
     assert {key: text.partition("\n")[2] for key, text in found.items()} == wanted
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from halab.core.errors import LabError
 from halab.grading.report import Chapter, Check, Report
-from halabctl.classroom.graders import grade_one
+from halabctl.classroom.graders import grade_one, grading_lab
 from halabctl.classroom.job import Job, Outcome
 from tests.unit.halabctl.classroom.records.test_results import FACTS
 
@@ -48,7 +48,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
     top.mkdir()
     (top / "program").write_text(HALAB)
     (top / "changes").write_text("{}")
-    (tmp_path / grade_one.SCRATCH).mkdir()
+    (tmp_path / grading_lab.SCRATCH).mkdir()
 
     def command(module: str, *argv: str) -> list[str]:
         return [sys.executable, str(top / "program"), str(top), *(argv or [module])]
@@ -67,10 +67,10 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
         )
         return []
 
-    monkeypatch.setattr(grade_one, "python", command)
-    monkeypatch.setattr(grade_one.other_labs, "python", command)
-    monkeypatch.setattr(grade_one.Host, "command_inside", lambda host, *argv, as_root: [*argv])
-    monkeypatch.setattr(grade_one.cgroups, "enter", lambda lab: None)
+    monkeypatch.setattr(grading_lab, "python", command)
+    monkeypatch.setattr(grading_lab.other_labs, "python", command)
+    monkeypatch.setattr(grading_lab.Host, "command_inside", lambda host, *argv, as_root: [*argv])
+    monkeypatch.setattr(grading_lab.cgroups, "enter", lambda lab: None)
     monkeypatch.setattr(grade_one.sandbox, "in_memory", nullcontext)
     monkeypatch.setattr(grade_one.sandbox, "confine", lambda host: None)
     return prepare
@@ -136,7 +136,7 @@ def test_a_hand_in_without_an_assigned_chapter_needs_no_lab(tmp_path, lab):
 
 def test_a_chapter_that_demands_other_settings_begins_in_a_new_lab(tmp_path, lab, monkeypatch):
     monkeypatch.setenv("HALAB_RELEASE", "bookworm")
-    monkeypatch.setattr(grade_one, "_fetch_packages", lambda *_: None)
+    monkeypatch.setattr(grading_lab, "fetch_packages", lambda *_: None)
     lab({ONE: True, "14-two-nodes": True})
     grade_one.grade(tmp_path)
     resets = [one for one in commands(tmp_path) if one.startswith("reset")]
@@ -226,7 +226,7 @@ def test_a_notebook_without_end_is_interrupted_and_graded(
     program.write_text(
         HALAB.replace("status = ", "'run' in argv and __import__('time').sleep(60)\nstatus = ")
     )
-    monkeypatch.setattr(grade_one, "NOTEBOOK", 1)
+    monkeypatch.setattr(grading_lab, "NOTEBOOK", 1)
     outcome = grade_one.grade(tmp_path)
     assert points(outcome) == {ONE: 1}
     assert outcome.notes[0].startswith(f"{ONE}: the notebook ran out of time")
@@ -240,7 +240,7 @@ def test_a_notebook_that_a_cell_has_overwritten_counts_as_begun(tmp_path: Path, 
     path = tmp_path / "executed.ipynb"
     path.write_text(text, encoding="latin-1")
     gc.collect()  # a finalizer of an earlier test would fail at the depth that "[[[…" reaches
-    assert grade_one._began(path)
+    assert grading_lab._began(path)
 
 
 def test_what_a_student_prints_does_not_look_like_a_command(tmp_path: Path) -> None:
@@ -250,18 +250,18 @@ def test_what_a_student_prints_does_not_look_like_a_command(tmp_path: Path) -> N
 
 def test_a_chapter_gets_the_lab_that_it_demands_and_the_next_one_the_usual_lab(tmp_path):
     lab = grade_one.Commands({"HALAB_NAME": "grade-1", "HALAB_NODE_NAME": "vega"}, tmp_path)
-    lab._fit("15-storage")
+    lab.fit_to("15-storage")
     wanted = {"ENGINE": "vm", "NODES": "2", "DISKS": "true", "NODE_NAME": "vega"}
     assert {key: lab.env[f"HALAB_{key}"] for key in wanted} == wanted
     assert (lab.host.settings.name, lab.host.settings.disks) == ("grade-1", True)
-    lab._fit(TWO)
+    lab.fit_to(TWO)
     assert "HALAB_ENGINE" not in lab.env and lab.host.settings.nodes == 3
 
 
 def test_the_notes_say_that_the_programs_of_virtual_machines_were_not_compared(
     tmp_path, lab, monkeypatch
 ):
-    monkeypatch.setattr(grade_one, "_fetch_packages", lambda lab, chapter: None)
+    monkeypatch.setattr(grading_lab, "fetch_packages", lambda lab, chapter: None)
     lab({ONE: True, "15-storage": True})
     outcome = grade_one.grade(tmp_path)
     assert points(outcome) == {ONE: 1, "15-storage": 1}

@@ -12,7 +12,7 @@ from halab.core import manifests
 from halab.core.errors import ImageError, MachineLacks
 from halab.core.timeouts import eventually
 from halab.course import optional_packages
-from halabctl.classroom.graders import grade_one
+from halabctl.classroom.graders import grade_one, grading_lab
 from halabctl.root_side.images import chapter_packages
 from halabctl.root_side.images.root_file_system import Image
 
@@ -142,8 +142,8 @@ def test_a_slow_download_is_not_called_a_failed_one(image, notebook, monkeypatch
 
 def test_a_failed_download_is_the_graders_error(image, settings, monkeypatch):
     (image.parent / "apt-get").write_text("#!/bin/sh\nexit 100\n")
-    monkeypatch.setattr(grade_one, "_begin_in_new_lab", lambda *_: None)
-    monkeypatch.setattr(grade_one, "_run_notebook", lambda *_: pytest.fail("it ran"))
+    monkeypatch.setattr(grading_lab, "begin_in_new_lab", lambda *_: None)
+    monkeypatch.setattr(grading_lab, "run_notebook", lambda *_: pytest.fail("it ran"))
     host = SimpleNamespace(settings=settings, record=SimpleNamespace(image=image))
     job = SimpleNamespace(checks={}, passed={}, notebooks={RECORD.name: ""})
     with pytest.raises(ImageError):

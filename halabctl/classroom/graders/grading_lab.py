@@ -1,0 +1,276 @@
+"""The lab in which one hand-in runs, and the commands that a grading gives it. Needs root."""
+
+import json
+import os
+import resource
+import subprocess
+from contextlib import suppress
+from pathlib import Path
+
+from halab.core.command import python
+from halab.core.errors import LabError, StudentError
+from halab.core.files import caller, open_file
+from halab.core.settings import load
+from halab.core.timeouts import seconds
+from halab.course import chapters
+from halab.grading.report import Report
+from halab.host.lab_host import Host
+from halabctl import chapter_choice
+from halabctl.classroom.graders import sandbox
+from halabctl.classroom.graders.changed_files import Changes
+from halabctl.editions import demonstrations
+from halabctl.root_side.images import chapter_packages
+from halabctl.root_side.images.accelerator import SLOWNESS
+from halabctl.root_side.isolation import cgroups
+from halabctl.run import other_labs
+
+#: Seconds that the notebook of a chapter may take. Then it is interrupted, and graded as it is.
+NOTEBOOK = 900
+#: Seconds that any other command may take.
+COMMAND = 600
+#: Packs the journal of a node and the paths that follow, without keys.
+FILES = """
+cd /; journalctl --boot --no-pager --lines=5000 > /run/journal.txt
+tar --create --gzip --ignore-failed-read --exclude=authkey --exclude=*.key run/journal.txt"""
+#: In the folder of a job: the executed notebooks, the held-back checks, and the notebook that runs.
+EXECUTED, HELD_BACK, SCRATCH = "executed", "checks", "scratch"
+#: For the files of the chapters that run only to build the cluster. It is no evidence.
+REPEATED = "repeated"
+#: So much of an output counts, in bytes.
+MOST = 50_000_000
+
+
+class CheckCrashed(LabError):
+    """A check has a bug, so a new lab would not help."""
+
+
+def rebuild_own_cluster(
+    lab: Commands, chapter: str, passed: dict[str, str], held_back: Path | None
+) -> bool:
+    """Repeat the passed notebooks that lead to a chapter. False if none does, or one now fails.
+
+    Their checks run too, because these leave traces, such as a reboot. Their grades stay.
+    """
+    way = chapters.leading_to(chapter, passed)
+    if way:
+        begin_in_new_lab(lab, way[0])
+    for name in way:
+        fetch_packages(lab, name)
+        run_notebook(lab, name, passed[name], lab.folder / REPEATED)
+        try:
+            if not lab.grade(name, held_back, lab.folder / REPEATED).chapter(name).is_full:
+                return False
+        except StudentError:
+            return False
+    return bool(way)
+
+
+def begin_in_new_lab(lab: Commands, chapter: str) -> None:
+    """Bring a new lab to the start of a chapter with our solutions, and confine it.
+
+    In the old lab, a program that the student left behind could read them. Raises LabError.
+    """
+    if lab.is_used and lab.run("down", "--yes"):
+        raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
+    lab.fit_to(chapter)
+    reset_and_confine(lab, chapter)
+
+
+def reset_and_confine(lab: Commands, chapter: str) -> None:
+    """Bring a lab in which no hand-in has run to the start of a chapter. Raises LabError."""
+    if lab.run("reset", chapter, limit=COMMAND * len(chapter_choice.up_to(chapter))):
+        raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
+    sandbox.confine(lab.host)
+
+
+def fetch_packages(lab: Commands, chapter: str) -> None:
+    """A confined notebook cannot ask for them, and a failed download must cost no points.
+
+    Raises LabError.
+    """
+    record = chapters.all_records()[chapter]
+    if chapter_packages.wanted(record):
+        image = Path(lab.host.record.image)
+        chapter_packages.fetch(image, lab.host.settings, record, lambda text: None)
+
+
+def get_notebook_limit(chapter: str) -> float:
+    """Return the seconds that all cells of a chapter may take together."""
+    return 60 * chapters.all_records()[chapter].minutes or NOTEBOOK
+
+
+def run_notebook(lab: Commands, chapter: str, notebook: str, into: Path) -> None:
+    """Run the student's notebook of a chapter. Raises LabError when not even its first cell ran."""
+    file = f"{chapter}.ipynb"
+    scratch, executed = lab.folder / SCRATCH, into / file
+    with sandbox.in_memory(scratch):
+        # The notebook may write to these two folders. It sees nothing else of the job.
+        write_folder(scratch / "in", {file: demonstrations.skipped(notebook, chapter)})
+        write_folder(scratch / "out", {})
+        status = lab.run(
+            *("run", "--from", chapter, "--to", chapter),
+            *("--notebooks", str(scratch / "in"), "--results", str(scratch / "out")),
+            limit=get_notebook_limit(chapter),
+            confined=True,
+        )
+        with suppress(OSError), open_file(scratch / "out" / file, os.O_RDONLY) as result:
+            executed.write_bytes(result.read(MOST))
+    if status and not _began(executed):
+        raise LabError(f"{chapter} did not run: {lab.said}")
+
+
+class Commands:
+    """The commands of halab on one lab. Their output goes to `log` in a folder."""
+
+    #: True if the last command was interrupted at its limit.
+    timed_out = False
+    #: True once a command has run, which may have started the lab.
+    is_used = False
+
+    def __init__(self, settings: dict[str, str], folder: Path) -> None:
+        self.name, self.folder = settings["HALAB_NAME"], folder
+        self.env = self._usual = {**os.environ, **settings}
+        self.host = Host(load().model_copy(update={"name": self.name}))
+
+    def fit_to(self, chapter: str) -> None:
+        """Give the next lab the settings that a chapter demands."""
+        other = chapters.lacking_settings(chapter, load())
+        self.env = self._usual | chapters.as_variables(other)
+        self.host = Host(load().model_copy(update={"name": self.name, **other}))
+
+    def run(
+        self, *argv: str, limit: float = COMMAND, confined: bool = False, inside: bool = False
+    ) -> int:
+        """Run a command, and interrupt it after `limit` seconds. Returns its exit status.
+
+        `confined`: the limits of the lab are also those of the command. `inside`: start it on the
+        machine's side, which saves the start of a second Python. Raises HostDown.
+        """
+        command = self._inside("halab", *argv) if inside else python("halab", *argv)
+        with (self.folder / "log").open("a") as log:
+            log.write(f"$ halab {' '.join(argv)}\n")
+            log.flush()
+            process = subprocess.Popen(
+                command,
+                env=self.env,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=subprocess.STDOUT,
+                preexec_fn=self.join_limits if confined else None,
+            )
+            self.timed_out, self.is_used = False, True
+            try:
+                process.wait(seconds(limit))
+            except subprocess.TimeoutExpired:
+                self.timed_out = True
+                log.write(f"interrupted after {seconds(limit):g} s\n")
+            finally:
+                end_process(process)  # a command that still runs could start the lab again
+        return process.returncode
+
+    def remove(self) -> None:
+        """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
+        other_labs.remove(self.name)
+
+    def _inside(self, module: str, *argv: str) -> list[str]:
+        """The command line that runs a module on the machine's side. Raises HostDown."""
+        return self.host.command_inside(*python(module, *argv), as_root=True)
+
+    def join_limits(self) -> None:
+        """Give this process the lab's limits, and one for files: notebooks can write to the log."""
+        cgroups.enter(self.name)
+        resource.setrlimit(resource.RLIMIT_FSIZE, (sandbox.ROOM, sandbox.ROOM))
+
+    def grade(self, chapter: str, more: Path | None, into: Path) -> Report:
+        """Grade a chapter, also with the checks in `more`.
+
+        Raises StudentError if the student's work prevents a grade, LabError if the lab failed.
+        """
+        path = into / f"{chapter}.json"
+        options = ["--evidence", str(into / f"{chapter}.answers")]
+        options += ["--checks", str(more)] if more else []
+        may_be_emulated = self.host.settings.capabilities.boots_kernel
+        limit = COMMAND * SLOWNESS["tcg"] if may_be_emulated else COMMAND
+        status = self.run("check", chapter, "--json", str(path), *options, limit=limit, inside=True)
+        if status in (0, 1) and path.exists():
+            return Report.load(path)
+        if status == StudentError.exit_code:
+            raise StudentError(self.said)
+        if path.exists() and (crash := Report.load(path).chapter(chapter).crash_text):
+            raise CheckCrashed(f"{chapter}: {crash}")
+        raise LabError(f"{chapter} has no verdicts: {self.said}")
+
+    @property
+    def said(self) -> str:
+        """What the last command printed, at most its last 300 characters."""
+        _, _, said = (self.folder / "log").read_text(errors="replace").rpartition("$ halab ")
+        return " ".join(said.partition("\n")[2].split())[-300:]
+
+    def changed_programs(self) -> list[str]:
+        """Return the programs of Debian's packages that somebody changed on a node.
+
+        The checks run them. `changed-files.json` gets all files that differ from the golden image.
+        Raises LabError.
+        """
+        printed = self._output(self._inside("halabctl.classroom.graders.changed_files"))
+        (self.folder / "changed-files.json").write_bytes(printed)
+        try:
+            return Changes.model_validate_json(printed).programs
+        except ValueError:
+            raise LabError("halab could not compare the nodes' programs with Debian's") from None
+
+    def keep_files(self, nodes: list[str]) -> None:
+        """Save the configuration and the logs of each node that answers, in `NODE.tar.gz`.
+
+        They are for the teacher to read; no verdict depends on them.
+        """
+        paths = [path[1:] for record in chapters.all_records().values() for path in record.evidence]
+        for node in nodes:
+            ssh = python("halab", "ssh", node, " ".join([FILES, *paths]))
+            packed = self._output(self.host.command_inside(*ssh, as_root=False))
+            (self.folder / f"{node}.tar.gz").write_bytes(packed)
+
+    def _output(self, command: list[str]) -> bytes:
+        """Run a command for a minute at most, and return what it prints, up to `MOST` bytes."""
+        with subprocess.Popen(
+            ["timeout", f"{seconds(60):g}", *command],
+            env=self.env,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        ) as process:
+            assert process.stdout
+            printed = process.stdout.read(MOST)
+            process.terminate()
+        return printed
+
+
+def end_process(process: subprocess.Popen) -> None:
+    """End a process if it still runs."""
+    process.terminate()
+    try:
+        process.wait(60)
+    except subprocess.TimeoutExpired:  # a notebook may have stopped it (signal(7))
+        process.kill()
+        process.wait()
+
+
+def _began(executed: Path) -> bool:
+    """True when a cell of this notebook ran. What a student can cause only happens after that."""
+    try:
+        with open_file(executed, os.O_RDONLY) as file:
+            cells = json.loads(file.read(MOST))["cells"]
+        return any(cell.get("execution_count") for cell in cells)
+    except OSError:
+        return False
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
+        return True  # only a cell can have written something else there
+
+
+def write_folder(folder: Path, files: dict[str, str]) -> None:
+    """Make a folder with these files. It belongs to the user who called halab, as the lab does."""
+    user = caller()
+    folder.mkdir(exist_ok=True)
+    os.chown(folder, user.pw_uid, user.pw_gid)
+    for name, text in files.items():
+        (folder / name).write_text(text)

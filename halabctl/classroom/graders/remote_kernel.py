@@ -1,0 +1,59 @@
+"""Send cells to a kernel on the student's side of a grading's lab (`halabctl.run.cell_runner`)."""
+
+import json
+import os
+import select
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from halab.core.command import python
+from halab.core.errors import StudentError
+from halabctl.classroom.graders.grading_lab import Commands, end_process
+from halabctl.run.outcomes import CELL_SUCCEEDED
+
+
+class RemoteKernel:
+    """A running kernel, whose cells may take `seconds_left` together."""
+
+    def __init__(self, process: subprocess.Popen[bytes], seconds_left: float) -> None:
+        self.process, self.seconds_left = process, seconds_left
+
+    def run_cell(self, source: str) -> bool:
+        """Run a cell, and return whether it ended without an error. Its output stays in the lab.
+
+        Raises StudentError when the time is over, or when the kernel has died.
+        """
+        assert self.process.stdin and self.process.stdout
+        began = time.monotonic()
+        with suppress(BrokenPipeError):  # then no answer comes either
+            self.process.stdin.write(json.dumps(source).encode() + b"\n")
+            self.process.stdin.flush()
+        if not select.select([self.process.stdout], [], [], max(self.seconds_left, 0))[0]:
+            raise StudentError("the notebook ran out of time")
+        self.seconds_left -= time.monotonic() - began
+        answer = os.read(self.process.stdout.fileno(), 1)
+        if not answer:
+            raise StudentError("a cell ended the kernel")
+        return answer == CELL_SUCCEEDED
+
+
+@contextmanager
+def start_kernel(lab: Commands, seconds: float) -> Iterator[RemoteKernel]:
+    """Give a kernel in a confined lab, which ends with the block. Raises HostDown."""
+    process = subprocess.Popen(
+        lab.host.command_inside(*python("halabctl.run.cell_runner")),
+        env=lab.env,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        preexec_fn=lab.join_limits,
+        start_new_session=True,
+    )
+    try:
+        yield RemoteKernel(process, seconds)
+        with suppress(subprocess.TimeoutExpired):
+            process.communicate(timeout=60)  # it shuts its kernel down, and frees the lab
+    finally:
+        end_process(process)
