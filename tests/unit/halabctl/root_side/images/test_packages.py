@@ -146,5 +146,6 @@ def test_a_failed_download_is_the_graders_error(image, settings, monkeypatch):
     monkeypatch.setattr(grading_lab, "run_notebook", lambda *_: pytest.fail("it ran"))
     host = SimpleNamespace(settings=settings, record=SimpleNamespace(image=image))
     job = SimpleNamespace(checks={}, passed={}, notebooks={RECORD.name: ""})
+    monkeypatch.setattr(grade_one.second_pass, "SecondPass", lambda *_: None)
     with pytest.raises(ImageError):
         grade_one._grade_chapters(SimpleNamespace(host=host), job, None)
