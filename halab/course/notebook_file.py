@@ -11,7 +11,8 @@ import nbformat
 from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
-from halab.course import solution_markers
+from halab.core.paths import NOTEBOOKS
+from halab.course import hidden_content, solution_markers
 from halab.course.chapters import MISSING
 
 STUB = f"# YOUR ANSWER HERE, in place of the next line\n{MISSING}"
@@ -42,6 +43,8 @@ def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
             for cell in notebook.cells:
                 cell.source = re.sub(stub, rf"\1{marked}", cell.source)
         slips = solution_markers.tidy(notebook, foreign=not is_handed_out(notebook))
+        if path.parent != NOTEBOOKS and not is_handed_out(notebook):  # a teacher's own chapter
+            slips = hidden_content.remove_from(notebook) | slips
         described = [cell.metadata.get("halab") for cell in notebook.cells]
         names = [about.get("exercise") for about in described if isinstance(about, dict)]
         for index, cell in enumerate(notebook.cells):

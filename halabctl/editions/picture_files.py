@@ -9,8 +9,7 @@ from urllib.parse import unquote
 
 from nbformat import NotebookNode
 
-from halab.core.files import write_bytes
-from halab.core.student_files import keep_copy
+from halab.core import student_files
 from halab.course import chapters, solution_markers
 from halabctl.editions import own_files
 from halabctl.file_trees import make_folder
@@ -80,8 +79,4 @@ def put_beside(notebook: NotebookNode, copy: Path) -> None:
             path = copy.parent / picture
             if path.parent.resolve().is_relative_to(copy.parent.resolve()):
                 make_folder(path.parent)
-                if path.is_file():
-                    if path.read_bytes() == content:
-                        continue
-                    keep_copy(path)  # it may be the student's work
-                write_bytes(path, content)
+                student_files.write(path, content)

@@ -1,8 +1,8 @@
 """Bring a student's copy of a chapter up to date, with the student's work in it.
 
 The content decides whether a copy is old (`halabctl.editions.merging`). halab keeps each copy that
-it replaces. If some work has no place in the new chapter, the copy stays, and the new chapter goes
-beside it.
+it replaces, unless nobody has touched it. If some work has no place in the new chapter, the copy
+stays, and the new chapter goes beside it.
 """
 
 import json
@@ -60,6 +60,9 @@ def upgrade(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> str:
         if _sources(merged.notebook) == _sources(old):
             _write(merged.notebook, copy)  # only the stamp is new
             return ""
+        if _is_untouched(old):
+            _write(merged.notebook, copy)
+            return f"{_link(copy)} was updated."
         kept = _keep(copy, version)
         _write(merged.notebook, copy)
     except OSError as error:
@@ -103,6 +106,14 @@ def _read(copy: Path) -> NotebookNode | None:
         return None
     except nbformat.ValidationError, AssertionError:  # nbformat asserts that versions are numbers
         return None
+
+
+def _is_untouched(old: NotebookNode) -> bool:
+    """Whether a copy has just the cells that halab wrote into it, and none of them has run."""
+    stamp = Stamp.on(old)
+    if not stamp or any(cell.get("outputs") or cell.get("execution_count") for cell in old.cells):
+        return False
+    return len(old.cells) == len(stamp.cells) and Stamp.of(old).cells == stamp.cells
 
 
 def _has_every_cell(old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str]) -> bool:

@@ -6,7 +6,7 @@ from click.testing import CliRunner
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_raw_cell
 
 from halab.core.errors import UsageError
-from halab.course import notebook_file
+from halab.course import hidden_content, notebook_file
 from halabctl.classroom.graders import sandbox
 from halabctl.classroom.request import Request
 from halabctl.cli.course_commands import student
@@ -35,6 +35,7 @@ REMOVE = {"nbgrader": {"remove": True}}
         new_code_cell("# BEGIN IGNORE\nSECRET\n# END IGNORE"),
         new_code_cell("SECRET", metadata={"tags": ["otter_assign_solution_cell"]}),
         new_raw_cell("# BEGIN TESTS"),
+        new_markdown_cell("<!-- solution: SECRET -->"),
         new_markdown_cell("**SOLUTION:** SECRET"),
         new_markdown_cell("```{solution} why\nSECRET\n```"),
     ],
@@ -57,7 +58,6 @@ TITLES = [
     "## 💡 Answer key (do not share)\nSECRET",
     "Solutions\n---\nSECRET",
     "**Musterlösung:** SECRET",
-    "<!-- solution: SECRET -->",
     "Why?\n\n<strong>Solution</strong>\n\nSECRET",
     "<h3>Answers</h3>SECRET",
     ":::{admonition} Solution\nSECRET\n:::",
@@ -79,12 +79,28 @@ TITLES = [
     "Why?\n\nsolution: SECRET",
     "<details><summary>Show me the answer</summary>SECRET</details>",
 ]
+HIDING_TEXTS = [
+    "<details><summary>If you are stuck</summary>SECRET</details>",
+    "<DETAILS>\n\nSECRET\n</DETAILS>",
+    "```{dropdown} More\nSECRET\n```",
+    '<p style="display: none">SECRET</p>',
+    "<span hidden>SECRET</span>",
+]
+HIDING_METADATA = [
+    {"jupyter": {"source_hidden": True}},
+    {"tags": ["hide-cell"]},
+    {"hide_input": True},
+    {"solution2": "hidden"},
+    {"cellView": "form"},
+]
 
 
 @pytest.mark.parametrize(
     "cell",
     [
         *map(new_markdown_cell, TITLES),
+        *map(new_markdown_cell, HIDING_TEXTS),
+        *(new_code_cell("SECRET", metadata=metadata) for metadata in HIDING_METADATA),
         new_raw_cell("Solution: SECRET"),
         new_code_cell("# Solution: SECRET"),
         new_code_cell("# answer\nSECRET"),
@@ -116,7 +132,7 @@ def test_a_doubtful_cell_is_refused_unless_it_is_for_students(desk, cell):
         "### Answer questions 1-3",
         "Answer below:",
         "## Solutions for a split brain",
-        "<details><summary>Why does no node answer?</summary>It is off.</details>",
+        "Write `<details>` or `<p hidden>`.",
         "Write `**Solution:**` above it.",
         ";; ANSWER SECTION:",
         f"<details><summary>Solution</summary>\n\n{SOLVED}\n</details>",
@@ -126,6 +142,42 @@ def test_prose_may_use_the_words(desk, text):
     desk.notebook.cells.insert(5, new_markdown_cell(text))
     desk.notebook.cells.insert(5, new_code_cell("answer: int = 1  # the answer of a node"))
     desk.edition()
+
+
+def test_a_task_may_have_folds_and_a_cell_may_hide_its_input(desk):
+    desk.notebook.cells[3].source = "<details><summary>Why does no node answer?</summary>It is off."
+    metadata = {"tags": ["hide-input"], "jupyter": {"source_hidden": True}}
+    desk.notebook.cells.insert(5, new_code_cell("plumbing = 1", metadata=metadata))
+    desk.edition()
+    assert "It is off." in desk.text() and "plumbing = 1" in desk.text()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Before <!-- SECRET --> after",
+        "Before\n<!-- a\n\n```\nSECRET\n```\n-->\nafter",
+        "Before `\n<!-- SECRET `a` -->\nafter",
+        "Before\n\n[//]: # (SECRET)\nafter",
+        "- Before\n\n    <!-- SECRET -->\n\nafter",
+        "Before and after\n\n<!-- SECRET",
+        f"Before\n{SOLVED.replace('SECRET', 'SECRET <!--')}\nafter",
+    ],
+)
+@pytest.mark.parametrize("tags", [[], ["for-students"]])
+def test_a_comment_stays_behind(desk, text, tags):
+    desk.notebook.cells.insert(5, new_markdown_cell(text, id="mine", metadata={"tags": tags}))
+    desk.edition()
+    cells = nbformat.read(desk.out / desk.path.name, as_version=4).cells
+    (shown,) = [cell.source for cell in cells if cell.id == "mine"]
+    assert "Before" in shown and "after" in shown
+
+
+@pytest.mark.parametrize(
+    "text", ["`<!-- a -->`", "```xml\n<!-- a -->\n```", "A:\n\n    <!-- a -->"]
+)
+def test_quoted_xml_keeps_its_comments(text):
+    assert hidden_content.without_comments(text) == text
 
 
 def test_a_helper_that_students_lack_gives_a_warning(desk, capsys):
@@ -150,6 +202,31 @@ def test_a_picture_that_is_named_like_a_solution_is_refused(desk):
     (desk.folder / "solution.svg").write_text("SECRET")
     desk.notebook.cells[3].source = "![](solution.svg)"
     desk.refuses("named like a solution")
+
+
+def test_a_corrected_picture_leaves_a_copy_only_of_the_students_own(desk):
+    desk.notebook.cells[3].source = "![](a.svg)"
+    desk.save()
+    for text in ("first", "second", "third"):
+        (desk.folder / "a.svg").write_text(text)
+        desk.open_lab()
+        assert (desk.out / "a.svg").read_text() == text
+        if text == "second":
+            (desk.out / "a.svg").write_text("my drawing")
+    assert [path.read_text() for path in desk.out.glob("*-old-*")] == ["my drawing"]
+
+
+@pytest.mark.parametrize("is_touched", [False, True])
+def test_an_update_keeps_the_old_chapter_only_if_the_student_has_touched_it(desk, is_touched):
+    desk.save()
+    desk.open_lab()
+    copy = desk.out / desk.path.name
+    if is_touched:
+        copy.write_text(copy.read_text().replace("YOUR ANSWER HERE", "my note", 1))
+    desk.notebook.cells[3].source = "A better task"
+    desk.save()
+    assert "was updated" in desk.open_lab() and "A better task" in copy.read_text()
+    assert len(list(desk.out.glob("*/*.ipynb"))) == is_touched
 
 
 def test_what_was_handed_out_stays_as_it_is(tmp_path):

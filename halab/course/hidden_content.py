@@ -1,0 +1,126 @@
+"""What a teacher's notebook has but does not show: comments, folds and collapsed cells.
+
+A teacher may overlook it, while a student opens it with one click.
+"""
+
+import html
+import re
+from collections.abc import Iterator
+from urllib.parse import unquote
+
+from nbformat import NotebookNode
+
+from halab.course import solution_markers
+from halab.course.solution_markers import BEGIN, END, FOR_STUDENTS, KINDS
+
+#: A cell with one of these tags is hidden on purpose. halab itself folds the `parameters`.
+ALLOWING_TAGS = {FOR_STUDENTS, "hide-input", "parameters"}
+#: Jupyter Book's tags for a folded cell, with the spelling of its first releases.
+HIDING_TAGS = {"hide-cell", "hide_cell", "hide_input"}
+#: The metadata with which Jupyter and its extensions hide a cell, or the cells below a heading.
+HIDING_METADATA = (
+    *("source_hidden", "hide_input", "hidden"),
+    *("jp-MarkdownHeadingCollapsed", "heading_collapsed"),
+)
+COLAB_FORM = ("cellView", "form")
+#: The start of a fold in HTML, MyST, Quarto and MkDocs.
+FOLD = re.compile(
+    r"(?im)<details\b|^\s*[`:]{3,}\s*\{(?:dropdown|toggle)\}|^\s*:class:.*\b(?:dropdown|toggle)\b"
+    r"""|^\s*:{3,}.*\bcollapse=["']?true|^\s*\?{3}\+? \w"""
+)
+#: A fold with nothing but its title.
+EMPTY_FOLD = re.compile(
+    r"(?is)<details\b[^>]*>\s*<summary\b(?:(?!</summary>).)*</summary>\s*</details>"
+)
+#: HTML that a browser does not show.
+INVISIBLE = re.compile(
+    r"(?i)<(?:template|script|noscript)\b|<\w[^<>]*(?:display\s*:\s*none|visibility\s*:\s*hidden)"
+    r"""|<\w(?:[^<>"']|"[^"<>]*"|'[^'<>]*')*\shidden(?=[\s=/>])"""
+)
+#: Code and comments (CommonMark). Whichever begins first has the other one as its text.
+CODE_OR_COMMENT = re.compile(
+    r"(?ms)^[ \t>]*(?P<fence>`{3,}|~{3,})[^`\n]*\n(?P<block>.*?)^[ \t>]*(?P=fence)[`~]*[ \t]*$"
+    r"|(?<![`\\])(?P<ticks>`+)(?!`)(?P<span>(?:(?!\n[ \t]*(?:\n|<!--)).)+?)(?<!`)(?P=ticks)(?!`)"
+    r"|(?:\A|(?<=\n\n))(?P<indented>(?:(?: {4}|\t)[^\n]*\n?)+)"
+    r"|(?P<comment><!--.*?(?:-->|\Z)"
+    # The definition of a link that leads nowhere, as in `[//]: # (a comment)`.
+    r"""|^[ ]{0,3}\[[^\]\n]*\]:[ \t]*(?:\#|<>)[ \t]+[("'][^\n]*)"""
+)
+LIST_ITEM = re.compile(r"(?m)^ *(?:[-*+]|\d+[.)]) ")
+
+
+def remove_from(notebook: NotebookNode) -> dict[int, str]:
+    """Drop the comments of a tidy chapter, and mark other hidden content as a solution.
+
+    Returns the index of each cell with such content -> its slip.
+    """
+    slips = {}
+    shown = [pair for pair in enumerate(notebook.cells) if not solution_markers.is_removed(pair[1])]
+    for position, (index, cell) in enumerate(shown):
+        if cell.cell_type != "code":
+            _drop_comments(cell)
+        below = shown[position + 1][1].metadata.get("halab") if position + 1 < len(shown) else None
+        is_task = isinstance(below, dict) and "exercise" in below
+        if hider := next(find_hiders(cell, is_task=is_task), ""):
+            slips[index] = (
+                f"{hider} hides something that students would get; put that part between {BEGIN} "
+                f'and {END}, or give the cell the tag "{FOR_STUDENTS}" if students may see it'
+            )
+            solution_markers.hide(cell)
+    return slips
+
+
+def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
+    """Name whatever hides a part of a cell that students get. A task may have folds with hints."""
+    tags = {tag.lower() for tag in solution_markers.tags(cell)}
+    text = solution_markers.part(*KINDS).sub("", cell.source)
+    if tags & ALLOWING_TAGS or not text.strip():
+        return
+    for tag in sorted(tags & HIDING_TAGS):
+        yield f'the tag "{tag}"'
+    jupyter = cell.metadata.get("jupyter")
+    for key, value in (cell.metadata | (jupyter if isinstance(jupyter, dict) else {})).items():
+        # The extension Exercise writes "hidden", and Colab shows only the title of a "form".
+        if (key in HIDING_METADATA and value) or value == "hidden" or (key, value) == COLAB_FORM:
+            yield f'the metadata "{key}"'
+    if cell.cell_type == "markdown":
+        for kind, start, end in _find_code_and_comments(text):
+            if kind != "comment":
+                text = text[:start] + "x" * (end - start) + text[end:]
+        if INVISIBLE.search(text):
+            yield "invisible HTML"
+        if FOLD.search(EMPTY_FOLD.sub("", text)) and not is_task:
+            yield "a fold"
+
+
+def without_comments(text: str) -> str:
+    """Return tidy Markdown without its comments. Code and marked solutions keep theirs."""
+    # A comment that begins in a solution must not take the closing marker with it.
+    masked = solution_markers.part(*KINDS).sub(lambda part: re.sub(".", "x", part[0]), text)
+    for kind, start, end in reversed(list(_find_code_and_comments(masked))):
+        if kind == "comment":
+            text = text[:start] + text[end:]
+    return text
+
+
+def _find_code_and_comments(text: str) -> Iterator[tuple[str, int, int]]:
+    """The kind, the start and the end of each piece of code and of each comment in Markdown."""
+    position = 0
+    while found := CODE_OR_COMMENT.search(text, position):
+        kind = next(
+            kind for kind in ("block", "span", "indented", "comment") if found[kind] is not None
+        )
+        if kind == "indented" and LIST_ITEM.search(text, 0, found.start()):
+            position = found.start() + 1  # it goes on with a list's item, and is no code
+            continue
+        yield kind, *found.span(kind)
+        position = found.end()
+
+
+def _drop_comments(cell: NotebookNode) -> None:
+    """Remove the comments of a text cell, and the pictures that only they show."""
+    text = without_comments(cell.source)
+    for name in list(cell.get("attachments", ())) if text != cell.source else ():
+        if f"attachment:{unquote(name)}" not in unquote(html.unescape(text)):
+            del cell.attachments[name]
+    cell.source = text
