@@ -41,6 +41,7 @@ from halabctl.editions import submission, work_copies
 from halabctl.file_trees import make_folder
 from halabctl.jupyter.first_page import WELCOME, Overview
 from halabctl.jupyter.proxy import LOG, OWN, PAGE, SOCKET
+from halabctl.migrations import pages
 
 #: Where JupyterLab keeps which tabs are open (jupyterlab_server chooses the name of the file).
 WORKSPACE = "lab/workspaces/default-37a8.jupyterlab-workspace"
@@ -137,6 +138,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
 
     for name in [Path(submission.TOUR).stem, *overview.rows, *overview.elsewhere]:
         tell(work_copies.provide(folder, name, settings.node_name, edition))
+    pages.note_untouched(folder, settings.node_name)
     for page in NOTEBOOKS.glob("*.md"):
         tell(_provide_page(folder / page.name, renamed(page.read_text(), settings.node_name)))
     helper = folder / submission.HELPER

@@ -14,6 +14,7 @@ from halab.course import chapters
 from halab.grading.report import Chapter, Check, LabFacts, Report
 from halabctl.jupyter import first_page, jupyterlab
 from tests.live.hand_ins import solved
+from tests.released import unpack
 
 BASE = "http://127.0.0.1:8888"
 # tests/unit/released lays out the whole course.
@@ -180,6 +181,19 @@ def test_notes_in_a_page_stay_or_get_one_named_copy(tmp_path, settings, monkeypa
     assert name == "welcome.md" or "-old-1.md" in (tmp_path / "welcome.md").read_text()
     start()
     assert "news" in page.read_text() and copies(tmp_path) == [mine]
+
+
+@pytest.mark.parametrize("release", ["work-b62ba21", "work-6128ce9"])
+@pytest.mark.parametrize("note", ["", "my note"])
+def test_an_update_keeps_no_copy_of_an_untouched_page(tmp_path, settings, release, note):
+    folder = unpack(release, tmp_path / "work")
+    for notebook in folder.glob("*.ipynb"):
+        notebook.unlink()
+    for page in folder.glob("*.md"):
+        page.write_text(page.read_text().replace("](/cluster/", "](/user/ada/cluster/") + note)
+    jupyterlab.lay_out(settings, folder, BASE, "student")
+    assert len(copies(folder)) == (4 if note else 0)
+    assert (folder / "map.md").read_text() == (NOTEBOOKS / "map.md").read_text()
 
 
 def test_a_folder_of_an_earlier_release_keeps_its_notes_and_is_repaired(tmp_path, settings):
