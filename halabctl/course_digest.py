@@ -20,6 +20,9 @@ from halabctl.code_folders import PACKAGES
 #: the files in which an installed wheel differs from a checkout.
 LEFT_OUT = re.compile(r".*\.md|runs|work|_data|ruff\.toml|tour\.ipynb")
 TESTS = "test_*.py"
+#: Our chapters that depend on a teacher's folder: the checks of one accept the `resources` of any
+#: manifest, and the other one can start a teacher's incident.
+ACCEPTS_RESOURCES, DRAWS_INCIDENTS = "05", "08"
 #: The metadata that says how a code cell runs, and what it is worth.
 METADATA = ("tags", "halab", "nbgrader")
 #: What `_code_cells` raises for a file that is no notebook.
@@ -27,9 +30,88 @@ NO_NOTEBOOK = (ValueError, LookupError, TypeError, AttributeError)
 
 
 def of_course(*, checks: bool = True) -> str:
-    """Twelve hexadecimal digits for halab and the whole course, with or without `test_*.py`."""
-    named = _named(manifests.own_folders())
+    """Twelve hexadecimal digits for halab and our course, with or without `test_*.py`."""
+    named = _named([])
     return _of({path: name for path, name in named.items() if checks or not path.match(TESTS)})
+
+
+def of_own_files(*, checks: bool = True) -> dict[str, str]:
+    """Chapter -> a digest of the files in a teacher's folder that can affect its grade, if any can.
+
+    `checks`: whether `test_*.py` counts.
+    """
+    records, digests = manifests.records(), {}
+    own_records = [record for record in records.values() if record.folder != NOTEBOOKS]
+    for folder in manifests.own_folders():
+        paths = {str(path.relative_to(folder)): path for path in files(folder)}
+        code = {name: _read_code(path) for name, path in paths.items()}
+        for chapter in records:
+            names = _select_own_files(code, chapter)
+            names = {name for name in names if checks or not paths[name].match(TESTS)}
+            digest = _of({paths[name]: name for name in names}) if names else ""
+            if checks and ACCEPTS_RESOURCES in _numbers_up_to(chapter):
+                resources = {name for record in own_records for name in record.resources}
+                digest += ",".join(sorted(resources))
+            if digest:
+                digests[chapter] = digest
+    return digests
+
+
+def select_held_back(checks: dict[str, str], chapter: str) -> dict[str, str]:
+    """Those of the held-back files (name -> text) that can affect the grade of a chapter."""
+    numbers = _numbers_up_to(chapter)
+    if not any(_number_of(name) in numbers for name in checks):
+        return {}
+    return {name: checks[name] for name in _select_used(checks, numbers)}
+
+
+def _select_own_files(code: dict[str, str], chapter: str) -> set[str]:
+    """The files of a teacher's folder that a chapter can use. `code`: file -> its Python code."""
+    numbers = _numbers_up_to(chapter)
+    names = _select_used(code, numbers)
+    if chapter in manifests.read(NOTEBOOKS) and not any(_number_of(n) in numbers for n in code):
+        # None of the teacher's code runs in such a chapter.
+        names = {name for name in names if name.startswith("incidents/")}
+        return names if DRAWS_INCIDENTS in numbers else set()
+    return names
+
+
+def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
+    """The files of the chapters with these numbers, and those that all chapters share.
+
+    Another chapter's file counts only if one of these names it. `code`: file -> its Python code.
+    """
+    used = [name for name in code if _number_of(name) in {"", *numbers}]
+    others = code.keys() - set(used)
+    for user in used:  # the list grows
+        named = {name for name in others if Path(name).stem in code[user]}
+        used += named
+        others -= named
+    return set(used)
+
+
+def _numbers_up_to(chapter: str) -> set[str]:
+    """The numbers of a chapter and of those that it builds on."""
+    records, numbers = manifests.records(), {chapter[:2]}
+    while chapter in records and (chapter := records[chapter].after or ""):
+        numbers.add(chapter[:2])
+    return numbers
+
+
+def _number_of(name: str) -> str:
+    """`50` for `50-motd.toml`, `chapter_50.py` and `test_50_motd.py`; empty for a shared file."""
+    found = re.fullmatch(
+        r"(\d\d)-[^/]*\.(?:ipynb|toml)|(?:chapter|test)_(\d\d)(?:_[^/]*)?\.py", name
+    )
+    return (found[1] or found[2]) if found else ""
+
+
+def _read_code(path: Path) -> str:
+    """The text of a module or a notebook; empty for any other file, or if it cannot be read."""
+    if path.suffix in (".py", ".ipynb"):
+        with suppress(OSError, *NO_NOTEBOOK):
+            return path.read_text() if path.suffix == ".py" else str(_code_cells(path))
+    return ""
 
 
 def of_chapters(notebooks: list[Path]) -> str:

@@ -1,9 +1,12 @@
 """Grade a class: record the downloads, give labs to what has no grade, and write the results."""
 
+import os
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from importlib.util import find_spec
+from pathlib import Path
 
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.locks import only_one
@@ -15,7 +18,7 @@ from halabctl.classroom import job, planning
 from halabctl.classroom.gradebooks import moodle_worksheets, platforms, tables
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.graders import leftovers, pool, regrade
-from halabctl.classroom.hand_ins import intake, matching, roster, search
+from halabctl.classroom.hand_ins import intake, matching, roster, roster_file, search
 from halabctl.classroom.hand_ins.matching import Entry, Planned
 from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.records import term_results
@@ -76,7 +79,8 @@ class Grading:
         record, known: the class, and student -> outcome before any lab of this command.
         assigned, due: the chapters that count, and those of them that this command grades.
         passed_over: the chapters in this command's range that the results do not take on.
-        students: the roster of this command, or else of the last one that had a roster.
+        roster_lines: the roster of this command, or else of the last one that had a roster.
+        students: the lines of that roster that are students.
         planned: the students in the downloads and on the roster.
         failed: how many students got no grade from this command.
     """
@@ -84,10 +88,20 @@ class Grading:
     def __init__(self, request: Request, terminal: Terminal) -> None:
         self.request, self.terminal, self.failed = request, terminal, 0
         self._open(Results(request.out) if request.out and request.has_results else None)
-        self.students = self.record.roster
+        self.roster_lines = self.record.roster
         if request.roster:
-            self.students = roster.read(request.roster, lambda t: terminal.warn(f"note: {t}"))
-        self.planned = self._read_downloads() if request.hand_ins else []
+            table = roster_file.sheet(request.roster)
+            self.roster_lines = roster_file.read_lines(table, lambda t: terminal.warn(f"note: {t}"))
+        found = self._read_downloads() if request.hand_ins else []
+        sources = {entry.student: entry.sources for entry in self.record.entries if entry.sources}
+        self.students = roster.without_footers(self.roster_lines, found, sources)
+        kept_lines = {student.line for student in self.students}
+        for line in self.roster_lines if request.roster else ():
+            if line.line not in kept_lines:
+                terminal.warn(f"note: {request.roster}, {line.skip_note}")
+        self.planned: list[Planned] = []
+        if request.hand_ins:
+            self.planned = matching.plan(found, self.students or None, self.due, sources)
 
     def _open(self, kept: Results | None) -> None:
         self.kept, request = kept, self.request
@@ -117,7 +131,7 @@ class Grading:
         self.assigned = sorted(assigned)
         self.due = self.request.week or self.assigned
 
-    def _read_downloads(self) -> list[Planned]:
+    def _read_downloads(self) -> list[search.HandIn]:
         request, warn = self.request, self.terminal.warn
         found = search.find(request.hand_ins, request.pattern, self.record.pattern)
         for path in request.hand_ins:
@@ -125,8 +139,7 @@ class Grading:
                 warn(f"note: {path} is no hand-in; if it lists the class, write --roster {path}")
         if len(request.hand_ins) == 1:
             search.refuse_damaged(request.hand_ins[0], found)
-        sources = {entry.student: entry.sources for entry in self.record.entries}
-        return matching.plan(found, self.students or None, self.due, sources)
+        return found
 
     def check_chapters(self) -> None:
         """Refuse a week that nobody has handed in, and name the chapters that are left out."""
@@ -189,11 +202,15 @@ class Grading:
             rows |= {entry.student: entry for entry in record.entries}
             entries = matching.relisted(list(rows.values()), self.students)
         renamed = record.add(entries, self.known, roster=bool(entries and self.students))
-        intake.add(record, self.planned, self.kept, request.week, preview=request.dry_run)
+        intake.add(
+            record, self.planned, self.kept, request.week, self.known, preview=request.dry_run
+        )
         record.entries = [record.shown(entry, self.assigned) for entry in record.entries]
         record.listed |= request.names_chapters
         # A worksheet's times and teams belong only to the download that came with it.
-        record.roster = [replace(one, submitted="", late=False, team="") for one in self.students]
+        record.roster = [
+            replace(line, submitted="", late=False, team="") for line in self.roster_lines
+        ]
         record.pattern = request.pattern or record.pattern
         if request.assignment and not request.week:
             record.assignment = request.assignment
@@ -203,7 +220,7 @@ class Grading:
         """Student -> the chapters that need a lab."""
         named = {one.entry.student: [seen.chapter for seen, _ in one.found] for one in self.planned}
         checks = _held_back(self.request) or (self.kept and self.kept.checks()) or {}
-        present = job._empty(checks).as_part() if self.request.again else None
+        present = job._empty(checks) if self.request.again else None
         found = {}
         for id in sorted({*self.known, *(entry.student for entry in self.record.entries)}):
             counts, outcome = self.record.counts(id), self.known.get(id)
@@ -390,9 +407,7 @@ class Grading:
         if request.regrade or request.again:
             said += regrade.differences(self.known, after) or ["no verdict has changed"]
         said += regrade.changed_points(self.known, after)
-        if request.gradebook:
-            with self.terminal.as_owner():
-                said += platforms.enter_into_nbgrader(grades, request.gradebook)
+        said += self._update_gradebook(kept, grades)
         said.append(f"the points are in {kept.folder / 'class.html'} and class.csv")
         counts = what_counts(grades)
         if request.week:
@@ -410,6 +425,26 @@ class Grading:
             self.terminal.warn(f"fewer than {least:g} points: {', '.join(short)}")
         return StudentError.exit_code if short else 0
 
+    def _update_gradebook(self, kept: Results, grades: list[Grade]) -> list[str]:
+        """Enter the grades into the nbgrader gradebook of this command, or else of an earlier one.
+
+        Returns what to tell the teacher.
+        """
+        record, named = kept.class_record(), self.request.gradebook
+        if named:
+            record.gradebook = str(named.absolute())
+            record.write(kept.folder)
+        if not record.gradebook:
+            return []
+        path = Path(record.gradebook)
+        with self.terminal.as_owner():
+            if not (named or (os.path.isfile(path) and find_spec("nbgrader"))):
+                why = "nbgrader is not installed" if os.path.isfile(path) else "it is missing"
+                fix = "name it with --gradebook"
+                return [f"note: the gradebook {path} lacks these grades, because {why}; {fix}"]
+            notes = platforms.enter_into_nbgrader(grades, path)
+        return [*notes, f"nbgrader's gradebook {path} is up to date"]
+
 
 def _numbers(names: Iterable[str]) -> str:
     return ",".join(sorted(name[:2] for name in names))
@@ -417,13 +452,13 @@ def _numbers(names: Iterable[str]) -> str:
 
 def what_is_outdated(kept: Results) -> list[str]:
     """A sentence about the grades that today's halab might give differently, if there are any."""
-    present, old = _empty(kept).as_part(), []
+    present, old = _empty(kept), []
     record, known = kept.class_record(), kept.known()
     for outcome in known.values():
         names = term_results.outdated(outcome, present, record.assigned or outcome.parts)
-        old += [outcome.parts[name] for name in names]
+        old += [(outcome.parts[name], present.as_part(name)) for name in names]
     what, option = "halab, the checks or the incidents have", "--again"
-    if all(part.conditions == present.conditions for part in old):
+    if all(then.conditions == now.conditions for then, now in old):
         what, option = "the checks have", "--regrade"
     note = f"{what} changed since {len(old)} of the grades; they stay until you add {option}"
     return [f"note: {note}"] if old else []

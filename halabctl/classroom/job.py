@@ -39,9 +39,11 @@ class Job(BaseModel):
 
     `notebooks`: chapter -> the notebook as text. `checks`: name of a file -> the held-back checks
     in it. `notes` say what was missing, refused or there twice, one sentence each. `course` is a
-    digest of the course, of halab and of the image of the nodes. `variant` has the names and
+    digest of our course, of halab and of the image of the nodes. `variant` has the names and
     addresses of the student's cluster. `conditions` is a digest of what the notebooks run with,
     such as the incidents. A regrade leaves it as it is, because it repeats only the checks.
+    `own_course` and `own_conditions` add to these two: chapter -> a digest of the files in a
+    teacher's folder that can affect it.
     `attempts`: chapter -> which work its notebook is. `upload` names a team's common upload.
     `withheld` says why these notebooks get neither a lab nor a grade. `passed` has the notebooks
     with full points from earlier commands that build the cluster for these.
@@ -54,18 +56,24 @@ class Job(BaseModel):
     course: str = ""
     variant: Variant = Variant()
     conditions: str = ""
+    own_course: dict[str, str] = {}
+    own_conditions: dict[str, str] = {}
     attempts: dict[str, _Attempt] = {}
     upload: str = ""
     withheld: str = ""
     passed: dict[str, str] = {}
 
-    def as_part(self, work: str = "") -> Part:
-        checks = short_digest(f"{self.course} {json.dumps(self.checks, sort_keys=True)}")
-        return Part(work=work, variant=self.variant, checks=checks, conditions=self.conditions)
+    def as_part(self, chapter: str, work: str = "") -> Part:
+        """The record of a chapter that this job grades, with the digests of what can affect it."""
+        held_back = course_digest.select_held_back(self.checks, chapter)
+        course = self.course + self.own_course.get(chapter, "")
+        checks = short_digest(f"{course} {json.dumps(held_back, sort_keys=True)}")
+        conditions = self.conditions + self.own_conditions.get(chapter, "")
+        return Part(work=work, variant=self.variant, checks=checks, conditions=conditions)
 
     def _parts(self) -> dict[str, Part]:
         """The record of each chapter."""
-        return {name: self.as_part(self.attempts[name].work) for name in self.notebooks}
+        return {name: self.as_part(name, self.attempts[name].work) for name in self.notebooks}
 
     @property
     def digest(self) -> str:
@@ -103,12 +111,12 @@ class Outcome(BaseModel):
 
 
 def course() -> str:
-    """Return a digest of the whole course, of halab, and of the recipe of the nodes' image."""
+    """Return a digest of our course, of halab, and of the recipe of the nodes' image."""
     return short_digest(f"{Image(load()).digest} {course_digest.of_course()}")
 
 
 def _conditions() -> str:
-    """A digest of the labs' settings, of halab, and of the course without its checks."""
+    """A digest of the labs' settings, of halab, and of our course without its checks."""
     settings = load().model_dump_json(exclude=set(IRRELEVANT))
     return short_digest(f"{settings} {course_digest.of_course(checks=False)}")
 
@@ -124,7 +132,15 @@ def work_digest(copy: Copy) -> str:
 
 def _empty(checks: dict[str, str]) -> Job:
     """A job without a student, for the present halab and these held-back checks."""
-    return Job(student="", notebooks={}, checks=checks, course=course(), conditions=_conditions())
+    return Job(
+        student="",
+        notebooks={},
+        checks=checks,
+        course=course(),
+        conditions=_conditions(),
+        own_course=course_digest.of_own_files(),
+        own_conditions=course_digest.of_own_files(checks=False),
+    )
 
 
 def other_cluster_note(chapter: str, variant: Variant, own: Variant | None) -> list[str]:

@@ -109,6 +109,11 @@ def for_each_member(graded: Iterable[Graded], teams: dict[str, list[Job]]) -> It
         for name, part in parts.items():
             part.error = one.outcome.error
             part.failed_cells = failed_cells(evidence.get(f"./executed/{name}.ipynb", b""))
+            found += [
+                f"{name}: {cell.name} did not end, so halab had to stop it"
+                for cell in part.failed_cells
+                if cell.timed_out
+            ]
         for job in team:
             update = {"student": job.student, "notes": [*job.notes, *found], "parts": parts}
             yield one._replace(outcome=one.outcome.model_copy(update=update))

@@ -56,7 +56,7 @@ from halabctl.machine import doctor
 @click.option(
     "--gradebook",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="also enter the points into this nbgrader gradebook, such as gradebook.db",
+    help="also enter the points into this nbgrader gradebook, now and in later commands",
 )
 @click.option(
     "--json",

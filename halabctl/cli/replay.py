@@ -17,6 +17,7 @@ from halab.course import exercises
 from halab.grading.report import Chapter, Check
 from halab.host.broker import Client, read_answer
 from halab.lab.lab import current
+from halabctl.classroom.graders.failed_cells import NOTEBOOK_OUT_OF_TIME
 from halabctl.classroom.job import Outcome
 from halabctl.cli.preview import printable
 from halabctl.editions import maximum_points
@@ -27,6 +28,10 @@ from halabctl.root_side import replays
 _FEWER = (
     "the replay loses points in {}. Your teacher gets only your cells, not what you typed in a "
     "terminal, so put the whole answer into its cell. Then save, and hand in again."
+)
+_ENDLESS = (
+    "the replay passes every check, but a cell never ends, and your teacher will see that. "
+    "Let it end by itself, as `ping -c 1` does. Then save, and hand in again."
 )
 _MORE = "only the replay passes {}. Run the chapter's last cell to update your first page."
 
@@ -84,13 +89,17 @@ def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[st
     """A table of the replay's points beside those `shown` on the first page, and what differs."""
     width, graded = max(map(len, packed)) + 2, {one.name: one for one in outcome.chapters}
     table, remarks = [f"\n{'chapter':<{width}}{'first page':<14}replay"], []
+    has_endless_cell = False
     for name in packed:
         own, part = shown.get(name), outcome.parts.get(name)
         new = graded.get(name, Chapter(name=name))
         most = f" of {new.max_points or maximum_points.points(name):g}"
         replayed = f"{new.points:g}{most}" if part and not part.error else "untested"
         table.append(f"{name:<{width}}{f'{own.points:g}{most}' if own else '–':<14}{replayed}")
-        if part and not part.error and (new.exit_code or (own and own.exit_code)):
+        is_endless = bool(part and any(cell.timed_out for cell in part.failed_cells))
+        is_endless |= f"{name}: {NOTEBOOK_OUT_OF_TIME}" in outcome.notes
+        has_endless_cell |= is_endless
+        if part and not part.error and (is_endless or new.exit_code or (own and own.exit_code)):
             remarks += _differences(own or Chapter(name=name), new)
             remarks += [note for note in outcome.notes if note.startswith(name)]
             remarks += failed_cells(outcome, name)
@@ -98,7 +107,8 @@ def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[st
         why = outcome.error or "; ".join(outcome.notes)
         return [*table, *remarks, f"your hand-in is written, but untested: {why}"]
     if all(name in graded and not graded[name].exit_code for name in packed):
-        return [*table, *remarks, "your hand-in is complete: the replay passes every check"]
+        complete = "your hand-in is complete: the replay passes every check"
+        return [*table, *remarks, _ENDLESS if has_endless_cell else complete]
     return table + (remarks or ["the replay loses the same points as your first page"])
 
 

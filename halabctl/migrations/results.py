@@ -49,7 +49,8 @@ def _outcome(old: Outcome, entry: Entry | None, kept: Results) -> Outcome:
     if not parts and (old.report or old.error):  # halab 0.3
         stored = term_results.stored_job(term_results.unpacked(kept.evidence(old.student)))
         parts = {one.name: Part() for one in old.chapters}
-        parts |= {name: stored.as_part(work(n.encode())) for name, n in stored.notebooks.items()}
+        for name, notebook in stored.notebooks.items():
+            parts[name] = stored.as_part(name, work(notebook.encode()))
         if old.error and entry:
             parts |= {name: Part() for name in entry.files}
         for part in parts.values():

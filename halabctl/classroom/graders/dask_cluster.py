@@ -19,6 +19,7 @@ from distributed import Client, Reschedule, get_worker
 
 from halab.core import manifests
 from halab.core.errors import DiskFull, LabError, UsageError
+from halabctl import course_digest
 from halabctl.classroom.graders import pool
 from halabctl.classroom.graders.pool import Began, Graded, Submit
 from halabctl.classroom.job import Job, course
@@ -119,7 +120,8 @@ def _settings() -> dict[str, object]:
 @cache
 def _version() -> str:
     """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
-    digest = hashlib.sha256(f"{version('halab')} {course()}".encode())
+    own_files = course_digest.of_own_files()
+    digest = hashlib.sha256(f"{version('halab')} {course()} {own_files}".encode())
     for package in PACKAGES:
         for path in sorted(package.rglob("*.py")):
             digest.update(path.read_bytes())

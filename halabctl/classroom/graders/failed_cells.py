@@ -16,6 +16,12 @@ from halabctl.run.outcomes import OUT_OF_TIME
 #: Later errors mostly follow from the first ones.
 MAX_CELLS = 3
 MAX_CHARACTERS = 600
+#: What the error of a shell cell says when halab has stopped its commands.
+TOO_LATE = "the commands of the cell did not end within"
+#: The note for a chapter whose cells together took too long.
+NOTEBOOK_OUT_OF_TIME = (
+    "the notebook ran out of time, so halab interrupted a cell and left out the rest"
+)
 
 
 class FailedCell(BaseModel):
@@ -24,10 +30,12 @@ class FailedCell(BaseModel):
     name: str
     source: str
     error: str
+    #: It did not end by itself, so halab stopped it.
+    timed_out: bool = False
 
 
 def failed_cells(executed: bytes) -> list[FailedCell]:
-    """The cells that failed; none if the notebook is damaged."""
+    """The first cells that failed, and all that did not end; none if the notebook is damaged."""
     found, exercise = [], ""
     with suppress(StudentError, TypeError, AttributeError):
         for cell in copies.read_copy(executed).cells:
@@ -35,9 +43,19 @@ def failed_cells(executed: bytes) -> list[FailedCell]:
             if cell_matching.is_exercise(cell):
                 exercise = _shortened(cell_matching.grade_id(cell))
                 name = f'the cell of the exercise "{exercise}"'
-            if (error := _error(cell)) and not _is_expected(cell):
-                found.append(FailedCell(name=name, source=_shortened(cell.source), error=error))
-    return found[:MAX_CELLS]
+            error, timed_out = _error(cell), _has_timed_out(cell)
+            if timed_out or (error and len(found) < MAX_CELLS and not _is_expected(cell)):
+                source, error = _shortened(cell.source), error or OUT_OF_TIME
+                found.append(FailedCell(name=name, source=source, error=error, timed_out=timed_out))
+    return found
+
+
+def _has_timed_out(cell: NotebookNode) -> bool:
+    """Whether the time limit of a cell, or that of its shell, has ended it."""
+    for output in cell.get("outputs", []):
+        if OUT_OF_TIME in output.get("text", "") or TOO_LATE in output.get("evalue", ""):
+            return True
+    return False
 
 
 def _error(cell: NotebookNode) -> str:

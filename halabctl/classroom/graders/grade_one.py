@@ -24,6 +24,7 @@ from halab.core.settings import Settings, load
 from halab.course import chapters
 from halab.grading.report import Chapter
 from halabctl.classroom.graders import grading_lab, sandbox, second_pass
+from halabctl.classroom.graders.failed_cells import NOTEBOOK_OUT_OF_TIME
 from halabctl.classroom.graders.grading_lab import (
     EXECUTED,
     HELD_BACK,
@@ -36,7 +37,6 @@ from halabctl.classroom.job import Job, Outcome
 #: The check that the nodes have started. In this chapter, the student's notebook starts them.
 RUNNING = "01-environment/running"
 _NOT_COMPARED = "halab cannot look for changed programs on virtual machines"
-_OUT_OF_TIME = "the notebook ran out of time, so halab interrupted a cell and left out the rest"
 
 
 def grade(folder: Path) -> Outcome:
@@ -102,7 +102,7 @@ def _check_chapter(
     Returns them, or None if the student's work prevents a grade. Raises LabError.
     """
     if lab.timed_out:
-        outcome.notes.append(f"{chapter}: {_OUT_OF_TIME}")
+        outcome.notes.append(f"{chapter}: {NOTEBOOK_OUT_OF_TIME}")
     try:
         report = lab.grade(chapter, held_back, lab.folder)
     except StudentError as error:

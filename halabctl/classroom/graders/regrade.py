@@ -12,6 +12,7 @@ from pathlib import Path
 from halab.core.errors import LabError
 from halab.course import chapters
 from halab.grading.report import Report
+from halabctl import course_digest
 from halabctl.checker import runner
 from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.job import course as present_course
@@ -38,16 +39,20 @@ def regrade(
         why = f"the evidence of {outcome.student} cannot be read: {error}"
         raise LabError(why, fix="grade the hand-ins again without --regrade") from None
     checks = job.checks if checks is None else checks
-    job = job.model_copy(update={"checks": checks, "course": present_course()})
+    own_course = course_digest.of_own_files()
+    update = {"checks": checks, "course": present_course(), "own_course": own_course}
+    job = job.model_copy(update=update)
     report = before.report
     if report:
         with tempfile.TemporaryDirectory(prefix="halab-again-") as folder:
             report = _again(report, answers, checks, Path(folder))
         if any(check.verdict == "error" for one in report.chapters for check in one.checks):
             return job, None
-    update = {"checks": job.as_part().checks}
     names = outcome.parts.keys() & job.notebooks.keys()  # evidence may have been lost
-    parts = {name: outcome.parts[name].model_copy(update=update) for name in sorted(names)}
+    parts = {
+        name: outcome.parts[name].model_copy(update={"checks": job.as_part(name).checks})
+        for name in sorted(names)
+    }
     return job, outcome.model_copy(update={"digest": job.digest, "report": report, "parts": parts})
 
 

@@ -4,14 +4,14 @@ import gzip
 import json
 import zlib
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 from pathlib import Path
 
 from halab.core.errors import LabError
 from halab.core.files import write_bytes
 from halabctl.classroom import job
-from halabctl.classroom.hand_ins import copies
+from halabctl.classroom.hand_ins import copies, team_changes
 from halabctl.classroom.hand_ins.choosing import Found
 from halabctl.classroom.hand_ins.matching import Planned
 from halabctl.classroom.records import term_results
@@ -26,13 +26,18 @@ def add(
     planned: list[Planned],
     kept: Results | None,
     only: Collection[str],
+    outcomes: Mapping[str, job.Outcome] | None = None,
     *,
     preview: bool,
 ) -> None:
-    """Record each attempt. With `only`, those of other chapters do not count. Raises LabError."""
+    """Record each attempt. With `only`, those of other chapters do not count. Raises LabError.
+
+    `outcomes`: student -> the grades of earlier commands.
+    """
     for one in planned:
         _date_by_worksheet(one, record.uploads.setdefault(one.entry.student, {}))
         _name_works(one, record.attempts.setdefault(one.entry.student, {}), kept, preview=preview)
+    team_changes.mark_attempts_of_other_teams(record.attempts, planned, outcomes or {})
     files = [(one.entry.student, *found) for one in planned for found in one.found]
     old = downloads.read_before(
         (new, record.attempts[student].get(seen.chapter, [])) for student, seen, new in files

@@ -91,6 +91,7 @@ class Planned:
 
     `worksheet`: the number of an upload to Moodle -> its time, if the roster tells it.
     `confirmed`: the roster has this student, and the upload came under the student's own name.
+    `team`: the students who may have handed in together with this one, who is among them.
     `to_grade`: in a preview, the chapters that would get a lab.
     """
 
@@ -99,6 +100,7 @@ class Planned:
     found: list[Found] = field(default_factory=list)
     worksheet: dict[str, str] = field(default_factory=dict)
     confirmed: bool = False
+    team: set[str] = field(default_factory=set)
     to_grade: list[str] = field(default_factory=list)
 
 
@@ -118,6 +120,7 @@ def plan(
         found, doubts = roster.identify(found, students, sources)
     else:
         doubts = _renumbered(found)
+    conflicts = roster.find_conflicts(found, students) if students else {}
     choices = {hand_in.student: choosing.choose(hand_in, graded, labels) for hand_in in found}
     editions = {id: _edition(one, choices.get(id, Choice())) for id, one in listed.items()}
     owners: dict[str, set[str]] = defaultdict(set)  # settings -> students
@@ -133,6 +136,7 @@ def plan(
         entry = _entry(hand_in, student, choice.notes)
         entry.sources = sorted({labels[file.place] for file in hand_in.files})
         entry.notes += [doubts[id]] if id in doubts else []
+        entry.notes += conflicts.get(id, [])
         variants = [one.seen.variant for one in choice.found]
         used = {min(own) for one in variants if (own := team & owners[one.toml])}
         # A team works in the edition of one member, or of several.
@@ -145,7 +149,8 @@ def plan(
             attempt.notes[:0] = _warnings(seen, team, owners, id in listed)
         entry = entry.showing({name: one.attempt for name, one in choice.counts.items()})
         confirmed = id in listed and id not in doubts
-        planned[id] = Planned(entry, hand_in, choice.found, _worksheet(student, choice), confirmed)
+        times = _worksheet(student, choice)
+        planned[id] = Planned(entry, hand_in, choice.found, times, confirmed, team)
     for id in listed.keys() - planned.keys():
         planned[id] = Planned(_entry(HandIn(id), listed[id], [NOTHING]))
     for one in planned.values():
@@ -208,7 +213,7 @@ def _worksheet(student: Student | None, choice: Choice) -> dict[str, str]:
 
 
 def _teams(found: list[HandIn], listed: dict[str, Student]) -> dict[str, set[str]]:
-    """Student -> all who share an upload or a team of Moodle or ILIAS with that student."""
+    """Student -> all who share an upload or a platform's team with that student."""
     sharing: dict[object, set[str]] = defaultdict(set)
     for student in listed.values():
         if student.platform == "Moodle" and student.team:
@@ -219,6 +224,8 @@ def _teams(found: list[HandIn], listed: dict[str, Student]) -> dict[str, set[str
             above = file.sender.above if file.sender and file.sender.platform == "ILIAS" else ()
             if above and re.fullmatch(r"(?i)team[ _]\d+", above[-1]):
                 sharing[above].add(hand_in.student)
+            if file.sender and roster.is_canvas_group(file.sender, listed.get(hand_in.student)):
+                sharing[file.sender.above, file.sender.name].add(hand_in.student)
     teams: dict[str, set[str]] = defaultdict(set)
     for members in set(map(frozenset, sharing.values())):
         for member in members:

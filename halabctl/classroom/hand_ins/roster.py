@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from itertools import combinations_with_replacement
 from pathlib import Path
 
 from halab.core.errors import StudentError
@@ -33,6 +34,51 @@ def read(path: Path, say: Callable[[str], object] = str) -> list[Student]:
     Raises UsageError for a line without an id, and for an id twice.
     """
     return roster_file.students(roster_file.sheet(path), say)
+
+
+def without_footers(
+    lines: list[Student], hand_ins: list[HandIn], earlier_ids: Collection[str] = ()
+) -> list[Student]:
+    """The students among a roster's lines. A footer is a student if a hand-in has its id.
+
+    `earlier_ids` are the students who have handed something in before.
+    """
+    students = [line for line in lines if not line.is_footer]
+    taken = {student.id.casefold() for student in students}
+    footers: dict[str, Student] = {}
+    for line in lines:
+        if line.is_footer and line.id and line.id.casefold() not in taken:
+            footers.setdefault(line.id, line)
+    if not footers:
+        return students
+    # Only the id counts, because the other cells of a real footer are sums.
+    candidates = [Student(id, frozenset()) for id in footers]
+    found, doubts = identify(hand_ins, students + candidates)
+    senders = {hand_in.student for hand_in in found if hand_in.notebooks} - doubts.keys()
+    senders.update(earlier_ids)
+    return students + [replace(footers[id], is_footer=False) for id in footers if id in senders]
+
+
+def find_conflicts(hand_ins: list[HandIn], students: list[Student]) -> dict[str, list[str]]:
+    """Student -> a note for each upload that has this student's id or login, and fits others, too.
+
+    `hand_ins` have the ids that `identify` has given them.
+    """
+    index, notes = _Index(students, []), defaultdict(list)
+    for hand_in in hand_ins:
+        texts = set()
+        for file in hand_in.notebooks:
+            texts.update(_NOTEBOOK.sub("", part) for part in file.place.parts)
+            texts.update(file.sender.logins if file.sender else ())
+        for login in sorted({index.find_login(text) for text in texts} - {""}):
+            fitting = index._named(login) | index.aliases.get(login.casefold(), set())
+            others = ", ".join(sorted(fitting - {hand_in.student}))
+            if others and index._by_login(login) == {hand_in.student}:
+                notes[hand_in.student].append(
+                    f"{login} counts for {hand_in.student}, whose line of the roster has exactly "
+                    f"this value, but it also fits {others}"
+                )
+    return dict(notes)
 
 
 def identify(
@@ -133,6 +179,7 @@ class _Index:
         self.students = {one.id: one for one in students}
         self.numbers = {(one.platform, one.number): one.id for one in students if one.number}
         self.exact: dict[str, set[str]] = defaultdict(set)
+        self.aliases: dict[str, set[str]] = defaultdict(set)
         self.similar: dict[str, set[str]] = defaultdict(set)
         self.cells: dict[str, set[str]] = defaultdict(set)
         self.teams: dict[str, set[str]] = defaultdict(set)
@@ -140,6 +187,9 @@ class _Index:
             for login in one.logins or (one.id,):
                 self.exact[login.casefold()].add(one.id)
                 self.similar[_loose(login.partition("@")[0])].add(one.id)
+            for alias in one.aliases:
+                if not _BATCH.fullmatch(alias.casefold()):
+                    self.aliases[alias.casefold()].add(one.id)
             for name in one.names:
                 self.similar[_loose(name)].add(one.id)
             for cell in one.cells:
@@ -258,9 +308,30 @@ class _Index:
 
     def _by_login(self, login: str) -> set[str]:
         """The students with this id or login. Capitals count only between ids such as Ab and ab."""
-        ids = self.exact.get(login.casefold(), set())
+        ids = self.exact.get(login.casefold()) or self.aliases.get(login.casefold(), set())
         twins = login in ids and all(one.casefold() == login.casefold() for one in ids)
         return {login} if twins else ids
+
+    def find_login(self, text: str) -> str:
+        """The id or login in a name that has only filler beside it, as `lab-ada`; else empty."""
+        bare = self.chapters.sub(" ", text).strip("_- ")
+        for whole in (text, bare):
+            if self._by_login(whole):
+                return whole
+        tokens = list(re.finditer(r"[^\W_]+", bare))
+        if len(tokens) > 12:
+            return ""
+        # Another student's id or name is no filler, even if it looks like one.
+        is_filler = [
+            bool(_FILLER.fullmatch(plain(token[0]))) and _loose(token[0]) not in self.similar
+            for token in tokens
+        ]
+        for first, last in combinations_with_replacement(range(len(tokens)), 2):
+            login = bare[tokens[first].start() : tokens[last].end()]
+            is_alone = all(is_filler[:first] + is_filler[last + 1 :])
+            if is_alone and not _FILLER.fullmatch(plain(login)) and self._by_login(login):
+                return login
+        return ""
 
     def _contradicted(self, sender: Sender, login: str) -> bool:
         """True for a student number that is on the roster with another name."""
@@ -273,10 +344,8 @@ class _Index:
         if own and (named := self._named(sender.name)):
             return student in named
         anonymous = student in self.cells.get(_letters(sender.label), ())  # `Participant_3101`
-        # Canvas writes the name of a group with the number of one member.
-        listed = plain(sender.name) == plain(self.students[student].team) != ""
-        group = sender.platform == "Canvas" and (listed or re.search("team|gro?up", sender.name))
-        return bool(anonymous or group) or _alike(sender.name, own)
+        is_group = is_canvas_group(sender, self.students[student])
+        return anonymous or is_group or _alike(sender.name, own)
 
     def disown(self, part: HandIn) -> str:
         """Take from an unclear upload what would put its grade into a student's line; say whose."""
@@ -305,6 +374,7 @@ class _Index:
         if text not in self._known:
             bare = self.chapters.sub(" ", text).strip("_- ")
             found = self._by_login(text) or self._by_login(bare) or self._named(bare)
+            found = found or self._by_login(self.find_login(text))
             self._known[text] = found or self._explaining(words(bare)[:12])
         return self._known[text]
 
@@ -328,6 +398,12 @@ class _Index:
             if all(_FILLER.fullmatch(word) and at not in everybodys for at, word in rest):
                 found.add(student)
         return found
+
+
+def is_canvas_group(sender: Sender, member: Student | None) -> bool:
+    """Whether an upload has the name of a group, which Canvas writes with one member's number."""
+    is_listed = member is not None and plain(sender.name) == plain(member.team) != ""
+    return sender.platform == "Canvas" and bool(is_listed or re.search("team|gro?up", sender.name))
 
 
 def _loose(name: str) -> str:

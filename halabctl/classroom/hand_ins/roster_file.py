@@ -1,8 +1,10 @@
 """What the columns of a roster mean, in our own form and in the exports of learning platforms."""
 
 import re
+from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halab.core.errors import UsageError
@@ -18,6 +20,7 @@ COLUMNS = {
     "number": "studentid studentnumber studentno idnumber orgdefinedid sisuserid sid "
     "matrikelnummer idnummer 学号",
     "email": "email emailaddress mail emailadresse adressedecourriel correo 邮箱 电子邮件地址",
+    "account": "githubusername githublogin githubaccount github gitlabusername gitlab",
     "first": "firstname first givenname vorname prenom nombre 名",
     "last": "lastname last surname familyname nachname nom apellido apellidos 姓",
     "name": "name fullname student studentname vollstandigername nomcomplet nombrecompleto 姓名",
@@ -27,8 +30,10 @@ COLUMNS = {
     "team": "group team gruppe groupe grupo 小组",
 }
 MEANINGS = {name: meaning for meaning, names in COLUMNS.items() for name in names.split()}
+#: The columns that identify a student in any download.
+LOGINS = ("id", "login", "number", "email", "identifier", "account")
 #: The first of these that a line has is the student's id.
-IDS = ("id", "login", "number", "email", "identifier", "participant", "canvas")
+IDS = (*LOGINS, "participant", "canvas")
 #: Moodle's worksheet writes `Participant 3101`, in the teacher's language.
 PARTICIPANT = re.compile(r"\D+(\d+)")
 #: Titles of its grades, and those that only the German worksheet has. There the identifier is `ID`.
@@ -60,6 +65,8 @@ class Student:
         line: the line of the file.
         team: the group, which may hand in together.
         cells: all that the line says, such as the last name alone.
+        aliases: the values of further columns that identify a student, whatever their titles are.
+        is_footer: the line looks like a total or a remark, so it is a student only with a hand-in.
     """
 
     id: str
@@ -73,6 +80,13 @@ class Student:
     line: int = 0
     team: str = ""
     cells: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()
+    is_footer: bool = False
+
+    @property
+    def skip_note(self) -> str:
+        """What a teacher reads about a footer, after the name of the roster."""
+        return f"line {self.line}, is no student, and was skipped: {' '.join(self.cells)}"
 
 
 def sheet(path: Path) -> Sheet:
@@ -111,8 +125,23 @@ def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
 
     Raises UsageError for a line without an id, and for an id twice.
     """
-    places = columns(table)
+    found = []
+    for line in read_lines(table, say):
+        if line.is_footer:
+            say(f"{table.path}, {line.skip_note}")
+        else:
+            found.append(line)
+    return found
+
+
+def read_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
+    """The students of a roster, and then its footers. `say` gets a sentence for an unclear id.
+
+    Raises UsageError for a line without an id, and for an id twice.
+    """
+    places, aliases = columns(table), _find_aliases(table)
     found: dict[str, Student] = {}
+    footers = []
     # Brightspace writes `#` before ids, so that Excel keeps their zeros. It has no column `id`.
     mark = "" if "id" in table.header else "#"
     for number, row in table.rows.items():
@@ -121,10 +150,15 @@ def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
         if "canvas" in line and (not line["canvas"] or name == "Student, Test"):
             continue  # its lines about the assignments, and its test student
         filled = [cell for cell in row if cell]
+        where = f"{table.path}, line {number},"
         if _is_footer(line, filled, found):
-            say(f"{table.path}, line {number}, is no student, and was skipped: {' '.join(filled)}")
+            footer = Student("", frozenset(), line=number)
+            with suppress(UsageError):  # a remark needs no id
+                footer = _student(line, filled, number, where)
+            footers.append(replace(footer, cells=tuple(filled), is_footer=True))
             continue
-        student = _student(line, filled, number, f"{table.path}, line {number},")
+        student = _student(line, filled, number, where)
+        student = replace(student, aliases=tuple(cell for cell in filled if cell in aliases))
         # A platform ignores capitals. In the teacher's own column `id`, they may tell two apart.
         key = student.id if "id" in table.header else student.id.casefold()
         if other := found.get(key):
@@ -135,7 +169,26 @@ def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
             say(f"{table.path}, line {number}, has more cells than titles; is {student.id} the id?")
     if not found:
         raise UsageError(f"{table.path} has no student", fix="write one line for each student")
-    return list(found.values())
+    return [*found.values(), *footers]
+
+
+def _find_aliases(table: Sheet) -> set[str]:
+    """The values that identify one student each, in the columns that hold no name, team or status.
+
+    Most lines have a value in such a column, which is a single word that no other line has.
+    """
+    rows = list(table.rows.values())
+    lines_with = Counter(value for row in rows for value in {cell.casefold() for cell in row})
+    found: set[str] = set()
+    for column, title in enumerate(table.header):
+        if MEANINGS.get(plain(title), "login") not in LOGINS:
+            continue
+        words = [row[column] for row in rows if re.fullmatch(r"\S+", row[column])]
+        unique = [word for word in words if lines_with[word.casefold()] == 1]
+        if 2 * len(unique) >= len(rows):
+            # A number may be a grade, and a single letter a section.
+            found.update(word for word in unique if len(word) > 1 and any(map(str.isalpha, word)))
+    return found
 
 
 def _is_footer(line: dict[str, str], filled: list[str], above: dict[str, Student]) -> bool:
@@ -183,7 +236,7 @@ def _student(line: dict[str, str], filled: list[str], number: int, where: str) -
         last, first = (part.strip() for part in name.split(",", 1))
     elif name and not last:
         first, _, last = name.rpartition(" ")
-    logins = tuple(line[meaning] for meaning in IDS[:5] if line.get(meaning))
+    logins = tuple(line[meaning] for meaning in LOGINS if line.get(meaning))
     platform = "Moodle" if participant else "Canvas" if "canvas" in line else ""
     names = frozenset(filter(None, map(plain, (name, first + last, last + first, *logins))))
     return Student(

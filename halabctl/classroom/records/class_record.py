@@ -24,6 +24,7 @@ class ClassRecord(BaseModel):
         replaced: the ids whose uploads have another id now.
         listed: an option has named the chapters that count.
         roster, pattern, assignment: from the last `--roster`, `--student` and `--assignment`.
+        gradebook: the absolute path of the last `--gradebook`.
         attempts: student -> chapter -> its attempts; none if they were another student's.
         uploads: student -> the digest of an upload to Moodle -> its time in the worksheet.
         weeks: a file that `--only` has filled in -> its chapters, and a digest of their points.
@@ -36,6 +37,7 @@ class ClassRecord(BaseModel):
     roster: list[Student] = []
     pattern: str = ""
     assignment: str = ""
+    gradebook: str = ""
     attempts: dict[str, dict[str, list[Attempt]]] = {}
     uploads: dict[str, dict[str, str]] = {}
     weeks: dict[str, tuple[list[str], str]] = {}

@@ -20,6 +20,7 @@ class Attempt(BaseModel):
         when, packed: the platform's time, and that of `halab submit`; empty if there is none.
         answered, begun, ours: see `halabctl.classroom.hand_ins.choosing.Seen`.
         guessed: only a name inside the upload makes it this student's.
+        of_other_team: a team handed it in, after the student had earned the chapter in another.
         aside: it does not count, because `--only` or a migration has left it out.
         old_files: the places and times of its files, for `halabctl.migrations.downloads`.
         place, changed: where the file was, and its own time.
@@ -37,6 +38,7 @@ class Attempt(BaseModel):
     begun: bool = True
     ours: bool = False
     guessed: bool = False
+    of_other_team: bool = False
     aside: bool = False
     old_files: list[tuple[str, float]] = []
     place: str = ""
@@ -52,7 +54,7 @@ class Attempt(BaseModel):
     @property
     def standing(self) -> tuple[bool, ...]:
         """No time lets an attempt replace one with a higher standing."""
-        return self.answered, not self.guessed, not self.ours, self.begun
+        return self.answered, not self.guessed, not self.ours, self.begun, not self.of_other_team
 
 
 def counting(attempts: list[Attempt]) -> Attempt | None:
@@ -85,7 +87,8 @@ def with_attempt(known: list[Attempt], new: Attempt, *, seen_before: bool = Fals
     twins = [one for one in known if one.work == new.work]
     if not twins:
         return [new, *known] if seen_before else [*known, new]
-    same = next((t for t in twins if (t.guessed, t.aside) == (new.guessed, new.aside)), None)
+    marks = (new.guessed, new.aside, new.of_other_team)
+    same = next((t for t in twins if (t.guessed, t.aside, t.of_other_team) == marks), None)
     if same and not _has_newer_time(new, same):
         at = known.index(same)
     elif seen_before or not all(_has_newer_time(new, one) for one in twins):
@@ -131,6 +134,8 @@ def remark(known: list[Attempt], new: Attempt) -> str:
         return f"counts, because halab first saw it after {others}; {NO_TIME}" if unordered else ""
     if new.guessed and not best.guessed:
         return f"has this student's name only inside it, so {other} counts"
+    if new.of_other_team and new.answered:
+        return f"does not replace {other}, with which this student earned points in another team"
     if new.standing < best.standing:
         return f"has no answer of the student's, so {other} counts"
     if new.work in unordered:

@@ -52,14 +52,15 @@ def inherited(heir: str, own: Outcome | None, old: Outcome) -> Outcome:
     return old.model_copy(update={"student": heir, "parts": parts})
 
 
-def outdated(outcome: Outcome, present: Part, assigned: Collection[str]) -> list[str]:
+def outdated(outcome: Outcome, present: Job, assigned: Collection[str]) -> list[str]:
     """The assigned chapters that another halab, other checks or other incidents have graded.
 
     `present` has the digests that a grading would get now.
     """
     found = []
     for name, part in outcome.parts.items():
-        same = (part.checks, part.conditions) == (present.checks, present.conditions)
+        now = present.as_part(name)
+        same = (part.checks, part.conditions) == (now.checks, now.conditions)
         if name in assigned and not (same or part.error):
             found.append(name)
     return found

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 import pytest
 
 from halab.core.paths import APPLICATION, CHECKS, NOTEBOOKS, PACKAGE
+from halabctl import course_digest
 
 #: Answers each line with the digests. It runs in the copy, and so has that copy's paths.
 PROGRAM = """
@@ -19,7 +20,8 @@ from halabctl import chapter_choice; from halabctl.run import checkpoints
 for _ in sys.stdin:
     numbers = ("02", "08", "09", "50")
     found = {one: checkpoints.name_of(chapter_choice.up_to(one)) for one in numbers}
-    print(json.dumps(found | {"grade": job.course()}), flush=True)
+    grade = job._empty({}).as_part("50-motd").checks
+    print(json.dumps(found | {"grade": grade}), flush=True)
 """
 ALL = "02 08 09 50 grade"
 
@@ -173,3 +175,41 @@ def test_a_dask_worker_with_other_code_has_another_version(top, package):
     after = subprocess.check_output([sys.executable, "-c", code], cwd=top)
     (top / package / "more.py").unlink()
     assert before != after
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "affected"),
+    [
+        ("test_50_motd.py", "# corrected", "50 51"),
+        ("chapter_51.py", "A = 1", "51"),
+        ("52-more.ipynb", "{}", "52"),
+        ("helper.py", "A = 1", "50 51"),
+        ("test_16_placement.py", "A = 1", "16"),
+        ("incidents/mine.toml", "level = 1", "08 50 51"),
+    ],
+)
+def test_a_teachers_file_counts_only_for_grades_that_it_can_affect(
+    tmp_path, monkeypatch, name, text, affected
+):
+    folder = shutil.copytree(CHECKS.parent / "tests/toy", tmp_path / "own")
+    folder.chmod(0o755)
+    shutil.copy(folder / "50-motd.ipynb", folder / "51-next.ipynb")
+    (folder / "incidents").mkdir(exist_ok=True)
+    monkeypatch.setenv("HALAB_COURSE", str(folder))
+    before = course_digest.of_own_files()
+    (folder / name).write_text(text)
+    after = course_digest.of_own_files()
+    changed = [chapter[:2] for chapter in after if after[chapter] != before.get(chapter)]
+    assert " ".join(changed) == affected
+
+
+def test_held_back_checks_count_only_for_grades_that_they_can_affect():
+    checks = {
+        "test_02_a.py": "import test_04_b",
+        "test_04_b.py": "",
+        "test_05_c.py": "",
+        "a.py": "",
+    }
+    assert course_digest.select_held_back(checks, "01-environment") == {}
+    selected = course_digest.select_held_back(checks, "03-pacemaker")
+    assert selected.keys() == {"test_02_a.py", "test_04_b.py", "a.py"}

@@ -18,6 +18,7 @@ from halab.core.settings import load
 from halab.course import exercises
 from halab.grading.report import Chapter, Check, Report
 from halabctl.classroom.graders import pool
+from halabctl.classroom.graders.failed_cells import FailedCell
 from halabctl.classroom.job import Outcome, Part
 from halabctl.cli import replay, replay_service
 from halabctl.jupyter import last_replay
@@ -154,6 +155,13 @@ def test_an_optional_exercise_is_not_blamed_for_a_check_that_it_borrows():
 def test_only_a_replay_that_passes_calls_a_hand_in_complete(own, new, words):
     said = compared(own and chapter(FOUR, **{STICKY: own}), chapter(FOUR, **{STICKY: new}))
     assert words in said and ("complete" in said) == (new == "passed")
+
+
+def test_a_cell_that_never_ends_is_named_although_every_check_passes():
+    good = chapter(FOUR, x="passed")
+    cell = FailedCell(name="a cell", source="ping pacemaker02", error="too late", timed_out=True)
+    said = compared(good, good, Part(failed_cells=[cell]))
+    assert "| ping pacemaker02" in said and "never ends" in said and "complete" not in said
 
 
 def test_the_points_of_an_earlier_replay_do_not_hide_a_failed_lab():

@@ -9,12 +9,14 @@ import pytest
 
 from halab.core.paths import LabPaths
 from halab.course import chapters
+from halab.desk._cell_scripts import too_late
 from halab.grading.report import Chapter, Check
 from halab.host import saved_clusters
 from halabctl.classroom.gradebooks.losses import losses
 from halabctl.classroom.graders.failed_cells import failed_cells
 from halabctl.classroom.hand_ins import copies, missing_files
 from halabctl.cli import course_commands, submit_command
+from halabctl.run.outcomes import OUT_OF_TIME
 from tests.downloads import ONE, TWO, answered, untouched, zipped
 from tests.live.hand_ins import solved
 from tests.unit.halabctl.classroom.hand_ins.test_choosing import (
@@ -91,6 +93,27 @@ def test_the_first_failed_cells_are_named_with_their_errors():
     assert len(cells) == 3 and cells[0].error == f"ecoh: not found?\nCommandFailed: {MARKUP}"
     (own,) = failed_cells(executed(edited(ONE, "hosts", "added below", "!ecoh"), "!ecoh"))
     assert (own.name, own.source) == ('a cell after the exercise "hosts"', "!ecoh")
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        {"output_type": "error", "ename": "DeadlinePassed", "evalue": str(too_late("host"))},
+        {"output_type": "stream", "name": "stderr", "text": f"\n{OUT_OF_TIME} after 300 s\n"},
+    ],
+)
+def test_a_cell_that_never_ends_is_named_also_after_many_errors(term, output):
+    def evidence(job, outcome, plain=term.evidence):
+        notebook = json.loads(executed(job.notebooks[ONE], "echo mark"))
+        last = [cell for cell in notebook["cells"] if "echo mark" in cell["source"]][-1]
+        last.update(source="%%host\nping pacemaker02", outputs=[output])
+        return plain(job.model_copy(update={"notebooks": {ONE: json.dumps(notebook)}}), outcome)
+
+    term.evidence = evidence
+    term.week("01", ada={ONE: 16})
+    assert "%%host\nping pacemaker02" in (term.out / "students/ada/feedback.html").read_text()
+    note = term.table()["ada"]["notes"]
+    assert f"{ONE}: the cell of the exercise" in note and "did not end" in note
 
 
 def test_a_missing_answer_and_a_look_at_the_solution_are_no_failed_cells():

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from halab.core.errors import UsageError
-from halabctl.classroom.hand_ins import roster
+from halabctl.classroom.hand_ins import roster, roster_file
 from halabctl.classroom.hand_ins.search import HandIn, Notebook
 from tests.damage import PROPERTY, damaged_bytes
 
@@ -70,3 +70,52 @@ def test_any_file_is_a_roster_or_wrong_use(
     path.write_bytes(data.draw(damaged_bytes(b"id,first_name,last_name\nal,Alice,Ames\nbo,Bo,\n")))
     with suppress(UsageError):
         roster.read(path)
+
+
+CLASSROOM = (
+    "identifier,{},github_id,name\naberg,weichen,1001,Chen Weiming\nbcole,wc99,1002,Wei Chen\n"
+)
+
+
+@pytest.mark.parametrize("title", ["github_username", "username", "Codeberg handle"])
+@pytest.mark.parametrize("folder", ["weichen", "WeiChen", "ha-workbook-weichen", "weichen_v2"])
+def test_an_exact_value_beats_a_name_and_gets_a_note(path: Path, title: str, folder: str) -> None:
+    path.write_text(CLASSROOM.format(title).replace("identifier", "id"))
+    students = roster.read(path)
+    found, doubts = roster.identify([hand_in(folder)], students)
+    assert ([upload.student for upload in found], doubts) == (["aberg"], {})
+    (note,) = roster.find_conflicts(found, students)["aberg"]
+    assert "counts for aberg" in note and note.endswith("also fits bcole")
+
+
+@pytest.mark.parametrize(
+    ("folder", "owner"), [("weichen", "aberg"), ("wc99", "bcole"), ("Wei Chen", "bcole")]
+)
+def test_a_roster_of_github_classroom_finds_each_student(path: Path, folder, owner) -> None:
+    path.write_text(CLASSROOM.format("github_username"))
+    students = roster.read(path)
+    found, doubts = roster.identify([hand_in(folder)], students)
+    assert ([upload.student for upload in found], doubts) == ([owner], {})
+    assert bool(roster.find_conflicts(found, students)) == (folder == "weichen")
+
+
+def test_a_login_that_is_another_students_id_goes_to_neither(path: Path) -> None:
+    path.write_text("identifier,github_username,name\nada,ben,Ada North\nben,bs1,Ben South\n")
+    _, doubts = roster.identify([hand_in("ben")], roster.read(path))
+    assert list(doubts.values()) == ["ben matches 2 students on the roster: ada, ben"]
+
+
+def test_a_partner_or_a_remark_identifies_nobody(path: Path) -> None:
+    rows = ["id,name,partner,remark", "ada,A N,ben,resit", "ben,B S,ada,", "cy,C E,,"]
+    path.write_text("\n".join(rows))
+    aliases = [student.aliases for student in roster.read(path)]
+    assert "resit" not in aliases[0] and "ben" not in aliases[0]
+
+
+@pytest.mark.parametrize("id", ["max", "Min", "sum", "count", "total"])
+@pytest.mark.parametrize("folder", ["{}", "lab-{}", "ada"])
+def test_a_line_of_totals_is_a_student_if_a_hand_in_has_its_id(path: Path, id, folder) -> None:
+    path.write_text(f"id,name\nada,Ada North\n{id},\nAverage,12\n")
+    lines = roster_file.read_lines(roster_file.sheet(path))
+    students = roster.without_footers(lines, [hand_in(folder.format(id))])
+    assert [student.id for student in students] == (["ada"] if folder == "ada" else ["ada", id])

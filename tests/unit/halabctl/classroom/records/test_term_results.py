@@ -13,6 +13,7 @@ import nbformat
 import pytest
 from nbgrader.api import Gradebook
 
+from halab.core.paths import CHECKS
 from halab.course import chapters
 from halab.grading.report import Chapter, Check, Report
 from halabctl import chapter_choice
@@ -373,6 +374,87 @@ def test_a_team_shares_one_lab_and_a_member_who_leaves_keeps_the_points(term):
         assert term.labs == [("ada", chapter[:2])]
     filled = term.table("moodle-worksheet.csv", "Username").values()
     assert [row["Grade"] for row in filled] == ["20.00", "10.00", ""]
+
+
+def team_week(term, week, teams, **uploads):
+    """Grade a week of Moodle. `teams` has a letter for each of PEOPLE, `uploads` team -> marks."""
+    roster = "Identifier,Full name,Username,Group,Grade,Maximum Grade\n"
+    for number, ((login, name), team) in enumerate(zip(PEOPLE.items(), teams, strict=True)):
+        roster += f"Participant {week}{number},{name},{login},Team {team},,40.00\n"
+    files = {}
+    for team, marks in uploads.items():
+        for chapter, mark in marks.items():
+            folder = f"Team {team}_{ord(team)}_assignsubmission_file"
+            files[f"{folder}/{chapter}.ipynb"] = answered(mark, chapter)
+    return term.run(term.write(f"{week}.zip", zipped(files)), "--chapters", "01-02", roster=roster)
+
+
+@pytest.mark.parametrize(
+    ("teams", "uploads", "points"),
+    [
+        ("ABB", {"B": {ONE: 5, TWO: 20}}, ["16", "16", "5"]),  # Ben's new team packs its old work
+        ("ABB", {"B": {ONE: 7, TWO: 20}}, ["16", "16", "7"]),  # or a correction of it
+        ("ABB", {"B": {ONE: 16, TWO: 20}}, ["16", "16", "5"]),  # Ben brings his own along
+        ("AAA", {"A": {ONE: 12, TWO: 20}}, ["12", "12", "5"]),  # Cy joins, and the team corrects
+        ("ACB", {"C": {ONE: 12, TWO: 20}}, ["16", "12", "5"]),  # Ben goes on alone
+        ("AAB", {"A": {ONE: 12, TWO: 20}}, ["12", "12", "5"]),  # nobody moves
+    ],
+)
+def test_a_team_replaces_nothing_that_a_member_earned_in_another(term, teams, uploads, points):
+    team_week(term, 1, "AAB", A={ONE: 16}, B={ONE: 5})
+    for _ in range(2):
+        team_week(term, 2, teams, **uploads)
+        assert term.column(ONE) == points
+        assert term.column(TWO) == ["20" if team in uploads else "" for team in teams]
+    assert term.labs == []
+
+
+def test_a_new_team_may_hand_in_what_gave_a_member_no_points(term):
+    team_week(term, 1, "AAB", A={ONE: 0}, B={ONE: 5})
+    assert "in another team" not in team_week(term, 2, "ABB", B={ONE: 5})
+    assert term.column(ONE) == ["0", "5", "5"]
+
+
+def test_the_teacher_hears_of_a_chapter_that_a_team_does_not_replace(term):
+    team_week(term, 1, "AAB", A={ONE: 16}, B={ONE: 5})
+    assert re.search("note: ben: .* in another team", team_week(term, 2, "ABB", B={ONE: 5}))
+
+
+def test_a_corrected_list_of_teams_applies_to_the_same_download(term):
+    for teams in ("AAB", "ABB"):
+        team_week(term, 1, teams, A={ONE: 16}, B={ONE: 5})
+    assert term.column(ONE) == ["16", "5", "5"]
+
+
+def test_a_student_whose_line_looks_like_a_total_is_found_in_any_week(term):
+    roster = ROSTER + "max,\n"
+    said = term.run(term.download(ada={ONE: 1}), "--chapters", "01", roster=roster)
+    assert "is no student" in said
+    said = term.run(term.download(max={ONE: 10}), roster=None)
+    said += term.run(term.download(ben={ONE: 2}), roster=roster)
+    assert "is no student" not in said and "matches no" not in said
+    assert term.table()["max"]["points"] == "10"
+
+
+def test_a_late_hand_in_reaches_the_gradebook_of_an_earlier_command(term):
+    path = term.folder / "grades.db"
+    term.week("01", "--gradebook", str(path), ada={ONE: 10})
+    term.week("01", ada={ONE: 16})
+    with Gradebook(f"sqlite:///{path}") as book:
+        assert book.find_student("ada").score == 16
+    path.unlink()
+    assert "lacks these grades, because it is missing" in term.run()
+    assert not path.exists()
+
+
+def test_a_teachers_new_chapter_outdates_no_grade_of_ours(term, monkeypatch):
+    term.week("01-02", ada={ONE: 10, TWO: 20})
+    folder = shutil.copytree(CHECKS.parent / "tests/toy", term.folder / "own")
+    folder.chmod(0o755)
+    monkeypatch.setenv("HALAB_COURSE", str(folder))
+    assert "changed since" not in term.run()
+    (folder / "test_02_corosync.py").write_text("def test_members(): assert False")
+    assert "changed since 1 of the grades; they stay until you add --regrade" in term.run()
 
 
 def test_who_joins_a_team_does_not_inherit_from_who_left_the_course(term):
