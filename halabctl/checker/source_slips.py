@@ -15,6 +15,7 @@ from halabctl.checker.slips import at
 
 #: Calls that raise nothing if the student's cluster is wrong. `node.get` does raise.
 QUIET = {"run", "lab", "node", "each", "sleep", "stays", "items", "values", "keys"}
+QUIET |= {"findall", "findtext", "iterfind", "xpath"}  # these only search the CIB
 QUIET |= {*dir(builtins), *dir(str), *dir(list)}
 #: The functions whose value a check may return, because they raise if the cluster is wrong.
 RAISING = r"([\w.]+\.)?(require\w*|eventually|until\.\w+|fail)"
@@ -79,14 +80,25 @@ def _in_check(
             yield node.lineno, "a check cannot fail by what it returns; use assert or require"
         if isinstance(node, ast.Expr) and _name(node.value) == "stays":
             yield node.lineno, "stays raises nothing; write assert before it"
-    if is_wrapped or not set(item.fixturenames) <= {"lab", "cib"} or _can_fail(check, helpers):
+    if is_wrapped or _uses_own_fixture(item) or _can_fail(check, helpers):
         return
     # A check without code may give points for what it needs.
     needs = any("needs" in mark.kwargs for mark in item.iter_markers("check"))
     looks = re.search(r"\bassert |\.run\(|\brequire", "\n".join(map(ast.unparse, check.body)))
-    if looks or (item.fixturenames == ["lab"] and not needs):
+    if looks or not needs:
         slip = f"nothing can make {check.name} fail; let an assert or require run, uncaught"
         yield check.lineno, slip
+
+
+def _uses_own_fixture(item: pytest.Function) -> bool:
+    """Whether a check has a teacher's fixture, which may fail in its place.
+
+    pytest's own fixtures do not judge a cluster, and neither do the values of `parametrize`.
+    """
+    for name, definitions in item._fixtureinfo.name2fixturedefs.items():
+        if name not in ("lab", "cib") and not definitions[-1].func.__module__.startswith("_pytest"):
+            return True
+    return False
 
 
 def _may_mean_no(statement: ast.Return) -> bool:
@@ -100,6 +112,8 @@ def _can_fail(function: Definition, helpers: Helpers) -> bool:
     """Whether this function, or a helper that it names, asserts, raises, or calls what may."""
     waiting: list[ast.AST] = list(function.body)
     for node in waiting:
+        if isinstance(node, ast.Assert) and ast.unparse(node.test) == "True":
+            continue
         if isinstance(node, ast.Assert | ast.Raise):
             return True
         if isinstance(node, ast.Call):

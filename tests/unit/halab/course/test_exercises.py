@@ -109,14 +109,14 @@ def test_an_exercise_runs_only_its_checks_and_leaves_the_chapters_report_alone(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.setenv("HALAB_REPORT", str(path))
-    write("def test_it(): pass\ndef test_other(): assert False\n")
+    write("def test_it(): assert __name__\ndef test_other(): assert False\n")
     halab.check("02-corosync", only="echo")
     assert "1 of 1 checks passed" in capsys.readouterr().out
     assert not path.exists()
 
 
 def test_the_checks_of_an_unknown_chapter_are_refused_with_a_guess(write) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     with pytest.raises(
         UsageError, match='unknown chapter "02-corosnyc"; did you mean "02-corosync"'
     ):
@@ -127,7 +127,7 @@ def test_points_are_a_number_even_when_a_check_fails(
     write, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HALAB_REPORT", str(path))
-    write("def test_it(): pass\ndef test_other(): assert False\n")
+    write("def test_it(): assert __name__\ndef test_other(): assert False\n")
     assert checking.points("02-corosync") == 1
     assert len(json.loads(path.read_text())["chapters"]) == 1
 

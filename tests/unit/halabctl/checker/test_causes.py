@@ -45,7 +45,7 @@ def test_online():
     require_soon(lambda: False, within="now")
 
 @pytest.mark.check(points=2)
-def test_ready(): pass
+def test_ready(): assert __name__
 
 @pytest.mark.check(points=2, partial=True)
 def test_share():
@@ -106,7 +106,7 @@ def test_a_failure_that_an_earlier_chapter_explains_is_skipped_and_names_the_cau
 def test_the_same_check_in_a_later_chapter_is_no_new_finding(
     graded: Callable[..., dict[str, Check]],
 ) -> None:
-    found = graded("pass")
+    found = graded("assert __name__")
     for name in ("03-agreement", "04-agreement"):
         assert found[name].message == "needs “test_agreement” of 02-corosync, which failed"
 
@@ -125,7 +125,7 @@ def test_a_failure_that_is_explained_does_not_wait_long(
     graded: Callable[..., dict[str, Check]], tmp_path: Path
 ) -> None:
     graded()
-    graded("pass")
+    graded("assert __name__")
     waits = [float(line) for line in (tmp_path / "waits").read_text().splitlines()]
     assert waits == [SHORT_WAIT, WAITS["election"]]
 
@@ -148,7 +148,7 @@ def test_the_first_check_of_an_exercise_explains_the_others(
     assert found["03-online"].message == "needs “test_other”, which failed"
 
 
-@pytest.mark.parametrize("service", ["pass", "raise RuntimeError('a defect')"])
+@pytest.mark.parametrize("service", ["assert __name__", "raise RuntimeError('a defect')"])
 def test_only_a_failure_explains_another_one(
     graded: Callable[..., dict[str, Check]], service: str
 ) -> None:
@@ -174,7 +174,7 @@ import pytest
 @pytest.mark.check(needs=("packets",))
 def test_members(): pass
 
-def test_service(): pass
+def test_service(): assert __name__
 
 @pytest.mark.check(needs=("service",))
 def test_packets(): pass

@@ -98,7 +98,7 @@ def test_any_change_that_a_check_depends_on_is_noticed(write, path, tmp_path, to
         text = f"import pytest\n{top.format(number)}\ndef test_it():\n    assert {claim}\n"
         (more / "test_02_corosync.py").write_text(text)
 
-    write("def test_public(): pass")
+    write("def test_public(): assert __name__")
     more, kept = tmp_path / "more", tmp_path / "answers"
     more.mkdir()
     write_checks(1)
@@ -111,7 +111,7 @@ def test_any_change_that_a_check_depends_on_is_noticed(write, path, tmp_path, to
 def test_a_held_back_check_runs_again_with_the_one_that_it_needs(
     write: Callable[..., Path], path: Path, tmp_path: Path
 ) -> None:
-    write("def test_public(): pass")
+    write("def test_public(): assert __name__")
     more, kept = tmp_path / "more", tmp_path / "answers"
     more.mkdir()
     text = CHECKS.format(count=str(tmp_path / "count"))

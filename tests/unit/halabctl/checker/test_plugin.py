@@ -28,6 +28,7 @@ def test_members():
     """All three are members.
 
     More words."""
+    assert __name__
 
 @check(points=3, hint="start corosync", read="corosync.conf(5)")
 def test_quorum():
@@ -56,7 +57,7 @@ def test_after_a_warning():
 def test_unmarked():
     assert 1 + 1 == 3, "one and one"
 '''
-LAST = "\ndef test_last():\n    pass\n"
+LAST = "\ndef test_last():\n    assert __name__\n"
 
 
 def verdicts(report: Report, chapter: str = "02-corosync") -> dict[str, Check]:
@@ -66,7 +67,8 @@ def verdicts(report: Report, chapter: str = "02-corosync") -> dict[str, Check]:
 def only(write: Write, path: Path, body: str) -> Check:
     """The verdict of one check with this body."""
     write(
-        f"import os, sys, pytest\nfrom halab.core.errors import *\n\ndef test_it():\n    {body}\n"
+        "import os, sys, pytest\nfrom halab.core.errors import *\n\n"
+        f"def test_it():\n    {body}\n    assert __name__\n"
     )
     (check,) = verdicts(runner.run(["02-corosync"], path)).values()
     return check
@@ -194,7 +196,7 @@ def test_a_broken_setup_is_an_error_and_a_broken_teardown_changes_nothing(
 
 
 def test_what_a_check_needs_must_have_run_before(write: Write, path: Path) -> None:
-    write("import pytest\n@pytest.mark.check(needs=('nothing',))\ndef test_it(): pass\n")
+    write("import pytest\n@pytest.mark.check(needs=('nothing',))\ndef test_it(): assert __name__\n")
     (check,) = verdicts(runner.run(["02-corosync"], path)).values()
     assert (check.verdict, check.message) == ("skipped", "needs “nothing”, which was not run")
 
@@ -206,7 +208,8 @@ def test_a_checker_that_ends_early_and_orderly_leaves_no_pass(
     write: Write, path: Path, end: str
 ) -> None:
     write(
-        f"import os, pytest\ndef test_one(): pass\ndef test_two(): {end}\ndef test_three(): pass\n"
+        f"import os, pytest\ndef test_one(): assert __name__\ndef test_two(): {end}\n"
+        "def test_three(): assert __name__\n"
     )
     try:
         report = runner.run(["02-corosync"], path)
@@ -236,7 +239,7 @@ def test_it(): assert GOOD == "yes", "it is not so"
 def test_warns(): assert GOOD == "yes", "it is not so"
 
 @check(needs=("it",), hint="not told", more="not told")
-def test_skips(): pass
+def test_skips(): assert __name__
 
 @check(hint="not told", more="not told")
 def test_breaks(): raise LabError("the lab works")
@@ -383,7 +386,7 @@ def test_bare(): assert False
 def test_whole_or_nothing(): short(2 / 3)
 
 @pytest.mark.check(points=3, partial=True)
-def test_all(): pass
+def test_all(): assert __name__
 
 @pytest.mark.check(points=3, partial=True)
 def test_broken(): raise ZeroDivisionError
@@ -410,7 +413,7 @@ def test_a_failed_partial_check_earns_its_share_of_the_points(write: Write, path
 @pytest.mark.parametrize(
     "forever",
     [
-        "[None for _ in iter(int, 1)]",
+        "assert [None for _ in iter(int, 1)]",
         "threading.Event().wait()",
         "subprocess.call(['sleep', '30'])",
     ],
@@ -424,9 +427,9 @@ from halabctl.checker import plugin
 
 plugin.LIMIT = 1.0
 
-def test_before(): pass
+def test_before(): assert __name__
 def test_forever(): {forever}
-def test_after(): pass
+def test_after(): assert __name__
 def test_fails(): assert False
 """
     write(text)
@@ -452,6 +455,7 @@ plugin.LIMIT = 0.75
 def test_it():
     try: threading.Event().wait()
     except {kind}: pass
+    assert __name__
 """)
     (check,) = verdicts(runner.run(["02-corosync"], path)).values()
     assert check.verdict == "error"
@@ -479,7 +483,7 @@ def test_the_limit_of_a_check_is_scaled_like_every_wait(
 
 
 def test_seconds_are_those_that_the_check_took(write: Write, path: Path) -> None:
-    write("import time\ndef test_long(): time.sleep(0.3)\n")
+    write("import time\ndef test_long(): assert not time.sleep(0.3)\n")
     found = verdicts(runner.run(["02-corosync"], path))
     assert found["long"].seconds >= 0.3
 
@@ -507,7 +511,7 @@ def test_passes(): noise()
 def test_fails():
     noise()
     assert False, "it is not so"
-def test_quiet(): pass
+def test_quiet(): assert __name__
 """
 
 

@@ -39,13 +39,13 @@ def verdicts(report: Report, chapter: str = "02-corosync") -> dict[str, Check]:
 
 
 def test_the_report_is_about_the_lab_that_runs(write: Write, path: Path, about: dict) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     assert runner.run(["02-corosync"], path).lab.instance == about["instance"]
 
 
 @forked
 def test_a_second_chapter_is_added_to_the_report(write: Write, path: Path) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     write("def test_it(): assert False\n", "test_03_pacemaker")
     runner.run(["02-corosync"], path)
     report = runner.run(["03-pacemaker"], path)
@@ -57,9 +57,9 @@ def test_a_second_chapter_is_added_to_the_report(write: Write, path: Path) -> No
 
 @forked
 def test_grading_again_replaces_the_chapters_verdicts(write: Write, path: Path) -> None:
-    write("def test_old(): pass\ndef test_it(): assert False\n")
+    write("def test_old(): assert __name__\ndef test_it(): assert False\n")
     runner.run(["02-corosync"], path)
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     report = runner.run(["02-corosync"], path)
     assert {n: c.verdict for n, c in verdicts(report).items()} == {"it": "passed"}
 
@@ -68,8 +68,8 @@ def test_grading_again_replaces_the_chapters_verdicts(write: Write, path: Path) 
 def test_verdicts_about_another_instance_of_the_lab_are_dropped(
     write: Write, path: Path, about: dict
 ) -> None:
-    write("def test_it(): pass\n")
-    write("def test_it(): pass\n", "test_03_pacemaker")
+    write("def test_it(): assert __name__\n")
+    write("def test_it(): assert __name__\n", "test_03_pacemaker")
     runner.run(["02-corosync"], path)
     host = Path(os.environ["HALAB_STATE"]) / "halab" / "records" / "host.json"
     host.write_text(json.dumps({**about, "instance": "cafe0002"}))
@@ -79,7 +79,7 @@ def test_verdicts_about_another_instance_of_the_lab_are_dropped(
 
 def test_checks_without_a_lab_are_the_labs_failure(write: Write, path: Path) -> None:
     (Path(os.environ["HALAB_STATE"]) / "halab" / "records" / "host.json").unlink()
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     with pytest.raises(LabError):
         runner.run(["02-corosync"], path)
     assert not path.exists()
@@ -95,7 +95,7 @@ def test_a_module_with_a_syntax_error_is_the_checkers_failure(write: Write, path
 def test_a_checker_that_is_killed_raises_and_keeps_the_verdicts_it_reached(
     write: Write, path: Path
 ) -> None:
-    write("import os\ndef test_one(): pass\ndef test_two(): os.kill(os.getpid(), 9)\n")
+    write("import os\ndef test_one(): assert __name__\ndef test_two(): os.kill(os.getpid(), 9)\n")
     with pytest.raises(LabError, match="the checks did not run to the end"):
         runner.run(["02-corosync"], path)
     assert {n: c.verdict for n, c in verdicts(Report.load(path)).items()} == {
@@ -105,7 +105,9 @@ def test_a_checker_that_is_killed_raises_and_keeps_the_verdicts_it_reached(
 
 
 def test_each_verdict_is_saved_before_the_next_check_begins(write: Write, path: Path) -> None:
-    folder = write("import time\ndef test_one(): pass\ndef test_two(): time.sleep(60)\n")
+    folder = write(
+        "import time\ndef test_one(): assert __name__\ndef test_two(): assert time.sleep(60)\n"
+    )
     argv = [
         sys.executable,
         "-m",
@@ -143,7 +145,7 @@ def test_options_of_the_callers_pytest_do_not_reach_the_checks(
     write: Write, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PYTEST_ADDOPTS", "--collect-only")
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     assert runner.run(["02-corosync"], path).exit_code == 0
 
 
@@ -158,7 +160,7 @@ def test_a_chapters_last_cell_shows_the_table_when_all_passed(
     write: Write, path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("HALAB_REPORT", str(path))
-    write("def test_it():\n    'Corosync runs.'\n")
+    write("def test_it():\n    'Corosync runs.'\n    assert __name__\n")
     checking.check("02-corosync")
     assert re.search(r"✔ Corosync runs +passed +1/1", capsys.readouterr().out)
 
@@ -178,7 +180,7 @@ def test_a_chapters_last_cell_raises_after_a_failure(
 
 # -- held-back checks ------------------------------------------------------------------------------
 
-OURS = "def test_members(): pass\ndef test_quorum(): assert False, 'no quorum'\n"
+OURS = "def test_members(): assert __name__\ndef test_quorum(): assert False, 'no quorum'\n"
 THEIRS = '''
 from contextlib import suppress
 import pytest
@@ -224,7 +226,7 @@ def test_held_back_checks_belong_to_the_chapter_of_their_number(
 @forked
 def test_a_held_back_check_may_have_the_name_of_a_public_one(more: Path, path: Path) -> None:
     (more / "test_02_corosync.py").write_text(
-        "def test_members(): assert False\ndef test_quorum(): pass\n"
+        "def test_members(): assert False\ndef test_quorum(): assert __name__\n"
     )
     found = verdicts(runner.run(["02-corosync"], path, more=more))
     assert {n: c.verdict for n, c in found.items()} == {
@@ -238,7 +240,7 @@ def test_a_held_back_check_may_have_the_name_of_a_public_one(more: Path, path: P
 @forked
 def test_held_back_checks_of_other_chapters_are_not_run(more: Path, path: Path) -> None:
     for name in ("test_02_extra.py", "test_03_extra.py", "helper.py"):
-        (more / name).write_text("def test_extra(): pass\n")
+        (more / name).write_text("def test_extra(): assert __name__\n")
     report = runner.run(["02-corosync"], path, more=more)
     assert list(verdicts(report)) == ["members", "quorum", "held-back/extra"]
     assert [c.name for c in report.chapters] == ["02-corosync"]
@@ -260,7 +262,7 @@ import sys
 from halab.core.errors import HostDown
 
 def test_defect(): raise KeyError("x")
-def test_exit(): sys.exit(0)
+def test_exit(): raise SystemExit(0)
 def test_base(): raise BaseException("x")
 def test_machine(): raise OSError(5, "x")
 def test_lab(): raise HostDown("x")
@@ -295,11 +297,12 @@ def test_a_score_says_how_many_held_back_checks_were_not_run(
     (write(OURS) / "held-back.toml").write_text("02-corosync = 2\n05-apache = 1\n", "utf-8-sig")
     chapter = runner.run(["02-corosync"], path).chapter("02-corosync")
     assert (chapter.not_run, chapter.score) == (2, "1 of 2 points; 2 held-back checks were not run")
-    (more / "test_02_extra.py").write_text("def test_one(): pass\n")
+    (more / "test_02_extra.py").write_text("def test_one(): assert __name__\n")
     chapter = runner.run(["02-corosync"], path, more=more).chapter("02-corosync")
     assert (chapter.not_run, chapter.score) == (1, "2 of 3 points; 1 held-back check was not run")
     (more / "test_02_extra.py").write_text(
-        "def test_one(): pass\ndef test_two(): pass\ndef test_three(): pass\n"
+        "def test_one(): assert __name__\ndef test_two(): assert __name__\n"
+        "def test_three(): assert __name__\n"
     )
     chapter = runner.run(["02-corosync"], path, more=more).chapter("02-corosync")
     assert (chapter.not_run, chapter.score) == (0, "4 of 5 points")
@@ -312,7 +315,7 @@ def test_a_score_says_how_many_held_back_checks_were_not_run(
 )
 def test_a_folder_without_checks_is_wrong_use(more: Path, path: Path, name: str | None) -> None:
     if name:
-        (more / name).write_text("def test_it(): pass\n")
+        (more / name).write_text("def test_it(): assert __name__\n")
     with pytest.raises(UsageError, match=r"has no checks: no test_NN_\*\.py in it"):
         runner.run(["02-corosync"], path, more=more)
     assert not path.exists()
@@ -347,7 +350,7 @@ def test_two_held_back_checks_of_one_name_are_wrong_use(
 ) -> None:
     write(OURS)
     for name in ("test_02_mine", "test_02_yours"):
-        (more / f"{name}.py").write_text("def test_extra(): pass\n")
+        (more / f"{name}.py").write_text("def test_extra(): assert __name__\n")
     with pytest.raises(UsageError, match="held-back/extra"):
         runner.run(["02-corosync"], path, more=more)
 
@@ -362,7 +365,7 @@ def test_python_and_pytest_of_the_caller_do_not_reach_the_checks(
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "evil"))
     monkeypatch.setenv("PYTEST_PLUGINS", "evil")
     monkeypatch.chdir(tmp_path / "evil")
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     assert verdicts(runner.run(["02-corosync"], path))["it"].verdict == "passed"
 
 
@@ -403,7 +406,7 @@ def test_a_configuration_changes_no_verdict(
     write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "work").mkdir()
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     for place in ("checks", ".", "work"):
         (tmp_path / place / "pytest.ini").write_text("[pytest]\naddopts = --collect-only\n")
         (tmp_path / place / "pyproject.toml").write_text(
@@ -454,7 +457,9 @@ def test_a_folder_with_the_name_of_a_module_does_not_replace_it(
     folder = write("def no_orphan(): assert False\n", "invariants")
     write("import invariants\ndef test_it(): invariants.no_orphan()\n")
     (folder / name).mkdir()
-    (folder / name / "__init__.py").write_text("def no_orphan(): pass\ndef test_it(): pass\n")
+    (folder / name / "__init__.py").write_text(
+        "def no_orphan(): pass\ndef test_it(): assert __name__\n"
+    )
     assert verdicts(runner.run(["02-corosync"], path))["it"].verdict == "failed"
 
 
@@ -518,12 +523,12 @@ NEEDY = """
 from contextlib import suppress
 import pytest
 from halab.drills import take_back, turns
-def test_one(): pass
+def test_one(): assert __name__
 @pytest.mark.check(needs=("one",))
 def test_two(): pass
 @pytest.mark.check(needs=("two",))
 def test_three(): assert False
-def test_four(): pass
+def test_four(): assert __name__
 """
 
 
@@ -622,7 +627,7 @@ def test_faults_go_after_a_checker_that_did_not_end_in_order(
 @forked
 @pytest.mark.usefixtures("no_cluster")
 def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: Path) -> None:
-    write("def test_it(): pass\n", "test_06_drills")
+    write("def test_it(): assert __name__\n", "test_06_drills")
     lab = current()
     with (
         only_one(lab.settings.paths.drill_lock, "a drill"),
@@ -660,7 +665,7 @@ def full(tmp_path: Path) -> Iterator[Path]:
 def test_a_report_that_cannot_be_written_is_told_without_a_traceback(
     write: Write, full: Path
 ) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     with pytest.raises(LabError, match="No space left on device") as raised:
         runner.run(["02-corosync"], full / "report.json")
     assert "INTERNALERROR" not in str(raised.value)

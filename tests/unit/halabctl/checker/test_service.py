@@ -58,7 +58,7 @@ def notebook(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[li
 
 @pytest.mark.usefixtures("forked_checker")
 def test_verdicts_are_kept_among_the_labs_records(write: Write, settings: Settings) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     write("def test_it(): assert False\n", "test_03_pacemaker")
     for chapter in ("02-corosync", "03-pacemaker"):
         answer = service.grade([chapter])
@@ -73,7 +73,7 @@ def test_verdicts_are_kept_among_the_labs_records(write: Write, settings: Settin
 
 @pytest.mark.usefixtures("forked_checker")
 def test_the_verdicts_of_an_exercise_are_no_grade(write: Write, settings: Settings) -> None:
-    write("def test_it(): pass\ndef test_other(): pass\n")
+    write("def test_it(): assert __name__\ndef test_other(): assert __name__\n")
     answer = service.grade(["02-corosync", "--only=02-corosync/it"])
     (graded,) = Report.model_validate(answer.result).chapters
     assert [check.id for check in graded.checks] == ["02-corosync/it"]
@@ -103,7 +103,7 @@ def test_the_checks_are_interrupted_when_the_notebook_is_gone() -> None:
 def test_a_notebook_gets_the_verdicts_and_keeps_a_copy(
     notebook: list[Answer], write: Write, path: Path
 ) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     notebook.append(service.grade(["02-corosync"]))
     report = client.grade(["02-corosync"], path)
     assert report.chapter("02-corosync").exit_code == 0

@@ -83,6 +83,11 @@ REFUSED = [
     *(f"@{marker}\ndef test_a(lab): assert GOOD" for marker in MARKERS),
     "@check(2)\ndef test_a(): BAD.ok",
     "def test_a(lab, cib): node.run('false')",
+    *(f"def test_a({fixtures}): pass" for fixtures in ("cib", "lab, cib", "lab, tmp_path", "")),
+    "def test_a(cib): cib.findall('primitive')",
+    "def test_a(cib): assert True",
+    "def test_a(cib): 'Only a title'",
+    "@pytest.mark.parametrize('port', [80])\ndef test_a(lab, port): pass",
     "def test_a(): assert GOOD\n@check(needs=['a'])\ndef test_b(lab): node.run('false')",
     "pytest.mark.check(points=5)\ndef test_a(): assert GOOD.ok",
     "def test_a(labs): assert labs",
@@ -205,7 +210,7 @@ def test_a_slip_shows_with_its_line(graded):
 def test_a_marker_with_one_meaning_is_accepted(graded):
     text = """
 @check(3)
-def test_a(): pass
+def test_a(): assert GOOD
 @check(points="2", needs="a", week=5)
 def test_b(lab): pass
 @check(points=0.5, needs=[test_a, "test_b"])

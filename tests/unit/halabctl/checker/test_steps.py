@@ -65,7 +65,7 @@ def test_steps_and_verdicts_come_in_order(write: Write, path: Path, heard: list[
 def test_held_back_check_tells_no_more_than_the_report(
     write: Write, path: Path, heard: list[Step], tmp_path: Path
 ) -> None:
-    write("def test_it(): pass\n")
+    write("def test_it(): assert __name__\n")
     more = tmp_path / "held"
     more.mkdir()
     (more / "test_02_more.py").write_text(CHECKS.format(node="a secret"))

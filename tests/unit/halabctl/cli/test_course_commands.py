@@ -110,6 +110,7 @@ def test_fencing_is_demanded_before_anything_is_broken(
 CHECKS = """
 def test_members():
     "All are members, <b>each</b>"
+    assert __name__
 
 def test_quorum():
     assert False, "no quorum, anywhere"
@@ -162,7 +163,7 @@ def test_check_writes_the_report_in_each_form_that_is_asked_for(checked: Path) -
 
 
 def test_check_runs_an_instructors_folder_too(checked: Path) -> None:
-    (checked / "test_02_extra.py").write_text("def test_secret(): pass\n")
+    (checked / "test_02_extra.py").write_text("def test_secret(): assert __name__\n")
     found = halab("check", "2", "--checks", str(checked), "--json", f"{checked}/r.json")
     assert found.exit_code == 1
     assert "02-corosync: 2 of 3 points" in found.output

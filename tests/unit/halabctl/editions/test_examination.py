@@ -43,8 +43,8 @@ SOLVED = f"{BEGIN}\nSECRET\n{END}"
 CASES = """import pytest
 @pytest.mark.check(points=2)
 @pytest.mark.parametrize("port", ["a b", 80])
-def test_warning(port): pass
-def test_IPv6(): pass
+def test_warning(port): assert __name__
+def test_IPv6(): assert __name__
 """
 
 
