@@ -6,6 +6,8 @@ from contextlib import contextmanager
 
 from halab.core.errors import CommandFailed
 from halab.core.long_texts import LONGEST
+from halab.core.settings import load
+from halab.host import saved_clusters
 
 #: How crm, crm_resource, pcs, virsh, ip, nft and PostgreSQL's tools refuse a repeat.
 REFUSAL = re.compile(
@@ -26,7 +28,8 @@ def explained(output: str) -> Iterator[None]:
     try:
         yield
     except CommandFailed as error:
-        if REFUSAL.search("\n".join(output[-LONGEST:].splitlines()[-5:])):
+        is_refusal = REFUSAL.search("\n".join(output[-LONGEST:].splitlines()[-5:]))
+        if is_refusal and not saved_clusters.confined(load().paths).exists():  # a grading runs once
             error.fix = error.fix or SENTENCE
         raise
 

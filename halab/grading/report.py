@@ -75,8 +75,8 @@ class Check(BaseModel):
 
     @property
     def score(self) -> str:
-        """The points as a table shows them, such as `1/2`."""
-        return f"{self.points:g}/{self.max_points:g}"
+        """The points as a table shows them, such as `1/2`, or `+10` for a credit."""
+        return f"+{self.points:g}" if self.is_credit else f"{self.points:g}/{self.max_points:g}"
 
     @property
     def is_good(self) -> bool:
@@ -196,7 +196,17 @@ class Chapter(BaseModel):
     def guard_note(self) -> str:
         """Why checks that passed lack points; empty if none does."""
         lacking = any(c.is_good and c.points < c.max_points for c in self.checks)
-        return _GUARDS if lacking and self._scored else ""
+        if not (lacking and self._scored):
+            return ""
+        if not any(check.guard for check in self.checks):  # a report of an earlier release
+            return _GUARDS
+        others = [c for c in self.checks if not (c.guard or c.held_back or c.is_credit)]
+        earned, worth = sum(c.points for c in others), sum(c.max_points for c in others)
+        return (
+            "Some checks only guard the cluster, so they earn their points in full once you have "
+            f"{worth / 2:g} of this chapter's {worth:g} other points; you have {earned:g}, so a "
+            f"guard that passes earns {earned:g}/{worth / 2:g} of its points."
+        )
 
     @property
     def crash_text(self) -> str:

@@ -374,7 +374,7 @@ class Grading:
             labs = labs or 1  # emulated machines miss their deadlines beside other work
         try:
             with self.terminal.progress() as progress, self._labs(labs, progress) as submit:
-                progress.expect(len(jobs))
+                progress.expect(len(jobs), sum(len(team[0].notebooks) for team in teams.values()))
                 graded = pool.grade_all([team[0] for team in teams.values()], submit)
                 for one in planning.for_each_member(graded, teams):
                     self.failed += bool(one.outcome.error)

@@ -32,6 +32,8 @@ class Part(BaseModel):
     #: Why the last lab gave no grade.
     error: str = ""
     failed_cells: list[FailedCell] = []
+    #: Each required exercise -> the beginning of the student's answer.
+    answers: dict[str, str] = {}
 
 
 class Job(BaseModel):

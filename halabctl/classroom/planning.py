@@ -7,13 +7,17 @@ import nbformat
 
 from halab.core.errors import LabError
 from halab.course import chapters
-from halabctl.classroom.graders.failed_cells import failed_cells
+from halabctl.classroom.graders.failed_cells import failed_cells, shorten
 from halabctl.classroom.graders.pool import Graded
+from halabctl.classroom.graders.required_exercises import find_required
 from halabctl.classroom.hand_ins import copies, intake
-from halabctl.classroom.job import Job, Outcome, _Attempt
+from halabctl.classroom.job import Job, Outcome, Part, _Attempt
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.counting import Attempt
 from halabctl.classroom.records.results import Results
+
+#: The pages show so many characters of an answer.
+LONGEST_ANSWER = 4000
 
 
 def to_grade(
@@ -108,7 +112,10 @@ def for_each_member(graded: Iterable[Graded], teams: dict[str, list[Job]]) -> It
         parts, evidence = first._parts(), term_results.unpacked(one.evidence)
         for name, part in parts.items():
             part.error = one.outcome.error
-            part.failed_cells = failed_cells(evidence.get(f"./executed/{name}.ipynb", b""))
+            mistakes = _keep_answers(part, first, name, one.outcome)
+            part.failed_cells = failed_cells(
+                evidence.get(f"./executed/{name}.ipynb", b""), mistakes
+            )
             found += [
                 f"{name}: {cell.name} did not end, so halab had to stop it"
                 for cell in part.failed_cells
@@ -117,3 +124,20 @@ def for_each_member(graded: Iterable[Graded], teams: dict[str, list[Job]]) -> It
         for job in team:
             update = {"student": job.student, "notes": [*job.notes, *found], "parts": parts}
             yield one._replace(outcome=one.outcome.model_copy(update=update))
+
+
+def _keep_answers(part: Part, job: Job, name: str, outcome: Outcome) -> dict[str, str]:
+    """Copy the answers in the chapter `name` into its record, if its exercises have verdicts.
+
+    Returns the id of each cell of a wrong or missing answer -> the name of its exercise.
+    """
+    graded = next((chapter for chapter in outcome.chapters if chapter.name == name), None)
+    if not (graded and graded.exercises):
+        return {}
+    right = {exercise.name for exercise in graded.exercises if exercise.verdict == "right"}
+    mistakes = {}
+    for exercise in find_required(nbformat.reads(job.notebooks[name], 4), name, job.variant):
+        part.answers[exercise.name] = shorten(exercise.answer, LONGEST_ANSWER)
+        if exercise.name not in right:
+            mistakes |= dict.fromkeys(exercise.cells, exercise.name)
+    return mistakes

@@ -1,8 +1,9 @@
-"""Show the progress of `halab grade`: a live table for people, lines of JSON for programs."""
+"""Show the progress of `halab grade`: a live table, lines for a log, or JSON for programs."""
 
 from __future__ import annotations
 
 import json
+import math
 import time
 from types import TracebackType
 from typing import TYPE_CHECKING
@@ -39,6 +40,8 @@ class Display:
         self.progress = Progress(*columns, console=console)
         self.task = self.progress.add_task("", total=None, rate=0)
         self.began_at = time.monotonic()
+        self.chapters = 0
+        self.begun: set[tuple[str, str]] = set()  # a failed lab begins its chapters again
         self.live = Live(console=console, get_renderable=self._table, transient=True)
         self.shown = console.is_interactive and not as_json
 
@@ -56,15 +59,21 @@ class Display:
         if self.shown:
             self.live.stop()
 
-    def expect(self, students: int) -> None:
-        """Say how many students will be graded."""
+    def expect(self, students: int, chapters: int) -> None:
+        """Say how many students will be graded, and how many chapters must run for that."""
         self.progress.update(self.task, total=students)
+        self.chapters = chapters
 
     def began(self, student: str, chapter: str) -> None:
         """A student's chapter begins to run."""
         self.running[student] = (chapter, time.monotonic())
+        self.begun.add((student, chapter))
         if self.as_json:
             click.echo(json.dumps({"student": student, "running": chapter}))
+        elif not self.shown:
+            done, elapsed = len(self.begun) - len(self.running), time.monotonic() - self.began_at
+            text = f"{student} begins {chapter}; {describe_progress(done, self.chapters, elapsed)}"
+            self.live.console.print(text, markup=False, highlight=False)
 
     def graded(self, outcome: Outcome) -> None:
         """A student's work is graded, or could not be."""
@@ -83,6 +92,16 @@ class Display:
         for student, (chapter, since) in list(self.running.items())[:SHOWN]:
             table.add_row(student, chapter, f"{(time.monotonic() - since) / 60:.1f}")
         return Group(table, self.progress) if self.running else self.progress
+
+
+def describe_progress(done: int, chapters: int, elapsed: float) -> str:
+    """Say how many chapters are done after `elapsed` seconds, and when the last one may end."""
+    text = f"{done} of {chapters} chapters are done"
+    if not done:
+        return text
+    left = elapsed / done * (chapters - done)
+    end = time.strftime("%H:%M", time.localtime(time.time() + left))
+    return f"{text}, and the rest takes about {math.ceil(left / 60)} min, until {end}"
 
 
 def line(outcome: Outcome) -> str:

@@ -101,6 +101,7 @@ def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[st
         has_endless_cell |= is_endless
         if part and not part.error and (is_endless or new.exit_code or (own and own.exit_code)):
             remarks += _differences(own or Chapter(name=name), new)
+            remarks += _explain_credit(new)
             remarks += [note for note in outcome.notes if note.startswith(name)]
             remarks += failed_cells(outcome, name)
     if any(line.endswith("untested") for line in table):
@@ -110,6 +111,15 @@ def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[st
         complete = "your hand-in is complete: the replay passes every check"
         return [*table, *remarks, _ENDLESS if has_endless_cell else complete]
     return table + (remarks or ["the replay loses the same points as your first page"])
+
+
+def _explain_credit(chapter: Chapter) -> list[str]:
+    """Say why the replay has more points than the student's own cluster, if it has."""
+    if not chapter.credit:
+        return []
+    mistakes = [exercise for exercise in chapter.exercises if exercise.verdict != "right"]
+    named = " and ".join(f'"{exercise.name}" is {exercise.verdict}' for exercise in mistakes)
+    return [f"{chapter.name}: {named}; {chapter.credit:g} points are credit for your other answers"]
 
 
 def _differences(own: Chapter, new: Chapter) -> list[str]:
@@ -144,7 +154,9 @@ def _named(chapter: str, checks: list[Check]) -> str:
 def failed_cells(outcome: Outcome, chapter: str) -> list[str]:
     """A text for each cell of the chapter that ended with an error."""
     return [
-        f"{chapter}: an error in {cell.name}:\n{indent(cell.source, '  | ')}\n"
+        f"{chapter}: an error in {cell.name}"
+        + (f', which only follows from "{cell.follows_from}"' if cell.follows_from else "")
+        + f":\n{indent(cell.source, '  | ')}\n"
         + indent(cell.error, "    ")
         for cell in outcome.parts[chapter].failed_cells
     ]

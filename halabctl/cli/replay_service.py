@@ -39,7 +39,7 @@ _LINE = LARGEST // 3 * 4 + 1
 class _Steps:
     """Tells the student what the lab does."""
 
-    def expect(self, students: int) -> None:
+    def expect(self, students: int, chapters: int) -> None:
         say("starting a second lab" if students else "nothing has changed since the last replay")
 
     def began(self, student: str, chapter: str) -> None:

@@ -1,52 +1,113 @@
-"""Why a student has lost points: each cause, with the checks that were skipped for its sake."""
+"""Why a student has lost points. The losses of a chapter add up to the points that it lacks."""
 
 import re
 from dataclasses import dataclass
 
-from halab.grading.report import Chapter, Check
+from halab.grading.report import Chapter, Check, ExerciseVerdict
 
 #: The message of a check that was skipped because of another one, which may be of another chapter.
 NEEDS = re.compile(r"needs “(.*)”(?: of (\S+))?, which ")
+NO_ANSWER = "You gave no answer."
+NOT_REACHED = "Its checks did not pass after your answer, even with the earlier mistakes mended."
+BEYOND_EXERCISES = (
+    "Even with our solutions for your mistakes, the cluster did not pass every check at the end."
+)
 
 
 @dataclass
 class Loss:
-    """A cause, as the student may read it. `points` includes those of the `skipped` checks."""
+    """A cause, as the student may read it. `exercise` names the answer to blame, if one is."""
 
     chapter: str
     sentence: str
     points: float = 0
-    skipped: int = 0
+    exercise: str = ""
 
 
-def losses(chapters: list[Chapter], absent: dict[str, float]) -> list[Loss]:
-    """The causes, the costliest first. `absent`: chapter without verdicts -> its worth."""
-    by_title = {(one.name, check.title): check for one in chapters for check in one.checks}
-    found: dict[str, Loss] = {}
-    if absent:
-        names = ", ".join(absent)
-        sentence = f"halab found no work to grade for {names}."
-        found[""] = Loss(names, sentence, sum(absent.values()))
-    for chapter in chapters:
-        for check in chapter.checks:
-            if check.points >= check.max_points:
-                continue
-            name, cause = chapter.name, check
-            for _ in by_title:  # two checks with one title must not make a circle
-                needs = NEEDS.match(cause.message) if cause.verdict == "skipped" else None
-                if not needs or (key := (needs[2] or name, needs[1])) not in by_title:
-                    break
-                name, cause = key[0], by_title[key]
-            if check.is_good:
-                loss = found.setdefault(name, Loss(name, chapter.guard_note))
-            else:
-                loss = found.setdefault(cause.id, Loss(name, _sentence(cause)))
-            loss.points += check.max_points - check.points
-            loss.skipped += cause is not check
-    return sorted(found.values(), key=lambda loss: -loss.points)
+def find_losses(chapter: Chapter) -> list[Loss]:
+    """Return the causes of a chapter's lost points, the costliest first."""
+    lost = round(chapter.max_points - chapter.points, 2)
+    losses = _split_by_weight(chapter) if chapter.credit else _split_by_checks(chapter)
+    total = sum(loss.points for loss in losses)
+    if lost <= 0:
+        return []
+    if not total:
+        return [Loss(chapter.name, chapter.guard_note, lost)]
+    # What the guards lack follows from the other losses, so these share it.
+    losses = sorted((loss for loss in losses if loss.points), key=lambda loss: -loss.points)
+    for loss in losses:
+        loss.points = round(loss.points * lost / total, 2)
+    losses[0].points = round(lost - sum(loss.points for loss in losses[1:]), 2)
+    return losses
 
 
-def _sentence(check: Check) -> str:
-    """The message of a held-back check is not for students."""
+def find_consequences(chapter: Chapter) -> set[str]:
+    """Return the ids of the checks that did not pass only because of another exercise's answer."""
+    if chapter.mended_points != chapter.max_points:
+        return set()
+    own = {check for exercise in _list_mistakes(chapter) for check in exercise.checks}
+    return {check.id for check in chapter.checks if not check.is_good} - own
+
+
+def _list_mistakes(chapter: Chapter) -> list[ExerciseVerdict]:
+    return [exercise for exercise in chapter.exercises if exercise.verdict != "right"]
+
+
+def _split_by_weight(chapter: Chapter) -> list[Loss]:
+    """Return the losses of a chapter whose points are those of its second pass."""
+    mended, weights = chapter.mended_points or 0, sum(each.weight for each in chapter.exercises)
+    losses = [Loss(chapter.name, BEYOND_EXERCISES, chapter.max_points - mended)]
+    for exercise in _list_mistakes(chapter):
+        cost = mended * exercise.weight / weights
+        losses.append(Loss(chapter.name, _explain(exercise, chapter), cost, exercise.name))
+    return losses
+
+
+def _split_by_checks(chapter: Chapter) -> list[Loss]:
+    """Return what the checks that did not pass have cost, by exercise, or else by first cause."""
+    mistakes, consequences = _list_mistakes(chapter), find_consequences(chapter)
+    losses: dict[str, Loss] = {}
+    for check in chapter.checks:
+        if check.is_good:
+            continue
+        cause = _find_cause(check, chapter)
+        blamed = [exercise for exercise in mistakes if cause.id in exercise.checks]
+        if not blamed and cause.id in consequences:
+            blamed = mistakes
+        if blamed:
+            loss = Loss(chapter.name, _explain(blamed[0], chapter), exercise=blamed[0].name)
+        else:
+            loss = Loss(chapter.name, _quote(cause))
+        losses.setdefault(loss.exercise or cause.id, loss).points += check.max_points - check.points
+    return list(losses.values())
+
+
+def _explain(exercise: ExerciseVerdict, chapter: Chapter) -> str:
+    """Say why an answer is not right, in the words of the first pass where it can tell."""
+    if exercise.verdict == "missing":
+        return NO_ANSWER
+    mistakes = _list_mistakes(chapter)
+    earlier = {check for other in mistakes[: mistakes.index(exercise)] for check in other.checks}
+    for check in chapter.failures_first:
+        if check.id in exercise.checks and not check.is_good:
+            cause = _find_cause(check, chapter)
+            if cause.id in exercise.checks or cause.id not in earlier:
+                return _quote(cause)
+    return NOT_REACHED
+
+
+def _find_cause(check: Check, chapter: Chapter) -> Check:
+    """Follow a skipped check to the check of its chapter that explains it. Any other is its own."""
+    by_title = {other.title: other for other in chapter.checks}
+    for _ in by_title:  # two checks with one title must not make a circle
+        needs = NEEDS.match(check.message) if check.verdict == "skipped" else None
+        if not needs or needs[2] or needs[1] not in by_title:
+            break
+        check = by_title[needs[1]]
+    return check
+
+
+def _quote(check: Check) -> str:
+    """Return a verdict's first sentence. The message of a held-back check is not for students."""
     sentence = "" if check.held_back else check.as_verdict.sentence
     return sentence or f"The check “{check.title}” did not pass."

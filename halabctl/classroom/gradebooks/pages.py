@@ -6,7 +6,7 @@ its code comes with the package `itables`.
 
 import base64
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,7 +19,8 @@ from halab.core.template import render
 from halab.grading.report import SIGNS, Check
 from halab.grading.verdict_prose import with_code
 from halabctl.classroom.gradebooks import tables
-from halabctl.classroom.gradebooks.losses import losses
+from halabctl.classroom.gradebooks.class_answers import ClassAnswers, collect_answers
+from halabctl.classroom.gradebooks.losses import Loss, find_consequences, find_losses
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.hand_ins import copies
 from halabctl.classroom.job import Outcome
@@ -27,17 +28,17 @@ from halabctl.classroom.job import Outcome
 
 @dataclass
 class Mistake:
-    """A check that students did not pass, and what it told them: message -> how often."""
+    """A check that students did not pass, and what it told them: message -> those students."""
 
     chapter: str
     title: str
     students: list[str] = field(default_factory=list)
-    messages: Counter[str] = field(default_factory=Counter)
+    messages: dict[str, list[str]] = field(default_factory=dict)
 
     @property
-    def message(self) -> str:
-        """What most of these students read."""
-        return self.messages.most_common(1)[0][0]
+    def by_frequency(self) -> list[tuple[str, list[str]]]:
+        """Each message with the students who read it, the most frequent first."""
+        return sorted(self.messages.items(), key=lambda item: -len(item[1]))
 
 
 def mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
@@ -51,7 +52,8 @@ def mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
                     mistake = found.setdefault(key, Mistake(chapter.name, check.title))
                     mistake.students.append(outcome.student)
                     # The evidence differs between students who made the same mistake.
-                    mistake.messages[check.message.partition("\nevidence: ")[0]] += 1
+                    message = check.message.partition("\nevidence: ")[0]
+                    mistake.messages.setdefault(message, []).append(outcome.student)
     return sorted(found.values(), key=lambda one: -len(one.students))
 
 
@@ -69,8 +71,9 @@ def verdicts(outcomes: Iterable[Outcome]) -> dict[str, Verdicts]:
     for outcome in outcomes:
         for chapter in outcome.chapters:
             table = found[chapter.name]
-            table.titles |= {check.id: check.title for check in chapter.checks}
-            table.rows[outcome.student] = {check.id: check for check in chapter.checks}
+            checks = [check for check in chapter.checks if not check.is_credit]
+            table.titles |= {check.id: check.title for check in checks}
+            table.rows[outcome.student] = {check.id: check for check in checks}
     return dict(sorted(found.items()))
 
 
@@ -84,6 +87,7 @@ def for_teacher(grades: list[Grade], folders: dict[str, str], pages: Collection[
         worth=tables.points_by_chapter(grades),
         folders=folders,
         pages=pages,
+        exercises=collect_answers(grades),
         mistakes=mistakes(outcomes),
         verdicts=verdicts(outcomes),
         signs=SIGNS,
@@ -92,22 +96,41 @@ def for_teacher(grades: list[Grade], folders: dict[str, str], pages: Collection[
     )
 
 
+def for_exercise(exercise: ClassAnswers) -> str:
+    """The page with a class's answers to one exercise. They are the students' text, and inert."""
+    return render("exercise.html.j2", exercise=exercise)
+
+
+def list_losses(grade: Grade, worth: dict[str, float]) -> list[Loss]:
+    """Return what a student has lost in the chapters that count, the costliest first."""
+    losses, graded = [], {chapter.name: chapter for chapter in grade.outcome.chapters}
+    for name, most in worth.items():
+        if name in grade.decided:
+            lost = round(most - grade.decided[name], 2)
+            losses.append(Loss(name, "Your teacher has set the points of this chapter.", lost))
+        elif name in graded:
+            losses += find_losses(graded[name])
+        else:
+            losses.append(Loss(name, "halab found no work to grade for this chapter.", most))
+    return sorted((loss for loss in losses if loss.points), key=lambda loss: -loss.points)
+
+
 def for_student(grade: Grade, worth: dict[str, float] | None = None) -> str:
     """The page of a student. It hides the messages of held-back checks."""
-    outcome = grade.outcome
-    chapters = [
-        chapter.model_copy(update={"checks": [_shown(check) for check in chapter.checks]})
-        for chapter in outcome.chapters
-        if grade.counts(chapter.name)
-    ]
     worth = worth or tables.points_by_chapter([grade])
-    counted = {chapter.name for chapter in chapters} - set(grade.decided)
-    absent = {n: most for n, most in worth.items() if most and n not in grade.chapters}
+    chapters = {
+        chapter.name: chapter.model_copy(update={"checks": list(map(_shown, chapter.checks))})
+        for chapter in grade.outcome.chapters
+    }
+    losses = list_losses(grade, worth)
+    of_checks = [loss for loss in losses if loss.chapter in chapters.keys() - grade.decided.keys()]
     return render(
         "feedback.html.j2",
         grade=grade,
-        losses=losses([one for one in outcome.chapters if one.name in counted], absent),
+        losses=losses,
+        costliest=next(iter([loss for loss in of_checks if loss.exercise] or of_checks), None),
         chapters=chapters,
+        find_consequences=find_consequences,
         worth=worth,
         signs=SIGNS,
         code=with_code,

@@ -1,5 +1,6 @@
 """The first cells of an executed notebook that failed. Their text is the student's."""
 
+from collections.abc import Mapping
 from contextlib import suppress
 
 import click
@@ -32,21 +33,30 @@ class FailedCell(BaseModel):
     error: str
     #: It did not end by itself, so halab stopped it.
     timed_out: bool = False
+    #: The earlier exercise whose wrong or missing answer explains the error, if there is one.
+    follows_from: str = ""
 
 
-def failed_cells(executed: bytes) -> list[FailedCell]:
-    """The first cells that failed, and all that did not end; none if the notebook is damaged."""
-    found, exercise = [], ""
+def failed_cells(executed: bytes, mistakes: Mapping[str, str] | None = None) -> list[FailedCell]:
+    """The first cells that failed, and all that did not end; none if the notebook is damaged.
+
+    `mistakes` has the id of each cell of a wrong or missing answer -> the name of its exercise.
+    """
+    found, exercise, mistakes, last_mistake = [], "", mistakes or {}, ""
     with suppress(StudentError, TypeError, AttributeError):
         for cell in copies.read_copy(executed).cells:
             name = f'a cell after the exercise "{exercise}"' if exercise else "a cell"
             if cell_matching.is_exercise(cell):
-                exercise = _shortened(cell_matching.grade_id(cell))
+                exercise = shorten(cell_matching.grade_id(cell))
                 name = f'the cell of the exercise "{exercise}"'
             error, timed_out = _error(cell), _has_timed_out(cell)
             if timed_out or (error and len(found) < MAX_CELLS and not _is_expected(cell)):
-                source, error = _shortened(cell.source), error or OUT_OF_TIME
+                source, error = shorten(cell.source), error or OUT_OF_TIME
                 found.append(FailedCell(name=name, source=source, error=error, timed_out=timed_out))
+                # Nobody has judged a cell that the student added, so its error may be its own.
+                if cell.id not in mistakes and cell_matching.ADDED not in cell.id:
+                    found[-1].follows_from = last_mistake
+            last_mistake = mistakes.get(cell.id, last_mistake)
     return found
 
 
@@ -64,14 +74,14 @@ def _error(cell: NotebookNode) -> str:
     printed = "".join(output.get("text", "") for output in outputs)
     last_lines = "\n".join(printed.splitlines()[-5:])[-MAX_CHARACTERS:]
     if OUT_OF_TIME in last_lines:
-        return _shortened(last_lines)
+        return shorten(last_lines)
     for output in outputs:
         if output.get("output_type") == "error":
             error = cell_ends.removed(f"{output.get('ename')}: {output.get('evalue')}")
-            return f"{_shortened(last_lines)}\n{_shortened(error)}".strip()
+            return f"{shorten(last_lines)}\n{shorten(error)}".strip()
     # IPython reports a wrong `%%` line only on stderr.
     if "%%" in cell.source and [output.get("name") for output in outputs] == ["stderr"]:
-        return _shortened(last_lines)
+        return shorten(last_lines)
     return ""
 
 
@@ -86,8 +96,8 @@ def _is_expected(cell: NotebookNode) -> bool:
     return meant_to_fail or allowed or unanswered or chapters.MISSING in map(str.strip, lines)
 
 
-def _shortened(text: str) -> str:
-    """Without colours and other control characters."""
+def shorten(text: str, limit: int = MAX_CHARACTERS) -> str:
+    """Return the beginning of a student's text, without colours and other control characters."""
     shown = click.unstyle(text).strip().expandtabs()
-    shown = shown if len(shown) <= MAX_CHARACTERS else f"{shown[:MAX_CHARACTERS]}…"
+    shown = shown if len(shown) <= limit else f"{shown[:limit]}…"
     return "".join(one if one.isprintable() or one == "\n" else "?" for one in shown)

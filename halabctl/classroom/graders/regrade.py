@@ -1,7 +1,7 @@
 """Grade students again with changed checks, from the evidence of their first grading.
 
 A changed check gets the answers that the cluster gave then. A check that breaks the cluster, or
-asks something new, needs a new lab.
+asks something new, needs a new lab, and so does a chapter that may earn credit in a second pass.
 """
 
 import lzma
@@ -9,12 +9,16 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+import nbformat
+
 from halab.core.errors import LabError
 from halab.course import chapters
 from halab.grading.report import Report
 from halabctl import course_digest
 from halabctl.checker import runner
-from halabctl.classroom.job import Job, Outcome
+from halabctl.classroom.graders import credit
+from halabctl.classroom.graders.required_exercises import find_required
+from halabctl.classroom.job import Job, Outcome, Part
 from halabctl.classroom.job import course as present_course
 
 
@@ -48,12 +52,35 @@ def regrade(
             report = _again(report, answers, checks, Path(folder))
         if any(check.verdict == "error" for one in report.chapters for check in one.checks):
             return job, None
+        if not _carry_over_credit(before, report, job, outcome.parts):
+            return job, None
     names = outcome.parts.keys() & job.notebooks.keys()  # evidence may have been lost
     parts = {
         name: outcome.parts[name].model_copy(update={"checks": job.as_part(name).checks})
         for name in sorted(names)
     }
     return job, outcome.model_copy(update={"digest": job.digest, "report": report, "parts": parts})
+
+
+def _carry_over_credit(before: Outcome, report: Report, job: Job, parts: dict[str, Part]) -> bool:
+    """Give the new verdicts their exercises and their credit. False if that needs a second pass.
+
+    No evidence leaves a second pass, so its credit holds only while the checks stay the same.
+    """
+    for old in before.chapters:
+        if not old.exercises:  # an earlier release has graded it, or it has no such exercises
+            continue
+        new = report.chapter(old.name)
+        new.checks = [check for check in new.checks if not check.is_credit]
+        if old.name in parts and parts[old.name].checks == job.as_part(old.name).checks:
+            new.checks += [check for check in old.checks if check.is_credit]
+            continue
+        notebook = nbformat.reads(job.notebooks[old.name], 4)
+        credit.judge_by_own_cluster(new, find_required(notebook, old.name, job.variant))
+        new.mended_points = None
+        if credit.can_raise_points(new):
+            return False
+    return True
 
 
 def changes_a_start(before: Outcome, after: Outcome) -> bool:

@@ -17,7 +17,7 @@ from nbformat import NotebookNode
 from halab.core.errors import StudentError
 from halab.course import chapters, exercises
 from halab.course.variant import Variant
-from halabctl.classroom.hand_ins import copies
+from halabctl.classroom.hand_ins import copies, copying
 from halabctl.classroom.hand_ins.search import HandIn, Notebook
 from halabctl.classroom.records.counting import Attempt, counting, is_earlier
 from halabctl.editions import answered_cells, cell_matching
@@ -61,6 +61,7 @@ class Seen:
         begun: it has any code of the student's own, even outside the exercises.
         left_out: the locked cells with code of the student's own, which does not run.
         withheld: why this halab cannot grade it, if so.
+        traces: what could show that its answers are a classmate's.
     """
 
     file: Notebook
@@ -74,6 +75,7 @@ class Seen:
     begun: bool = False
     left_out: tuple[str, ...] = ()
     withheld: str = ""
+    traces: copying.Traces = field(default_factory=copying.Traces)
 
 
 class Found(NamedTuple):
@@ -254,6 +256,7 @@ def see(file: Notebook) -> Seen:
         begun=bool(answers.answered or answers.own),
         left_out=_left_out(data) if any(map(is_typed_into, code)) else (),
         withheld=withheld,
+        traces=copying.find_traces(answers.own, chapter),
     )
 
 

@@ -9,7 +9,7 @@ from pydantic import BaseModel
 
 from halab.course.variant import Variant
 from halabctl.classroom import job
-from halabctl.classroom.hand_ins import choosing, roster
+from halabctl.classroom.hand_ins import choosing, copying, roster
 from halabctl.classroom.hand_ins.choosing import Choice, Found, Seen
 from halabctl.classroom.hand_ins.layouts import Sender, worksheet_time
 from halabctl.classroom.hand_ins.roster_file import Student
@@ -129,6 +129,7 @@ def plan(
             owners[variant.toml].add(id)
     teams = _teams(found, listed)
     _note_equal_files(choices, teams, owners)
+    _note_copying(choices, teams, editions)
     planned = {}
     for hand_in in found:
         id = hand_in.student
@@ -304,3 +305,27 @@ def _note_equal_files(
                 whose = ", ".join(others[:3]) + (" and others" if len(others) > 3 else "")
                 if others:
                     attempt.notes.append(f"{seen.chapter} is the same file as that of {whose}")
+
+
+def _note_copying(
+    choices: dict[str, Choice], teams: dict[str, set[str]], editions: dict[str, Variant]
+) -> None:
+    """Tell of a classmate's subnet or comments in the answers, except within a team.
+
+    `editions` has the edition of each student on the roster.
+    """
+    counted = [(id, found) for id, choice in choices.items() for found in choice.counts.values()]
+    in_use = [(id, seen.variant) for id, (seen, _) in counted if seen.variant != Variant()]
+    subnet_owners = defaultdict(set)
+    for id, variant in (editions.items() or in_use) if in_use else ():
+        subnet_owners[variant.subnet].add(id)
+    comments: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)
+    for id, (seen, _) in counted:
+        comments[seen.chapter][id] = seen.traces.comments
+    shared = {name: copying.note_comments(texts, teams) for name, texts in comments.items()}
+    for id, (seen, attempt) in counted:
+        # Another note already names the edition that the whole notebook is from.
+        traces = replace(seen.traces, subnets=seen.traces.subnets - {seen.variant.subnet})
+        notes = copying.note_subnets(traces, teams[id], subnet_owners)
+        notes += [shared[seen.chapter][id]] if id in shared[seen.chapter] else []
+        attempt.notes += [f"{seen.chapter} {note}" for note in notes]

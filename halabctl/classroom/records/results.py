@@ -7,6 +7,7 @@ overrides.csv          the teacher's own points and comments; halab only reads i
 class.csv              the points, one line for each student
 class.html             the same for a browser, with the most frequent mistakes
 canvas.csv             the same for Canvas
+exercises/             a page with the class's answers for each required exercise
 held-back.json         the held-back checks of the last command
 moodle-*, canvas-*     the teacher's own export with the grades, and the feedback as a zip file
 students/NAME/         a page for the student, the verdicts in several formats, the evidence
@@ -25,7 +26,7 @@ from halab.core.files import caller, write_bytes, write_text
 from halab.core.records import read_record, write_record
 from halab.grading.report import Report
 from halabctl.checker import export
-from halabctl.classroom.gradebooks import overriding, pages, platforms, tables
+from halabctl.classroom.gradebooks import class_answers, overriding, pages, platforms, tables
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.graders.pool import Graded
 from halabctl.classroom.hand_ins.matching import Entry
@@ -117,6 +118,7 @@ class Results:
         """
         known = self.known()
         grades = self.as_rows(known)
+        self._write_exercises(grades)
         self._write_class(known)
         worth = tables.points_by_chapter(grades)
         for grade, text in self._pages(grades):
@@ -134,6 +136,14 @@ class Results:
             write_text(self.folder / _OVERRIDES, ",".join(overriding.COLUMNS) + "\n")
         self.give_to_caller(*self.folder.iterdir())
         return grades, said
+
+    def _write_exercises(self, grades: list[Grade]) -> None:
+        """Write a page with the class's answers for each exercise that counts."""
+        for exercise in class_answers.collect_answers(grades):
+            path = self.folder / exercise.page
+            path.parent.mkdir(exist_ok=True)
+            write_text(path, pages.for_exercise(exercise))
+            self.give_to_caller(path)
 
     def _pages(self, grades: list[Grade]) -> list[tuple[Grade, str]]:
         worth = tables.points_by_chapter(grades)
@@ -254,8 +264,10 @@ class Results:
     def _write_class(self, known: dict[str, Outcome]) -> None:
         """Write the tables and the page of the class. `known`: student -> outcome."""
         folders = {student: f"students/{folder_name(student)}" for student in known}
-        executed = {
-            str(one.relative_to(self.folder)) for one in self.folder.glob("students/*/*.html")
+        linked = {
+            str(path.relative_to(self.folder))
+            for pattern in ("students/*/*.html", f"{class_answers.FOLDER}/*.html")
+            for path in self.folder.glob(pattern)
         }
         try:
             grades = self.as_rows(known)
@@ -273,7 +285,7 @@ class Results:
         # Canvas keeps an adjustment until it gets another one.
         adjusted = canvas.is_file() and tables.ADJUSTMENT.encode() in canvas.read_bytes()
         write_text(canvas, tables.canvas_csv(grades, adjusted=adjusted))
-        write_text(self.folder / "class.html", pages.for_teacher(grades, folders, executed))
+        write_text(self.folder / "class.html", pages.for_teacher(grades, folders, linked))
 
     def _own(self, student: str) -> Path:
         """The folder of one student."""

@@ -6,13 +6,12 @@ from types import SimpleNamespace
 
 import nbformat
 import pytest
+from lxml import html
 
 from halab.core.paths import LabPaths
 from halab.course import chapters
 from halab.desk._cell_scripts import too_late
-from halab.grading.report import Chapter, Check
 from halab.host import saved_clusters
-from halabctl.classroom.gradebooks.losses import losses
 from halabctl.classroom.graders.failed_cells import failed_cells
 from halabctl.classroom.hand_ins import copies, missing_files
 from halabctl.cli import course_commands, submit_command
@@ -116,6 +115,11 @@ def test_a_cell_that_never_ends_is_named_also_after_many_errors(term, output):
     assert f"{ONE}: the cell of the exercise" in note and "did not end" in note
 
 
+def test_an_error_after_a_mistake_follows_from_it():
+    cells = failed_cells(executed(answered(1), "echo mark"), {"01-33": "hosts"})
+    assert [cell.follows_from for cell in cells] == ["", "", "hosts"]
+
+
 def test_a_missing_answer_and_a_look_at_the_solution_are_no_failed_cells():
     text = edited(ONE, "hosts", "added below", 'halab.solution("hosts")')
     assert failed_cells(executed(text, chapters.MISSING, "halab.solution")) == []
@@ -189,31 +193,17 @@ def test_submit_misses_only_the_chapters_that_the_student_names(tmp_path):
     assert "not handed in: 03" in submit(tmp_path, {}, "--to", "03")[0]
 
 
-def test_a_cause_costs_the_points_of_the_checks_that_need_it():
-    def check(title, verdict, message):
-        return Check(id=title, title=title, verdict=verdict, max_points=2, message=message)
-
-    two = [check("A", "failed", "No key."), check("B", "skipped", "needs “A”, which failed")]
-    two.append(check("C", "skipped", "needs “B”, which was skipped"))
-    three = [check("D", "skipped", "needs “A” of 02, which failed"), check("E", "failed", "Off.")]
-    found = losses([Chapter(name="02", checks=two), Chapter(name="03", checks=three)], {})
-    seen = [(one.sentence, one.points, one.skipped) for one in found]
-    assert seen == [("No key.", 8, 3), ("Off.", 2, 0)]
-
-
-def test_the_costliest_cause_comes_first_and_all_causes_add_up():
-    slip = Check(id="a", title="A", verdict="failed", max_points=1, message="A slip.")
-    guards = [Check(id=id, title=id, verdict="passed", max_points=2) for id in "bc"]
-    found = losses([Chapter(name="01", checks=[slip, *guards])], {"02": 24, "03": 14})
-    assert [(one.chapter, one.points) for one in found] == [("02, 03", 38), ("01", 4), ("01", 1)]
-    assert "only guard the cluster" in found[1].sentence
-
-
-def test_the_feedback_opens_with_the_chapters_that_are_missing(term):
+def test_the_feedback_has_a_section_and_a_loss_for_each_missing_chapter(term):
     term.week("01-03", ada={ONE: 15})
-    page = (term.out / "students/ada/feedback.html").read_text()
-    assert "no work to grade for 02-corosync, 03-pacemaker." in page
-    assert page.index("02-corosync, 03-pacemaker, this cost 38") < page.index("this cost 1 point")
+    page = html.parse(term.out / "students/ada/feedback.html")
+    rows = page.xpath("//table[@id='losses']//tr")[1:]
+    losses = [(row[0].text, row[-1].text) for row in rows]
+    assert losses == [(TWO, "24"), ("03-pacemaker", "14"), (ONE, "1"), ("together", "39")]
+    assert "no work to grade" in rows[0][1].text
+    assert page.xpath("//h2/text()")[1:] == [
+        f"{TWO}: 0 of 24 points",
+        "03-pacemaker: 0 of 14 points",
+    ]
 
 
 def test_answers_that_only_jupyters_backup_has_are_named_and_do_not_count(term):

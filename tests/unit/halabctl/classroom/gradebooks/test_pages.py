@@ -2,11 +2,13 @@
 
 from lxml import html
 
-from halab.grading.report import Chapter, Check, Report
-from halabctl.classroom.gradebooks import pages
+from halab.course.variant import Variant
+from halab.grading.report import Chapter, Check, ExerciseVerdict, Report
+from halabctl.classroom.gradebooks import class_answers, pages
 from halabctl.classroom.gradebooks.overriding import Grade
+from halabctl.classroom.graders import credit
 from halabctl.classroom.hand_ins.matching import Entry
-from halabctl.classroom.job import Outcome
+from halabctl.classroom.job import Outcome, Part
 from tests.unit.halabctl.classroom.facts import FACTS
 
 
@@ -38,7 +40,8 @@ def test_the_most_frequent_mistake_comes_first_with_its_usual_message() -> None:
         outcome("carl", quorum="no quorum"),
     ]
     first, second = pages.mistakes(class_)
-    assert (first.title, len(first.students), first.message) == ("the check quorum", 3, "no quorum")
+    assert (first.title, len(first.students)) == ("the check quorum", 3)
+    assert first.by_frequency == [("no quorum", ["alice", "carl"]), ("silence", ["bob"])]
     assert second.students == ["bob"]
 
 
@@ -69,3 +72,43 @@ def test_the_teacher_sees_each_students_verdict_below_its_check() -> None:
     page = html.fromstring(pages.for_teacher(grades(*class_), {"a": "a", "b": "b"}))
     rows = [[cell.xpath("string()") for cell in row] for row in page.iterfind(".//details//tr")]
     assert rows == [["student", "quorum", "members"], ["a", "✘", ""], ["b", "", "✘"]]
+
+
+def answered(student, verdict, key, node_name="pacemaker"):
+    """An outcome with a right `config`, and with this verdict on this answer to `key`."""
+    result = outcome(student, key="No key.", members="")
+    (chapter,) = result.chapters
+    chapter.exercises = [
+        ExerciseVerdict(name="config", checks=["02-corosync/members"], weight=3, verdict="right"),
+        ExerciseVerdict(name="key", checks=["02-corosync/key"], weight=1, verdict=verdict),
+    ]
+    credit.add_credit(chapter, 4)
+    answers = {"config": "x", "key": key}
+    result.parts[chapter.name] = Part(answers=answers, variant=Variant(node_name=node_name))
+    return result
+
+
+def test_the_teacher_sees_the_hardest_exercise_first_and_equal_answers_together():
+    class_ = grades(
+        answered("a", "wrong", "<b>scp</b> pacemaker01"),
+        answered("b", "wrong", "<b>scp</b> vega01  \n", "vega"),
+        answered("c", "missing", ""),
+        answered("d", "right", "corosync-keygen"),
+    )
+    hardest, easiest = class_answers.collect_answers(class_)
+    assert (hardest.name, hardest.success_rate, easiest.success_rate) == ("key", 0.25, 1)
+    page = html.fromstring(pages.for_teacher(class_, {}, [hardest.page]))
+    assert page.xpath(f"//a[@href='{hardest.page}']/../../td[3]/text()") == ["25 %"]
+    page = html.fromstring(pages.for_exercise(hardest))
+    assert page.xpath("//pre/text()") == ["<b>scp</b> pacemaker01", "corosync-keygen"]
+    assert page.xpath("//span/text()") == ["a: wrong", "b: wrong", "c: missing", "d: right"]
+
+
+def test_the_feedback_opens_with_the_costliest_answer_and_explains_the_credit():
+    page = html.fromstring(pages.for_student(*grades(answered("a", "wrong", "<b>scp</b>"))))
+    text = " ".join(page.find(".//main").text_content().split())
+    assert (
+        "3 of 4 points In 02-corosync, the exercise “key” cost 1 point: <b>scp</b> No key." in text
+    )
+    assert "4 \N{MULTIPLICATION SIGN} 3/4 = 3 points" in text and f"{credit.TITLE}+3" in text
+    assert not page.xpath("//a")

@@ -4,13 +4,16 @@ import io
 import tarfile
 from pathlib import Path
 
+import nbformat
 import pytest
 
 from halab.core.errors import LabError
 from halab.grading.report import Chapter, Check, Report
 from halabctl.checker import runner
-from halabctl.classroom.graders import regrade
-from halabctl.classroom.job import Job, Outcome
+from halabctl.classroom.graders import credit, regrade
+from halabctl.classroom.graders.required_exercises import find_required
+from halabctl.classroom.job import Job, Outcome, Part
+from tests.live.hand_ins import solved
 from tests.unit.halabctl.classroom.facts import FACTS
 
 ONE = "01-environment"
@@ -71,3 +74,21 @@ def test_damaged_evidence_is_named(evidence: Path, alice: Outcome) -> None:
     evidence.write_bytes(evidence.read_bytes()[:100])
     with pytest.raises(LabError, match="the evidence of alice cannot be read"):
         regrade.regrade(alice, evidence, {})
+
+
+@pytest.mark.parametrize(("is_changed", "verdict"), [(0, "failed"), (1, "failed"), (1, "passed")])
+def test_a_credit_holds_only_while_the_checks_stay_the_same(is_changed, verdict):
+    def graded(verdict):
+        points = 16 * (verdict == "passed")
+        check = Check(id=f"{ONE}/names", title="x", verdict=verdict, points=points, max_points=16)
+        return Report(schema=1, lab=FACTS, chapters=[Chapter(name=ONE, checks=[check])])
+
+    job = Job(student="alice", notebooks={ONE: nbformat.writes(solved(ONE))})
+    before, after = Outcome(student="alice", digest="", report=graded("failed")), graded(verdict)
+    credit.judge_by_own_cluster(before.chapters[0], find_required(solved(ONE), ONE, job.variant))
+    credit.add_credit(before.chapters[0], 16)
+    parts = {ONE: Part(checks="other") if is_changed else job.as_part(ONE)}
+    needs_no_lab = regrade._carry_over_credit(before, after, job, parts)
+    assert needs_no_lab == (not is_changed or verdict == "passed")
+    assert before.chapters[0].credit > 0
+    assert after.chapters[0].credit == (0 if is_changed else before.chapters[0].credit)
