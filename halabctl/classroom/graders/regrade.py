@@ -18,7 +18,7 @@ from halabctl import course_digest
 from halabctl.checker import runner
 from halabctl.classroom.graders import credit
 from halabctl.classroom.graders.required_exercises import find_required
-from halabctl.classroom.job import Job, Outcome, Part
+from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.job import course as present_course
 
 
@@ -52,7 +52,7 @@ def regrade(
             report = _again(report, answers, checks, Path(folder))
         if any(check.verdict == "error" for one in report.chapters for check in one.checks):
             return job, None
-        if not _carry_over_credit(before, report, job, outcome.parts):
+        if not _carry_over_credit(outcome, report, job):
             return job, None
     names = outcome.parts.keys() & job.notebooks.keys()  # evidence may have been lost
     parts = {
@@ -62,21 +62,23 @@ def regrade(
     return job, outcome.model_copy(update={"digest": job.digest, "report": report, "parts": parts})
 
 
-def _carry_over_credit(before: Outcome, report: Report, job: Job, parts: dict[str, Part]) -> bool:
+def _carry_over_credit(stored: Outcome, report: Report, job: Job) -> bool:
     """Give the new verdicts their exercises and their credit. False if that needs a second pass.
 
     No evidence leaves a second pass, so its credit holds only while the checks stay the same.
     """
-    for old in before.chapters:
-        if not old.exercises:  # an earlier release has graded it, or it has no such exercises
+    old_chapters = {chapter.name: chapter for chapter in stored.chapters}
+    for new in report.chapters:
+        old, part = old_chapters.get(new.name), stored.parts.get(new.name)
+        if not (old and old.exercises):  # it has none, or an earlier release has graded it
             continue
-        new = report.chapter(old.name)
         new.checks = [check for check in new.checks if not check.is_credit]
-        if old.name in parts and parts[old.name].checks == job.as_part(old.name).checks:
+        if part and part.checks == job.as_part(new.name).checks:
+            new.exercises, new.mended_points = old.exercises, old.mended_points
             new.checks += [check for check in old.checks if check.is_credit]
             continue
-        notebook = nbformat.reads(job.notebooks[old.name], 4)
-        credit.judge_by_own_cluster(new, find_required(notebook, old.name, job.variant))
+        notebook = nbformat.reads(job.notebooks[new.name], 4)
+        credit.judge_by_own_cluster(new, find_required(notebook, new.name, job.variant))
         new.mended_points = None
         if credit.can_raise_points(new):
             return False
