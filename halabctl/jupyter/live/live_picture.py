@@ -16,6 +16,7 @@ import socketserver
 import sys
 import threading
 import time
+from contextlib import suppress
 from functools import cached_property
 from http.server import BaseHTTPRequestHandler
 from io import BytesIO
@@ -138,8 +139,9 @@ class PictureHandler(BaseHTTPRequestHandler):
         self.send_header("X-Content-Type-Options", "nosniff")
         self.send_header("Referrer-Policy", "no-referrer")
         self.send_header("Cache-Control", "no-store")
-        self.end_headers()
-        self.wfile.write(body)
+        with suppress(ConnectionError):  # the browser has left the page
+            self.end_headers()
+            self.wfile.write(body)
 
     def log_message(self, *_: object) -> None:
         """Log nothing: the page asks every second."""
