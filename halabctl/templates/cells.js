@@ -46,41 +46,41 @@ function watch(notebook) {
 /* Milliseconds for which we follow a linked cell. */
 const FOLLOW_FOR = 60000;
 
-/* In a notebook that has just opened, the cells above still grow, and push the linked one out of sight. So scroll to
-   it before each frame, until the reader does anything. A key that would run it out of sight only scrolls there. */
-function keepInView(notebook, index) {
-  const cell = notebook.widgets[index], end = performance.now() + FOLLOW_FOR, done = new AbortController();
-  const isFollowed = () => !done.signal.aborted && !notebook.isDisposed && cell === notebook.activeCell && performance.now() < end;
+/* In a notebook that has just opened, the cells above still come and grow, and push the linked one out of sight.
+   So scroll to it before each frame, until the reader does anything. Select it, and let Enter through, only in sight. */
+function selectInSight(notebook, cell) {
+  const end = performance.now() + FOLLOW_FOR, done = new AbortController();
+  let selected = notebook.activeCell;
+  const isFollowed = () => !done.signal.aborted && !cell.isDisposed && [selected, cell].includes(notebook.activeCell) && performance.now() < end;
   const isInSight = () => {
     const view = notebook.node.getBoundingClientRect(), { top, height } = cell.node.getBoundingClientRect();
     return height > 0 && top > view.top - 20 && top < view.bottom - Math.min(height, view.height / 2);
   };
-  const scroll = () => cell.node.isConnected ? cell.node.scrollIntoView({ block: "start" }) : notebook.scrollToItem(index, "start").catch(() => null);
   const readerActs = event => {
     if (["Shift", "Control", "Alt", "Meta"].includes(event.key)) return;
     if (event.key !== "Enter" || !isFollowed() || !notebook.node.contains(event.target) || isInSight()) return done.abort();
     event.preventDefault();
     event.stopImmediatePropagation();
-    scroll();
   };
   for (const kind of ["wheel", "keydown", "pointerdown"]) window.addEventListener(kind, readerActs, { capture: true, signal: done.signal });
   const follow = () => {
     if (!isFollowed()) return done.abort();
-    if (notebook.isVisible && !isInSight()) scroll();
+    if (notebook.isVisible && !isInSight()) cell.node.scrollIntoView({ block: "start" });
+    if (notebook.isVisible && selected !== cell && isInSight()) {
+      notebook.activeCellIndex = notebook.widgets.indexOf(cell);
+      selected = cell;
+    }
     requestAnimationFrame(follow);
   };
   requestAnimationFrame(follow);
 }
 
-/* A link to a cell only scrolls there, so Shift+Enter would run another cell, out of sight. */
+/* JupyterLab goes to a linked cell only when all cells above it are ready, which can take many seconds. */
 function selectLinkedCells(_, { content: notebook }) {
   const scroll = notebook.setFragment.bind(notebook);
   notebook.setFragment = fragment => {
-    const index = notebook.widgets.findIndex(cell => fragment === `#cell-id=${cell.model.id}`);
-    if (index >= 0) {
-      notebook.activeCellIndex = index;
-      keepInView(notebook, index);
-    }
+    const linked = notebook.widgets.find(cell => fragment === `#cell-id=${cell.model.id}`);
+    if (linked) selectInSight(notebook, linked);
     return scroll(fragment);
   };
 }
