@@ -136,10 +136,10 @@ def _service(
     """As `of_service`, for a cluster that a drill can leave as it was."""
     node = quorate_node(lab)
     status = pacemaker.status(node)
+    _refuse_failures(status)
     if idle := [*status.standby, *status.maintenance, *status.unmanaged]:
         message = f"the repair after a drill would end the standby or maintenance of {listed(idle)}"
         raise UsageError(message, fix="end it yourself, then repeat the drill")
-    _refuse_failures(status)
     resources, target = of_service(node, tuple(names), url) if names or url else (SERVICE, None)
     if target and fault in OF_THE_COURSE:
         raise UsageError(f"{fault} only breaks the course's page", fix="choose another fault")
