@@ -135,7 +135,7 @@ def _keep_answers(part: Part, job: Job, name: str, outcome: Outcome) -> dict[str
     if not (graded and graded.exercises):
         return {}
     right = {exercise.name for exercise in graded.exercises if exercise.verdict == "right"}
-    mistakes = {}
+    mistakes: dict[str, str] = {}
     for exercise in find_required(nbformat.reads(job.notebooks[name], 4), name, job.variant):
         part.answers[exercise.name] = shorten(exercise.answer, LONGEST_ANSWER)
         if exercise.name not in right:

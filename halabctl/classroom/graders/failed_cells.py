@@ -42,7 +42,7 @@ def failed_cells(executed: bytes, mistakes: Mapping[str, str] | None = None) -> 
 
     `mistakes` has the id of each cell of a wrong or missing answer -> the name of its exercise.
     """
-    found, exercise, mistakes, last_mistake = [], "", mistakes or {}, ""
+    found, exercise, mistakes, last_mistake = list[FailedCell](), "", mistakes or {}, ""
     with suppress(StudentError, TypeError, AttributeError):
         for cell in copies.read_copy(executed).cells:
             name = f'a cell after the exercise "{exercise}"' if exercise else "a cell"

@@ -29,7 +29,7 @@ class Traces:
 
 def find_traces(own_cells: Iterable[str], chapter: str) -> Traces:
     """Search the texts of the cells that a student wrote, with the usual names for the nodes."""
-    comments, subnets = set(), set()
+    comments, subnets = set[str](), set[str]()
     for source in own_cells:
         subnets.update(f"{prefix}.0/24" for prefix in NETWORK.findall(source))
         if " --fetched" not in source.partition("\n")[0]:  # that file came with Debian's comments

@@ -66,7 +66,7 @@ def find_conflicts(hand_ins: list[HandIn], students: list[Student]) -> dict[str,
     """
     index, notes = _Index(students, []), defaultdict(list)
     for hand_in in hand_ins:
-        texts = set()
+        texts: set[str] = set()
         for file in hand_in.notebooks:
             texts.update(_NOTEBOOK.sub("", part) for part in file.place.parts)
             texts.update(file.sender.logins if file.sender else ())

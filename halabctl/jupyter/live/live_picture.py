@@ -80,7 +80,7 @@ class PictureHandler(BaseHTTPRequestHandler):
         elif self.path == "/now":
             now = self.server.poller.now() | {"incident": live_incident.clock(paths)}
             now |= {"pages": self.server._visitor.strip(now), "busy": is_busy(paths), "key": _KEY}
-            if all(node["state"] == "not made" for node in now["nodes"]):
+            if all(node["state"] == "not made" for node in now["nodes"] or ()):
                 aside = whose_cluster.left_aside(paths)
                 now["way_back"] = aside.how_to_get_back if aside else ""
             self._send("application/json", json.dumps(now).encode(), OWN)
