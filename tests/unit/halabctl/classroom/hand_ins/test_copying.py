@@ -1,5 +1,7 @@
 """Which shared comments and subnets give the teacher a note."""
 
+import json
+
 import pytest
 
 from halab.course.variant import Variant
@@ -47,11 +49,9 @@ def test_a_class_gets_the_notes():
     bens = Variant.of("ben")
     answer = f"%%host\n# {LONG}\nping {bens.virtual_ip}"
     own = edited(ONE, "hosts", "added below", answer)
-    in_edition = own.replace(
-        '"halab": {"version"', f'"halab": {bens.model_dump_json()[:-1]}, "version"'
-    )
-    assert in_edition != own
-    assert notes({"ada": own, "ben": in_edition}) == [
+    in_edition = json.loads(own)
+    in_edition["metadata"]["halab"] |= bens.model_dump()
+    assert notes({"ada": own, "ben": json.dumps(in_edition)}) == [
         [
             f"{ONE} has the subnet {bens.subnet} of the edition of ben",
             f"{ONE} has the same comments as that of ben",
