@@ -187,6 +187,7 @@ class Grading:
         record, request = self.record, self.request
         entries = [one.entry for one in self.planned]
         old = {*self.known, *(n for one in record.entries for n in (one.student, *one.sources))}
+        old |= {line.id for line in record.roster if line.is_footer}
         named = [one for one in entries if one.sources or request.roster]
         new = {name for one in named for name in (one.student, *one.sources)}
         if self.known and new and old.isdisjoint(new):

@@ -366,6 +366,8 @@ class _Index:
             parts = words(spelling)
             for start in range(len(parts)):
                 if ids := self.similar.get(_loose("".join(parts[start:] + parts[:start]))):
+                    if len(ids) > 1 and " " in name:  # a person's name, which no login rivals
+                        return {id for id in ids if _alike(spelling, self.students[id].name)} or ids
                     return ids
         return set()
 

@@ -218,6 +218,7 @@ def test_a_corrected_picture_leaves_a_copy_only_of_the_students_own(desk):
 
 @pytest.mark.parametrize("is_touched", [False, True])
 def test_an_update_keeps_the_old_chapter_only_if_the_student_has_touched_it(desk, is_touched):
+    desk.cell.source = SOLVED.replace("SECRET", "pass")
     desk.save()
     desk.open_lab()
     copy = desk.out / desk.path.name
