@@ -9,7 +9,7 @@
 /* JupyterLab breaks long lines of output inside their words, and lets a sidebar squeeze the live picture. */
 document.head.append(Object.assign(document.createElement("style"), {
   textContent: `.jp-OutputArea .jp-RenderedText pre { word-break: normal; overflow-wrap: anywhere }
-    #jp-main-dock-panel > .lm-DockPanel-widget:has(iframe[src$="/cluster/"]) { min-width: min(230px, 30vw) }` }));
+    [id="server-proxy:cluster"] { min-width: 230px }` }));
 
 const SHELL = /^%%(host|nodes?|console)\b/;
 let shared; // JupyterLab's own modules: name -> version -> how to get it
