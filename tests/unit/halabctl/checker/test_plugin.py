@@ -208,7 +208,7 @@ def test_a_checker_that_ends_early_and_orderly_leaves_no_pass(
     write: Write, path: Path, end: str
 ) -> None:
     write(
-        f"import os, pytest\ndef test_one(): assert __name__\ndef test_two(): {end}\n"
+        f"import os, pytest\ndef test_one(): assert __name__\ndef test_two(): assert {end}\n"
         "def test_three(): assert __name__\n"
     )
     try:

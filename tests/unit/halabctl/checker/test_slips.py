@@ -99,6 +99,7 @@ REFUSED = [
     "@pytest.mark.check\nclass TestUnit:\n  def __init__(self): pass",
     "def test_a():\n  @check\n  def test_b(): pass",
     "async def test_a(): pass",
+    "def make():\n  def one(): return BAD.ok\n  return one\ntest_a = make()",
 ]
 FAILED = in_a_check(
     "ok = {'a': BAD.ok}; assert ok, f'seen {ok}'",
@@ -131,7 +132,6 @@ ERRORS = [
         "assert (one.run('false').ok for one in lab)",
     ),
     "test_a = lambda lab: BAD.ok",
-    "def make():\n  def one(): return BAD.ok\n  return one\ntest_a = make()",
 ]
 RIGHT = [
     *in_a_check(

@@ -67,7 +67,8 @@ def test_without_an_update_no_byte_changes(course):
     assert course.copy.read_bytes() == before
 
 
-def test_an_untouched_chapter_is_replaced_and_every_old_copy_stays(course):
+def test_a_chapter_is_replaced_and_every_old_copy_with_work_stays(course):
+    course.answer(SHELL, "my rule")
     for old, new in (("ip_forward=1", "one"), ("one", "two")):
         course.correct("01-09", old, new)
         assert "was updated. Your old copy is" in course.open()
