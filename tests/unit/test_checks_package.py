@@ -55,6 +55,7 @@ def test_a_file_imports_under_its_qualified_name_and_uses_no_bare_one(file):
     assert not imported & {one.stem for one in FILES}
 
 
+@pytest.mark.lengthy
 def test_the_checker_collects_all_our_checks_and_counts_none_as_held_back(about, path):
     argv = runner.pytest_command(runner._files(runner.chapters(), None), path, None, ())
     status, output = runner.run_pytest([*argv, "--collect-only"], 200, verbose=False)
@@ -88,6 +89,7 @@ def test_an_added_folder_or_package_replaces_none_of_our_modules(tmp_path, monke
 # -- bare names ------------------------------------------------------------------------------------
 
 
+@pytest.mark.lengthy
 def test_a_teachers_chapter_gets_its_own_helpers_and_our_chapters_keep_ours(tmp_path, monkeypatch):
     folder = teachers.course(tmp_path / "course", teachers.OWN_HELPERS)
     monkeypatch.setenv("HALAB_COURSE", str(folder))
@@ -98,6 +100,7 @@ assert theirs.drbd.WARNING and theirs.facts.says
 assert before.drbd.PORT and after.member_boot.boot_problem""")
 
 
+@pytest.mark.lengthy
 def test_a_students_file_does_not_replace_a_helper_that_a_teacher_imports(tmp_path, monkeypatch):
     folder = teachers.course(tmp_path / "course", teachers.OWN_HELPERS)
     monkeypatch.setenv("HALAB_COURSE", str(folder))
@@ -106,13 +109,16 @@ def test_a_students_file_does_not_replace_a_helper_that_a_teacher_imports(tmp_pa
 
 
 @pytest.mark.parametrize("name", ["drbd", "facts", "trouble", "checks", "common"])
-def test_a_teachers_check_gets_the_teachers_file(name, about, path, tmp_path, monkeypatch):
+def test_a_teachers_check_gets_the_teachers_file(name, about, path, tmp_path, monkeypatch, request):
+    if name != "checks":  # a fork has the top of our checkout in its search path
+        request.getfixturevalue("forked_checker")
     check = f"import {name}\ndef test_it(): assert {name}.OWN\n"
     files = {f"{name}.py": "OWN = True\n", "test_50_motd.py": check}
     monkeypatch.setenv("HALAB_COURSE", str(teachers.course(tmp_path / "course", files)))
     assert graded(["50-motd"], path) == {"50-motd/it": "passed"}
 
 
+@pytest.mark.usefixtures("forked_checker")
 def test_held_back_checks_get_their_helpers_and_ours(about, path, tmp_path):
     more = tmp_path / "more"
     more.mkdir()

@@ -11,13 +11,17 @@ import pytest
 
 from halab.core.paths import APPLICATION, CHECKS, NOTEBOOKS, PACKAGE
 from halabctl import course_digest
+from halabctl.classroom.graders import dask_cluster
 
 #: Answers each line with the digests. It runs in the copy, and so has that copy's paths.
 PROGRAM = """
-import json, sys
+import functools, json, sys
 from halabctl.classroom import job
-from halabctl import chapter_choice; from halabctl.run import checkpoints
-for _ in sys.stdin:
+from halabctl import chapter_choice, course_digest; from halabctl.run import checkpoints
+of_file, files = course_digest._of_file, course_digest.files
+for _ in sys.stdin:  # the digests of one answer read each file only once
+    course_digest._of_file = functools.cache(of_file)
+    course_digest.files = functools.cache(lambda folder: list(files(folder)))
     numbers = ("02", "08", "09", "50")
     found = {one: checkpoints.name_of(chapter_choice.up_to(one)) for one in numbers}
     grade = job._empty({}).as_part("50-motd").checks
@@ -155,6 +159,7 @@ def test_a_linked_folder_counts_and_what_cannot_be_read_does_no_harm(top, change
     assert changed_by("shared/mine.toml", lambda text: "level = 1") == "50 grade"
 
 
+@pytest.mark.lengthy
 def test_a_wheel_in_another_place_agrees_with_the_checkout(top, digests, tmp_path):
     site = tmp_path / "site"
     for name in ("halab", "halabctl"):
@@ -167,14 +172,13 @@ def test_a_wheel_in_another_place_agrees_with_the_checkout(top, digests, tmp_pat
         assert of_wheel() == digests()
 
 
-@pytest.mark.parametrize("package", ["halab", "halabctl"])
-def test_a_dask_worker_with_other_code_has_another_version(top, package):
-    code = "from halabctl.classroom.graders.dask_cluster import _version; print(_version())"
-    before = subprocess.check_output([sys.executable, "-c", code], cwd=top)
-    (top / package / "more.py").write_text("more = 1")
-    after = subprocess.check_output([sys.executable, "-c", code], cwd=top)
-    (top / package / "more.py").unlink()
-    assert before != after
+@pytest.mark.parametrize("package", [PACKAGE, APPLICATION], ids=lambda package: package.name)
+def test_a_dask_worker_with_other_code_has_another_version(tmp_path, monkeypatch, package):
+    packages = [tmp_path if folder == package else folder for folder in dask_cluster.PACKAGES]
+    monkeypatch.setattr(dask_cluster, "PACKAGES", packages)
+    before = dask_cluster._version.__wrapped__()
+    (tmp_path / "more.py").write_text("more = 1")
+    assert dask_cluster._version.__wrapped__() != before
 
 
 @pytest.mark.parametrize(

@@ -29,6 +29,7 @@ from halab.lab.lab import current
 from halabctl.checker import runner
 from halabctl.code_folders import PACKAGES
 from tests.needs import needs_mounts
+from tests.unit.halabctl.classroom.facts import FACTS
 
 forked = pytest.mark.usefixtures("forked_checker")
 Write = Callable[..., Path]
@@ -77,6 +78,7 @@ def test_verdicts_about_another_instance_of_the_lab_are_dropped(
     assert [c.name for c in report.chapters] == ["03-pacemaker"]
 
 
+@forked
 def test_checks_without_a_lab_are_the_labs_failure(write: Write, path: Path) -> None:
     (Path(os.environ["HALAB_STATE"]) / "halab" / "records" / "host.json").unlink()
     write("def test_it(): assert __name__\n")
@@ -92,6 +94,7 @@ def test_a_module_with_a_syntax_error_is_the_checkers_failure(write: Write, path
         runner.run(["02-corosync"], path)
 
 
+@forked
 def test_a_checker_that_is_killed_raises_and_keeps_the_verdicts_it_reached(
     write: Write, path: Path
 ) -> None:
@@ -104,6 +107,7 @@ def test_a_checker_that_is_killed_raises_and_keeps_the_verdicts_it_reached(
     }
 
 
+@pytest.mark.lengthy
 def test_each_verdict_is_saved_before_the_next_check_begins(write: Write, path: Path) -> None:
     folder = write(
         "import time\ndef test_one(): assert __name__\ndef test_two(): assert time.sleep(60)\n"
@@ -141,6 +145,7 @@ def test_each_verdict_is_saved_before_the_next_check_begins(write: Write, path: 
     }
 
 
+@forked
 def test_options_of_the_callers_pytest_do_not_reach_the_checks(
     write: Write, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -208,6 +213,7 @@ def more(write: Write, tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("name", ["test_02_extra.py", "test_02_corosync.py"])
+@forked
 def test_held_back_checks_belong_to_the_chapter_of_their_number(
     more: Path, path: Path, name: str
 ) -> None:
@@ -246,6 +252,7 @@ def test_held_back_checks_of_other_chapters_are_not_run(more: Path, path: Path) 
     assert [c.name for c in report.chapters] == ["02-corosync"]
 
 
+@forked
 def test_held_back_checks_may_import_from_checks(more: Path, path: Path, write: Write) -> None:
     write("NODES = 3\n", "shared")
     (more / "test_02_extra.py").write_text(
@@ -295,19 +302,23 @@ def test_a_score_says_how_many_held_back_checks_were_not_run(
 ) -> None:
     write("", "test_05_apache")
     (write(OURS) / "held-back.toml").write_text("02-corosync = 2\n05-apache = 1\n", "utf-8-sig")
-    chapter = runner.run(["02-corosync"], path).chapter("02-corosync")
+    report = runner.run(["02-corosync"], path)
+    chapter = Report.load(path).chapter("02-corosync")
     assert (chapter.not_run, chapter.score) == (2, "1 of 2 points; 2 held-back checks were not run")
-    (more / "test_02_extra.py").write_text("def test_one(): assert __name__\n")
-    chapter = runner.run(["02-corosync"], path, more=more).chapter("02-corosync")
+    chapter = report.chapter("02-corosync")
+    passed = Check(id="x", title="x", verdict="passed", points=1, max_points=1, held_back=True)
+    chapter.checks.append(passed)
+    runner._count_not_run(report, ["02-corosync"])
     assert (chapter.not_run, chapter.score) == (1, "2 of 3 points; 1 held-back check was not run")
-    (more / "test_02_extra.py").write_text(
-        "def test_one(): assert __name__\ndef test_two(): assert __name__\n"
-        "def test_three(): assert __name__\n"
-    )
-    chapter = runner.run(["02-corosync"], path, more=more).chapter("02-corosync")
+    chapter.checks += [passed, passed]
+    runner._count_not_run(report, ["02-corosync"])
     assert (chapter.not_run, chapter.score) == (0, "4 of 5 points")
-    assert Report.load(path).chapter("02-corosync").not_run == 0
-    assert runner.run(["02-corosync"], path).chapter("02-corosync").not_run == 2
+    for number in (0, 2):  # a later run replaces the stored number
+        (more / "test_02_extra.py").write_text(
+            "def test_one(): assert __name__\ndef test_two(): assert __name__\n"
+        )
+        runner.run(["02-corosync"], path, more=None if number else more)
+        assert Report.load(path).chapter("02-corosync").not_run == number
 
 
 @pytest.mark.parametrize(
@@ -321,6 +332,7 @@ def test_a_folder_without_checks_is_wrong_use(more: Path, path: Path, name: str 
     assert not path.exists()
 
 
+@forked
 def test_a_folder_may_have_a_space_in_its_name(
     write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -335,13 +347,10 @@ def test_a_folder_may_have_a_space_in_its_name(
 @pytest.mark.parametrize(
     "text", ["02-corosync = ", "02-corosync = 'two'", "02-corosync = -1", "02-corosinc = 1"]
 )
-@forked
-def test_a_wrong_number_of_held_back_checks_is_wrong_use(
-    path: Path, write: Write, text: str
-) -> None:
+def test_a_wrong_number_of_held_back_checks_is_wrong_use(write: Write, text: str) -> None:
     (write(OURS) / "held-back.toml").write_text(text)
     with pytest.raises(UsageError, match=r"02-corosin|held-back\.toml"):
-        runner.run(["02-corosync"], path)
+        runner._count_not_run(Report(schema=1, lab=FACTS), ["02-corosync"])
 
 
 @forked
@@ -355,6 +364,7 @@ def test_two_held_back_checks_of_one_name_are_wrong_use(
         runner.run(["02-corosync"], path, more=more)
 
 
+@pytest.mark.lengthy
 def test_python_and_pytest_of_the_caller_do_not_reach_the_checks(
     write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -386,6 +396,7 @@ def pytest_runtest_makereport(item, call):
 
 
 @pytest.mark.parametrize("place", ["checks", ".", "work", "an instructor's"])
+@forked
 def test_a_conftest_changes_no_verdict(
     more: Path, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, place: str
 ) -> None:
@@ -402,6 +413,7 @@ def test_a_conftest_changes_no_verdict(
     }
 
 
+@pytest.mark.lengthy
 def test_a_configuration_changes_no_verdict(
     write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -420,6 +432,7 @@ def test_a_configuration_changes_no_verdict(
 @pytest.mark.parametrize(
     "name", ["invariants", "json", "colorsys", "pytest", "halab", "usercustomize"]
 )
+@pytest.mark.lengthy
 def test_a_module_with_the_name_of_another_does_not_replace_it(
     write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
@@ -433,6 +446,7 @@ def test_a_module_with_the_name_of_another_does_not_replace_it(
     assert verdicts(runner.run(["02-corosync"], path))["it"].verdict == "failed"
 
 
+@pytest.mark.lengthy
 def test_a_module_beside_the_package_replaces_nothing(
     write: Write, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -450,6 +464,7 @@ def test_a_module_beside_the_package_replaces_nothing(
 
 
 @pytest.mark.parametrize("name", ["invariants", "test_02_corosync"])
+@forked
 def test_a_folder_with_the_name_of_a_module_does_not_replace_it(
     write: Write, path: Path, name: str
 ) -> None:
@@ -463,6 +478,7 @@ def test_a_folder_with_the_name_of_a_module_does_not_replace_it(
     assert verdicts(runner.run(["02-corosync"], path))["it"].verdict == "failed"
 
 
+@forked
 def test_an_extension_module_does_not_replace_a_helper(write: Write, path: Path) -> None:
     """Python prefers compiled extensions to sources."""
     folder = write("def no_orphan(): assert False\n", "invariants")
@@ -482,6 +498,7 @@ def test_an_init_file_among_the_checks_is_refused_and_not_run(
     assert not (tmp_path / "ran").exists()
 
 
+@forked
 def test_compiled_code_beside_a_check_replaces_nothing(
     write: Write, path: Path, tmp_path: Path
 ) -> None:
@@ -496,6 +513,7 @@ def test_compiled_code_beside_a_check_replaces_nothing(
     assert verdicts(runner.run(["02-corosync"], path))["it"].verdict == "failed"
 
 
+@forked
 def test_variables_of_the_caller_do_not_reach_the_checks(
     write: Write, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -505,6 +523,7 @@ def test_variables_of_the_caller_do_not_reach_the_checks(
     assert verdicts(runner.run(["02-corosync"], path))["it"].verdict == "passed"
 
 
+@forked
 def test_checks_cannot_replace_a_helper_of_held_back_checks(
     more: Path, path: Path, write: Write
 ) -> None:
@@ -561,6 +580,7 @@ finally:
 """
 
 
+@pytest.mark.lengthy
 def test_checks_at_their_deadline_have_time_to_repair_the_cluster(tmp_path: Path) -> None:
     argv = [sys.executable, "-c", BREAKS.format(broken=str(tmp_path / "broken"))]
     with pytest.raises(LabError, match="still running after 2 s"):
@@ -662,6 +682,7 @@ def full(tmp_path: Path) -> Iterator[Path]:
 
 
 @needs_mounts
+@forked
 def test_a_report_that_cannot_be_written_is_told_without_a_traceback(
     write: Write, full: Path
 ) -> None:
@@ -672,6 +693,7 @@ def test_a_report_that_cannot_be_written_is_told_without_a_traceback(
 
 
 @needs_mounts
+@forked
 def test_a_full_disk_of_the_lab_costs_no_verdict(
     write: Write, path: Path, full: Path, settings: Settings
 ) -> None:

@@ -4,8 +4,7 @@ A program that notes its arguments stands for `halab`, because a lab needs root 
 """
 
 import gc
-import json
-import sys
+import shutil
 from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
@@ -22,20 +21,15 @@ from tests.unit.halabctl.classroom.records.test_results import FACTS
 ONE, TWO, THREE = "01-environment", "02-corosync", "03-pacemaker"
 #: Notes its arguments. `check` copies the report of its chapter; the status is in `status`.
 HALAB = """
-import json, os, shutil, sys
-from pathlib import Path
-top, argv = Path(sys.argv[1]), sys.argv[2:]
-with (top / "commands").open("a") as commands:
-    print(os.environ["HALAB_NAME"], *argv[:2], file=commands)
-if argv[0] == "check":
-    shutil.copy(top / argv[1], argv[3])
-if argv[0] == "run" and not (top / "no kernel").exists():
-    cells = {"cells": [{"execution_count": 1}]}
-    Path(argv[-1], argv[2] + ".ipynb").write_text(json.dumps(cells))
-if argv[0] == "halabctl.classroom.graders.changed_files":
-    print((top / "changes").read_text())
-status = json.loads((top / "status").read_text()).get(" ".join(argv[:2]), 0)
-status and sys.exit(status)
+top=$1; shift
+echo $HALAB_NAME $1 $2 >> "$top/commands"
+case $1 in
+check) cp "$top/$2" "$4" ;;
+run) test -e "$top/no kernel" || echo '{"cells": [{"execution_count": 1}]}' > "$9/$3.ipynb" ;;
+*.changed_files) cat "$top/changes" ;;
+esac
+status="$top/status/$(echo $1 $2)"
+test ! -e "$status" || exit $(cat "$status")
 """
 EMPTY = nbformat.writes(nbformat.v4.new_notebook())
 Lab = Callable[..., list[str]]
@@ -51,7 +45,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
     (tmp_path / grading_lab.SCRATCH).mkdir()
 
     def command(module: str, *argv: str) -> list[str]:
-        return [sys.executable, str(top / "program"), str(top), *(argv or [module])]
+        return ["sh", str(top / "program"), str(top), *(argv or [module])]
 
     def prepare(passed: dict[str, bool], **status: int) -> list[str]:
         for name, good in passed.items():
@@ -59,9 +53,10 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
             check = Check(id=f"{name}/x", title="x", verdict=verdict, points=good, max_points=1)
             report = Report(schema=1, lab=FACTS, chapters=[Chapter(name=name, checks=[check])])
             report.save(top / name)
-        (top / "status").write_text(
-            json.dumps({k.replace("___", " --").replace("_", " "): v for k, v in status.items()})
-        )
+        shutil.rmtree(top / "status", ignore_errors=True)
+        (top / "status").mkdir()
+        for words, code in status.items():
+            (top / "status" / words.replace("___", " --").replace("_", " ")).write_text(str(code))
         (tmp_path / "job.json").write_text(
             Job(student="alice", notebooks=dict.fromkeys(passed, EMPTY)).model_dump_json()
         )
@@ -212,7 +207,7 @@ def test_a_notebook_cannot_fill_the_disk_through_the_log(
     tmp_path: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab({ONE: True})
-    (tmp_path / "halab/program").write_text(HALAB + "'run' in argv and print('x' * 1_000_000)")
+    (tmp_path / "halab/program").write_text(HALAB + "test $1 != run || head -c 1M /dev/zero")
     monkeypatch.setattr(grade_one.sandbox, "ROOM", 10_000)
     assert points(grade_one.grade(tmp_path)) == {ONE: 1}
     assert 10_000 < (tmp_path / "log").stat().st_size < 11_000
@@ -223,9 +218,7 @@ def test_a_notebook_without_end_is_interrupted_and_graded(
 ) -> None:
     lab({ONE: True})
     program = tmp_path / "halab/program"
-    program.write_text(
-        HALAB.replace("status = ", "'run' in argv and __import__('time').sleep(60)\nstatus = ")
-    )
+    program.write_text(HALAB + "test $1 != run || exec sleep 60")
     monkeypatch.setattr(grading_lab, "NOTEBOOK", 1)
     outcome = grade_one.grade(tmp_path)
     assert points(outcome) == {ONE: 1}
@@ -239,7 +232,8 @@ def test_a_notebook_without_end_is_interrupted_and_graded(
 def test_a_notebook_that_a_cell_has_overwritten_counts_as_begun(tmp_path: Path, text: str) -> None:
     path = tmp_path / "executed.ipynb"
     path.write_text(text, encoding="latin-1")
-    gc.collect()  # a finalizer of an earlier test would fail at the depth that "[[[…" reaches
+    if len(text) > 1000:
+        gc.collect()  # a finalizer of an earlier test would fail at the depth that "[[[…" reaches
     assert grading_lab._began(path)
 
 
