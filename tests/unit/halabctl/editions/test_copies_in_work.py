@@ -71,7 +71,7 @@ def test_a_chapter_is_replaced_and_every_old_copy_with_work_stays(course):
     course.answer(SHELL, "my rule")
     for old, new in (("ip_forward=1", "one"), ("one", "two")):
         course.correct("01-09", old, new)
-        assert "was updated. Your old copy is" in course.open()
+        assert "in it. Your old copy is" in course.open()
         assert new in course.source("01-09")
     assert len(list(course.folder.glob("0.*/*.ipynb"))) == 2
     assert course.open() == ""
