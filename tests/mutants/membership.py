@@ -113,12 +113,17 @@ def a_member_without_its_client(lab):
 @mutant(
     "13/healthy 13/links 13/newcomer",
     f"13/retired 13/arbiter 13/vote 13/link_fails 13/tls {SPLIT}",
-    shows="has ended with an error: `Service engine 'corosync_quorum' failed to load for reason",
+    shows="On pacemaker03, corosync has ended with an error: `Service engine 'corosync_quorum' "
+    "failed to load for reason 'configuration error: two_node and quorum device cannot",
 )
 def two_node_beside_the_device(lab):
-    """One member's file has `two_node: 1`, too, and its corosync was restarted."""
+    """One member's file has `two_node: 1`, too, and its corosync was restarted.
+
+    Its owner has tried that until systemd refused, and has then tried the device's client.
+    """
     with edited([lab[3]], FILE, "/^quorum/a two_node: 1"):
-        lab[3].run("systemctl stop pacemaker; systemctl restart corosync")
+        lab[3].run("for try in $(seq 6); do systemctl restart corosync; done", timeout=120)
+        lab[3].run("sleep 4; systemctl start corosync-qdevice")
         yield
     lab[3].check_output("systemctl reset-failed; systemctl start pacemaker corosync-qdevice")
     chapter().until_whole(lab)

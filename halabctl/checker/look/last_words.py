@@ -17,6 +17,7 @@ RECENT = 15
 #: Seconds after which an operation seems to hang.
 LONG = 8
 ENTRY = re.compile(r"(?m)^(\d+\.\d+) (\S+?)(?:\[\d+\])?: +(.*)")
+ENDED = re.compile(r"(?m)^(\d+\.\d+) systemd\[1\]: \S+ (?:Main process exited|Failed with result)")
 #: The priority alone is no guide: what a program prints to stderr arrives as `info`.
 ERROR = re.compile(
     r"(?i)\b(error|crit|emerg|alert|fatal|failed|cannot|can't|could not|couldn't|unable|invalid"
@@ -80,7 +81,9 @@ def dead_units(name: str, survey: Survey) -> Iterator[Evidence]:
         times = [float(at) for at, _, _ in ENTRY.findall(journal)]
         if state == "active" or not times:
             continue
-        lines = _entries(journal, max(times) - 3)
+        # systemd also logs each later start that it refuses, so the last line may not be the end.
+        ends = [float(at) for at in ENDED.findall(journal)]
+        lines = _entries(journal, min(ends, default=max(times)) - 3)
         errors = _errors([line for line in lines if ": notice: " not in line], _severe(journal))
         own = [line for line in errors if not line.startswith("systemd: ")]
         title = f"On {name}, the unit {unit} is `{state}`. Its last words:"

@@ -294,3 +294,15 @@ def test_an_option_that_ends_pacemaker_is_removed_from_the_saved_cib():
     }
     (found,) = last_words.dead_units("pacemaker01", Survey(said=said))
     assert "crm_attribute --name stonith-watchdog-timeout --delete" in found.hint
+
+
+@pytest.mark.parametrize(("ended", "blamed"), [(1.1, True), (60.0, False)])
+def test_the_last_words_count_from_the_daemons_end_and_not_from_a_refused_start(ended, blamed):
+    journal = (
+        "failed\n1.0 corosync[7]: configuration error: two_node\n"
+        f"{ended} systemd[1]: corosync.service: Main process exited, code=exited, status=20/n/a\n"
+        "65.0 systemd[1]: corosync.service: Start request repeated too quickly.\n"
+        "65.0 systemd[1]: corosync.service: Failed with result 'exit-code'."
+    )
+    (found,) = last_words.dead_units("pacemaker03", Survey(said={"unit corosync": journal}))
+    assert ("two_node" in getattr(found, "error", "")) == blamed
