@@ -6,6 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from halab.core.paths import RUNS
+from halab.core.timeouts import eventually
 from halab.course import bookmarks
 from halab.course.bookmarks import Bookmark
 from tests.browser.conftest import started
@@ -29,11 +30,13 @@ def opened(browser, live):
 
 
 def start_first_cell(desk):
-    """Run the first cell of the notebook in front, and return it when it asks."""
-    cell = desk.code("Run this cell first")
-    desk.code("lab_name: str").locator(".cm-content").click()
-    desk.page.keyboard.press("Shift+Enter")
-    desk.page.keyboard.press("Control+Enter")
+    """Run the first two cells of the notebook in front, and return the second when it asks."""
+    for comment in ("Settings for batch runs", "Run this cell first"):
+        cell = desk.code(comment)
+        if cell.locator(".jp-InputPlaceholder:visible").count():
+            desk.unfold(comment)
+        cell.locator(".cm-content").click()
+        desk.page.keyboard.press("Control+Enter")
     expect(cell.locator(".jp-Stdin-input")).to_be_focused(timeout=START)
     return cell
 
@@ -48,8 +51,11 @@ def test_a_check_without_a_node_says_so_and_takes_nothing_away(desk, live):
     expect(desk.run(desk.code(f'halab.check("{FOUR}")'))).to_contain_text("23 of 23")
     desk.node("pacemaker01").get_by_role("button", name="Power off").click()
     expect(desk.node("pacemaker01")).to_contain_text("Power on")
-    whole = desk.code(f'halab.check("{FOUR}")')
-    cell = desk.answer(whole, f'halab.check("{FOUR}", only="stickiness")')
+    desk.code(f'halab.check("{FOUR}")').locator(".jp-InputPrompt").click()
+    desk.page.keyboard.press("b")
+    added = desk.panel.locator(".jp-CodeCell.jp-mod-active")
+    expect(added).not_to_contain_text("halab.check")
+    cell = desk.answer(added, f'halab.check("{FOUR}", only="stickiness")')
     expect(cell).to_contain_text(
         'could not check the exercise "stickiness", because pacemaker01 is shut off'
     )
@@ -87,12 +93,13 @@ def test_after_a_reload_an_open_question_blocks_nothing(desk):
     expect(desk.ended(cell)).to_contain_text("surely not")
 
 
-def test_after_a_stopped_switch_everything_says_where_the_cluster_is(desk):
+def test_after_a_stopped_switch_everything_says_where_the_cluster_is(desk, live):
     cell = start_first_cell(desk)
     reply(desk, "yes")
-    expect(desk.live.locator("#kept")).to_contain_text(KEPT, timeout=START)
-    desk.panel.get_by_role("button", name=re.compile("Interrupt the kernel")).click()
+    eventually(lambda: not bookmarks.read(live.settings.paths).reached, within="boot")
+    desk.menu("Kernel", "Interrupt Kernel")
     expect(desk.ended(cell)).to_contain_text(f"Nothing is lost: {KEPT}")
+    expect(desk.live.locator("#kept")).to_contain_text(KEPT)
     desk.shot("stopped-switch")
     desk.tab("welcome.md")
     expect(desk.first_page).to_contain_text(KEPT)
