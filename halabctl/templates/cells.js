@@ -63,7 +63,9 @@ function selectInSight(notebook, cell) {
     event.stopImmediatePropagation();
   };
   for (const kind of ["wheel", "keydown", "pointerdown"]) window.addEventListener(kind, readerActs, { capture: true, signal: done.signal });
-  const follow = () => {
+  const follow = async () => {
+    // JupyterLab draws further cells only while the browser is idle, and has no public way to hurry that.
+    if (isFollowed() && notebook.isVisible && cell.isPlaceholder()) await notebook._runOnIdleTime?.(300);
     if (!isFollowed()) return done.abort();
     if (notebook.isVisible && !isInSight()) cell.node.scrollIntoView({ block: "start" });
     if (notebook.isVisible && selected !== cell && isInSight()) {

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from halab.course import bookmarks, outlines
 from halab.course.bookmarks import Bookmark
 from halab.course.chapters import MISSING
+from tests.browser.desk import START
 from tests.chromium import violations
 from tests.unit.halabctl.jupyter.test_first_page import grade, incidents, replayed
 
@@ -96,11 +97,11 @@ def test_go_on_with_shows_its_cell_as_soon_as_it_is_selected(served):
     link = desk.first_page.get_by_role("link", name=re.compile("7. .*, at "))
     link.wait_for()
     desk.page.evaluate(COUNT_FRAMES)
+    desk.page.evaluate("() => { window.requestIdleCallback = () => 0; }")  # a browser that is busy
     link.click()
-    desk._ready()
-    desk.page.wait_for_timeout(3000)  # the cells above still grow
     selected = desk.panel.locator(".jp-Cell.jp-mod-active")
-    expect(selected).to_contain_text(f"Exercise: {FAR_DOWN.exercise.name}")
+    expect(selected).to_contain_text(f"Exercise: {FAR_DOWN.exercise.name}", timeout=START)
+    desk.page.wait_for_timeout(3000)  # the cells above still grow
     expect(selected).to_be_in_viewport()
     desk.shot("go-on-with")
     assert desk.page.evaluate("framesOutOfSight") == 0
@@ -108,11 +109,12 @@ def test_go_on_with_shows_its_cell_as_soon_as_it_is_selected(served):
 
 def test_the_file_list_leaves_the_live_picture_readable_in_a_small_window(served):
     desk, _ = served
+    desk.files()
     desk.page.locator(".jp-SideBar [data-id='filebrowser']").click()
     expect(desk.page.locator("#filebrowser")).to_be_hidden()
     desk.page.set_viewport_size({"width": 900, "height": 700})
     desk.files()
-    desk.page.wait_for_timeout(500)
+    desk.page.wait_for_timeout(1500)
     desk.shot("small-window")
     picture = desk.page.locator('iframe[src*="/cluster/"]').bounding_box()
     assert picture["width"] >= 220 and picture["x"] + picture["width"] <= 900
