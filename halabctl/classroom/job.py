@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+from functools import cache
 from importlib.metadata import version
 
 from pydantic import BaseModel
@@ -80,7 +81,7 @@ class Job(BaseModel):
     @property
     def digest(self) -> str:
         """A hash of the student's work, and of all else that decides the grade."""
-        text = f"{version('halab')} {self.model_dump_json(exclude={'attempts'})}"
+        text = f"{_read_version()} {self.model_dump_json(exclude={'attempts'})}"
         return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -121,6 +122,12 @@ def _conditions() -> str:
     """A digest of the labs' settings, of halab, and of our course without its checks."""
     settings = load().model_dump_json(exclude=set(IRRELEVANT))
     return short_digest(f"{settings} {course_digest.of_course(checks=False)}")
+
+
+@cache
+def _read_version() -> str:
+    """halab's version. Finding it searches all installed packages, hence the cache."""
+    return version("halab")
 
 
 def short_digest(text: str) -> str:

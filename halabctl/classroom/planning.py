@@ -64,7 +64,7 @@ def add_passed(job: Job, graded: dict[str, Attempt], outcome: Outcome, kept: Res
         for name in chapters.leading_to(chapter, usable - job.notebooks.keys()):
             data = intake.notebook(kept, graded[name])
             if data and not (copy := copies.copy_of(data)).withheld:
-                job.passed[name] = nbformat.writes(copy.notebook)
+                job.passed[name] = nbformat.v4.writes(copy.notebook)
 
 
 def prepare(
@@ -78,7 +78,7 @@ def prepare(
     for name, attempt in sorted(attempts.items()):
         if data := intake.notebook(kept, attempt):
             copy, variant = copies.copy_of(data), attempt.variant
-            text, withheld = nbformat.writes(copy.notebook), copy.withheld
+            text, withheld = nbformat.v4.writes(copy.notebook), copy.withheld
             notes = [f"{name}: {note}" for note in copy.notes] + attempt.problems
         else:
             part = outcome.parts.get(name) if outcome else None
@@ -88,7 +88,7 @@ def prepare(
                 raise LabError(f"the results lack the notebook of {name}", fix="name its download")
             variant, notes = part.variant, [n for n in stored.notes if n.startswith(name)]
             copy = copies.copy_of_graded(text, name, variant)  # with the given cells of that time
-            text, withheld = nbformat.writes(copy.notebook), copy.withheld
+            text, withheld = nbformat.v4.writes(copy.notebook), copy.withheld
         job = jobs.setdefault(variant.toml + withheld, empty.model_copy(deep=True))
         job.variant, job.notes, job.withheld = variant, notes + job.notes, withheld
         job.notebooks[name], job.attempts[name] = text, _Attempt(work=attempt.work)
@@ -136,7 +136,7 @@ def _keep_answers(part: Part, job: Job, name: str, outcome: Outcome) -> dict[str
         return {}
     right = {exercise.name for exercise in graded.exercises if exercise.verdict == "right"}
     mistakes: dict[str, str] = {}
-    for exercise in find_required(nbformat.reads(job.notebooks[name], 4), name, job.variant):
+    for exercise in find_required(nbformat.v4.reads(job.notebooks[name]), name, job.variant):
         part.answers[exercise.name] = shorten(exercise.answer, LONGEST_ANSWER)
         if exercise.name not in right:
             mistakes |= dict.fromkeys(exercise.cells, exercise.name)

@@ -115,11 +115,14 @@ def in_todays_chapter(handed_in: NotebookNode, chapter: str, variant: Variant) -
     if not _is_ours(chapter):
         return unchanged
     release, stamp = released_copy(chapter, variant.node_name), Stamp.on(handed_in)
-    given, today = notebooks.edition(handed_in, release, chapter), notebooks.code_of(release)
     about = handed_in.metadata.get("halab")
     version = about.get("version") if isinstance(about, dict) else None
-    is_same = stamp == Stamp.of(release) if stamp else given == today
-    if is_same and version in (None, student_edition.SERIES):
+    may_be_todays = version in (None, student_edition.SERIES)
+    if may_be_todays and stamp and stamp == Stamp.of(release):
+        return unchanged
+    given = notebooks.edition(handed_in, release, chapter)
+    today = _todays_code(chapter, variant.node_name)
+    if may_be_todays and not stamp and given == today:
         return unchanged
     old = _plain(handed_in, stamp)
     unclear = notebooks.restore_ids(old, given)
@@ -135,6 +138,11 @@ def in_todays_chapter(handed_in: NotebookNode, chapter: str, variant: Variant) -
 
 def _is_ours(chapter: str) -> bool:
     return chapters.all_records()[chapter].folder == NOTEBOOKS
+
+
+@cache
+def _todays_code(chapter: str, node_name: str) -> dict[str, str]:
+    return notebooks.code_of(released_copy(chapter, node_name))
 
 
 @cache
