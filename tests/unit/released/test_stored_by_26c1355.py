@@ -5,10 +5,13 @@ import pytest
 
 from halabctl.classroom.hand_ins import copies
 from halabctl.editions import cell_matching, merging, work_copies
+from tests.lengthy import lengthy_except
 from tests.released import unpack
 from tests.unit.released.test_stored_by_b62ba21 import LOSSES, assert_merged, read, saved, see
 
-pytestmark = pytest.mark.parametrize("chapter", ["06-drills", "07-fencing"])
+pytestmark = pytest.mark.parametrize(
+    "chapter", lengthy_except(["06-drills", "07-fencing"], "07-fencing")
+)
 
 
 @pytest.fixture(scope="module")

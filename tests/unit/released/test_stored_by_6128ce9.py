@@ -8,6 +8,7 @@ from halabctl.classroom.graders import grade_one, pool
 from halabctl.classroom.hand_ins import copies
 from halabctl.editions import cell_matching, student_edition, work_copies
 from halabctl.migrations import notebooks
+from tests.lengthy import lengthy_except
 from tests.released import unpack
 from tests.unit.halabctl.classroom.hand_ins.test_intake import teacher  # noqa: F401
 from tests.unit.released.test_stored_by_b62ba21 import LOSSES, assert_merged, read, saved
@@ -18,7 +19,7 @@ def work(tmp_path_factory):
     return unpack("work-6128ce9", tmp_path_factory.mktemp("work"))
 
 
-@pytest.mark.parametrize("chapter", chapters.names())
+@pytest.mark.parametrize("chapter", lengthy_except(chapters.names(), "02-corosync"))
 def test_every_answer_stays_in_an_update_and_runs_in_a_hand_in(work, tmp_path, chapter):
     old = read(work, chapter)
     nbformat.write(old, tmp_path / f"{chapter}.ipynb")

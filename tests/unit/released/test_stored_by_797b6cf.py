@@ -49,7 +49,7 @@ def answers(notebook):
 
 def carried(data, path):
     """The answers in an old copy, except those to predictions that the copy at `path` has lost."""
-    old, ids = json.loads(data), {cell.id for cell in nbformat.read(path, as_version=4).cells}
+    old, ids = json.loads(data), {cell.id for cell in nbformat.v4.reads(path.read_text()).cells}
     for cell in list(old["cells"]):
         if cell["id"] not in ids and "prediction" in cell["metadata"].get("halab", {}):
             old["cells"].remove(cell)
@@ -57,7 +57,7 @@ def carried(data, path):
 
 
 def sources(path):
-    return [cell.source for cell in nbformat.read(path, as_version=4).cells]
+    return [cell.source for cell in nbformat.v4.reads(path.read_text()).cells]
 
 
 def notebooks(folder):

@@ -11,6 +11,7 @@ from halabctl.classroom.hand_ins import choosing, copies
 from halabctl.classroom.hand_ins.search import Notebook
 from halabctl.editions import cell_matching, merging, work_copies
 from tests import older_hand_ins
+from tests.lengthy import lengthy_except
 from tests.released import unpack, without_our_lines
 
 SOLVED = chapters.names()[:7]
@@ -28,7 +29,7 @@ def hand_ins(tmp_path_factory):
 
 
 def read(folder, chapter):
-    return nbformat.read(folder / f"{chapter}.ipynb", as_version=4)
+    return nbformat.v4.reads((folder / f"{chapter}.ipynb").read_text())
 
 
 def saved(notebook, lost="nothing"):
@@ -61,7 +62,7 @@ def see(data):
     return choosing.see(Notebook(PurePosixPath("mine.ipynb"), lambda: data))
 
 
-@pytest.mark.parametrize("chapter", SOLVED)
+@pytest.mark.parametrize("chapter", lengthy_except(SOLVED, "04-virtual-ip"))
 def test_an_update_keeps_every_answer_under_the_new_first_line(work, tmp_path, chapter):
     old = read(work, chapter)
     nbformat.write(old, tmp_path / f"{chapter}.ipynb")
@@ -88,7 +89,7 @@ def test_the_answer_to_rejoin_stays_python_and_waits_for_the_node(hand_ins):
 
 
 @pytest.mark.parametrize("lost", LOSSES)
-@pytest.mark.parametrize("chapter", SOLVED)
+@pytest.mark.parametrize("chapter", lengthy_except(SOLVED, "04-virtual-ip"))
 def test_a_hand_in_runs_its_answers_and_no_old_given_cell(work, chapter, lost):
     old = read(work, chapter)
     copy, seen = copies.copy_of(saved(old, lost)), see(saved(old, lost))
@@ -106,7 +107,7 @@ def test_the_update_and_the_grader_merge_alike(hand_ins, chapter):
 
 
 @pytest.mark.parametrize("lost", LOSSES)
-@pytest.mark.parametrize("chapter", chapters.names()[:15])
+@pytest.mark.parametrize("chapter", lengthy_except(chapters.names()[:15], "01-environment"))
 def test_old_given_cells_are_no_work_of_the_student(work, chapter, lost):
     """Or an untouched copy could replace an answered attempt."""
     old = read(work, chapter)

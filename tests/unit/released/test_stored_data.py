@@ -22,13 +22,18 @@ BASE = "http://127.0.0.1:8888"
 
 
 def cells(path):
-    return nbformat.read(path, as_version=4).cells
+    return nbformat.v4.reads(path.read_text()).cells
 
 
 @pytest.mark.parametrize("release", ["0.1", "0.2"])
 def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tmp_path):
     work, before = (unpack(f"work-{release}", tmp_path / name) for name in ("work", "before"))
     lay_out(settings, work, BASE, "student")
+    # Answers in Python stay in their chapter, beside the new one.
+    copies_before = {path.name: path.read_bytes() for path in sorted(before.glob("0*.ipynb"))}
+    stayed = [name[:2] for name, old in copies_before.items() if (work / name).read_bytes() == old]
+    offered = sorted(path.name[:2] for path in work.glob("*-new.ipynb"))
+    assert stayed == offered == ["02", "06", "07"]
     for old in sorted(before.glob("*.ipynb")):
         now = "\n".join(cell.source for cell in cells(work / old.name))
         answers = [c.source for c in cells(old) if c.metadata.get("nbgrader", {}).get("solution")]
@@ -44,17 +49,6 @@ def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tm
     updated = {path: path.read_bytes() for path in work.rglob("*.ipynb")}
     lay_out(settings, work, BASE, "student")
     assert {path: path.read_bytes() for path in work.rglob("*.ipynb")} == updated
-
-
-@pytest.mark.parametrize("release", ["0.1", "0.2"])
-def test_answers_in_python_stay_in_their_chapter_beside_the_new_one(settings, tmp_path, release):
-    work = unpack(f"work-{release}", tmp_path / "work")
-    before = {path.name: path.read_bytes() for path in work.glob("0*.ipynb")}
-    lay_out(settings, work, BASE, "student")
-    stayed = sorted(name[:2] for name in before if (work / name).read_bytes() == before[name])
-    assert (
-        stayed == sorted(path.name[:2] for path in work.glob("*-new.ipynb")) == ["02", "06", "07"]
-    )
 
 
 @pytest.mark.parametrize("release", ["0.1", "0.2"])

@@ -12,6 +12,7 @@ from halab.grading.report import Chapter, Check, Report
 from halabctl.classroom.hand_ins import copies
 from halabctl.editions import cell_matching, missing_answers, work_copies
 from halabctl.jupyter import first_page
+from tests.lengthy import lengthy_except
 from tests.unit.halabctl.classroom.records.test_results import FACTS
 from tests.unit.halabctl.jupyter.test_first_page import stamp
 
@@ -42,7 +43,12 @@ def save(folder, name=ONE, *, answer="", added_at=None, nodes="pacemaker"):
 
 
 def note(folder):
-    return hand_in_note.note(folder, ONE, ["resolver"])
+    """The note, without the process that a kernel starts for it if a notebook has a stub."""
+    text = missing_answers.note(folder, ONE, ["resolver"])
+    if text:
+        asked = [exercises.find("resolver")]
+        assert any(hand_in_note._has_stub(path, asked) for path in folder.glob("*.ipynb"))
+    return text
 
 
 def table(verdict="passed"):
@@ -50,14 +56,14 @@ def table(verdict="passed"):
     return Chapter(name=ONE, checks=[check])
 
 
-@pytest.mark.parametrize("chapter", chapters.names())
+@pytest.mark.parametrize("chapter", lengthy_except(chapters.names(), ONE, "13-membership"))
 def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
     notebook, path = (
         deepcopy(cell_matching.released_copy(chapter, "pacemaker")),
         tmp_path / "mine.ipynb",
     )
+    path.write_text(json.dumps(notebook))
     for one in exercises.of_chapter(chapter):
-        path.write_text(json.dumps(notebook))
         note = missing_answers.note(tmp_path, chapter, [one.name])
         assert (f'"{one.name}"' in note) == (one.kind != "practice")
         next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
@@ -109,7 +115,13 @@ def test_a_backup_does_not_stand_in_for_an_unreadable_chapter(tmp_path, text):
 def test_an_answer_that_ran_but_is_not_saved_yet_is_not_missing(tmp_path):
     save(tmp_path)
     hand_in_note.remember(SimpleNamespace(raw_cell=ANSWER))
-    assert not note(tmp_path)
+    assert not hand_in_note.note(tmp_path, ONE, ["resolver"])  # in a process of its own
+
+
+def test_a_kernel_starts_no_process_for_a_saved_answer(tmp_path, monkeypatch):
+    save(tmp_path, answer=ANSWER)
+    monkeypatch.setattr(hand_in_note, "run_here", None)
+    assert not hand_in_note.note(tmp_path, ONE, ["resolver"])
 
 
 def test_a_skipped_optional_exercise_is_not_missing_from_a_chapter():

@@ -7,14 +7,19 @@ import re
 import tarfile
 import unicodedata
 import zipfile
+from pathlib import Path
 
 import openpyxl
 import pytest
 
+from halab.core.errors import UsageError
 from halabctl.classroom import job
+from halabctl.classroom.gradebooks import tables
+from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.graders import pool
 from halabctl.classroom.graders.pool import Graded
-from halabctl.classroom.hand_ins import archives
+from halabctl.classroom.hand_ins import archives, matching, search
+from halabctl.classroom.hand_ins.roster import read as read_roster
 from halabctl.classroom.job import Outcome
 from halabctl.cli import class_commands
 from tests.downloads import (
@@ -32,6 +37,8 @@ from tests.downloads import (
 )
 from tests.unit.halabctl.classroom.records.test_results import outcome
 from tests.unit.halabctl.cli.invoke import halab
+
+pytestmark = pytest.mark.usefixtures("notebooks_are_read_once", "small_class_page")
 
 RIGHT = {login: login for login, *_ in PEOPLE}
 FOLDER = "Eva Frey_503_assignsubmission_file"
@@ -53,7 +60,10 @@ EXPORT = (
 
 
 class Teacher:
-    """Runs `halab grade` with a pool that only notes whose marks each job has."""
+    """Matches a download, or runs `halab grade` with a pool that starts no lab.
+
+    `marks`: student -> whose marks the notebooks have that count.
+    """
 
     def __init__(self, folder):
         self.folder, self.out = folder, folder / "out"
@@ -75,6 +85,21 @@ class Teacher:
         content = zipped(content) if isinstance(content, dict) else content
         path.write_bytes(content if isinstance(content, bytes) else content.encode())
         return str(path)
+
+    def match(self, files, roster=ROSTER):
+        """Return the rows of class.csv for a download, without grading it or writing results."""
+        paths = files if isinstance(files, list) else [self.write("class.zip", files)]
+        students = read_roster(Path(self.write("roster.csv", roster))) if roster else None
+        grades = []
+        for plan in matching.plan(search.find(map(Path, paths)), students, [ONE, TWO]):
+            student, places = plan.entry.student, plan.entry.files.values()
+            counted = [seen.file.read() for seen, attempt in plan.found if attempt.place in places]
+            if plan.hand_in:
+                found = re.findall(r"echo mark (\w+)", b" ".join(counted).decode())
+                self.marks[student] = " ".join(sorted(set(found)))
+            done = outcome(student) if counted else Outcome(student=student, digest="")
+            grades.append(Grade(done, plan.entry))
+        return {row["id"]: row for row in csv.DictReader(io.StringIO(tables.class_csv(grades)))}
 
     def run(self, files, roster=ROSTER, *more):
         listed = ["--roster", self.write("roster.csv", roster)] if roster else []
@@ -125,24 +150,31 @@ LAYOUTS = {
 
 @pytest.mark.parametrize("layout", LAYOUTS.values(), ids=LAYOUTS)
 def test_with_a_roster_each_student_gets_their_own_notebooks(teacher, layout):
-    rows = teacher.grade(download(layout))
+    rows = teacher.match(download(layout))
     assert teacher.marks == RIGHT
     assert [(row["name"], row["notes"]) for row in rows.values()] == [
         (f"{first} {last}", "") for _, first, last, _ in PEOPLE
     ]
 
 
+@pytest.mark.parametrize("roster", [ROSTER, None], ids=["roster", "none"])
+def test_the_command_gives_each_students_notebooks_to_a_lab_of_their_own(teacher, roster):
+    rows = teacher.grade(download(LAYOUTS["folders"]), roster)
+    assert teacher.marks == RIGHT and list(rows) == teacher.jobs == list(RIGHT)
+    assert [row["notes"] for row in rows.values()] == [""] * 3
+
+
 @pytest.mark.parametrize("layout", LAYOUTS.values(), ids=LAYOUTS)
 def test_without_a_roster_and_saved_in_a_folder_each_student_has_one_row(teacher, layout):
     teacher.write("hand-ins/download.zip", download(layout))
-    rows = teacher.grade([str(teacher.folder / "hand-ins")], None)
+    rows = teacher.match([str(teacher.folder / "hand-ins")], None)
     assert sorted(teacher.marks.values()) == sorted(RIGHT) and len(rows) == 3
 
 
 def test_the_other_folders_of_an_nbgrader_course_are_no_students(teacher):
     files = download(LAYOUTS["nbgrader"]) | {f"course/source/{ONE}/{ONE}.ipynb": ours()}
     files[f"course/submitted/aberg/{ONE}/timestamp.txt"] = "2026-05-03 09:15:00.123 UTC"
-    rows = teacher.grade(files, None)
+    rows = teacher.match(files, None)
     assert list(rows) == list(RIGHT) and rows["aberg"]["submitted"] == "2026-05-03 09:15:00"
 
 
@@ -154,7 +186,7 @@ def test_gradescope_names_its_students_in_a_file(teacher, roster):
         f"    :email: {login}@example.org\n  :created_at: 2026-05-03 09:15:00.1 Z\n"
         for login, first, last, number in PEOPLE
     )
-    rows = teacher.grade(files, roster)
+    rows = teacher.match(files, roster)
     assert [teacher.marks[name] for name in rows] == list(RIGHT)
     assert {row["submitted"] for row in rows.values()} == {"2026-05-03 09:15:00"}
 
@@ -172,7 +204,7 @@ def test_the_newest_attempt_counts(teacher, layout, earlier, options):
     old = {
         name.replace(*earlier): text.replace("mark ", "mark old") for name, text in files.items()
     }
-    rows = teacher.grade(files | old, ROSTER, *options)
+    rows = teacher.grade(files | old, ROSTER, *options) if options else teacher.match(files | old)
     assert teacher.marks == RIGHT
     assert rows["aberg"]["submitted"].startswith("2026-05-03 23:41")
     assert "earlier attempt" in rows["aberg"]["notes"]
@@ -184,7 +216,7 @@ def test_without_a_platform_the_time_of_halab_submit_decides(teacher):
         manifest = json.dumps({"student": "aberg", "written": f"2026-05-0{day}"})
         inner = {"halab-submission.json": manifest, f"{ONE}.ipynb": answered(mark)}
         files[f"aberg/{name}.zip"] = zipped(inner)
-    rows = teacher.grade(files)
+    rows = teacher.match(files)
     assert teacher.marks == {"aberg": "new"}
     assert "earlier attempt" in rows["aberg"]["notes"]
 
@@ -235,7 +267,7 @@ UPLOADS = {
 @pytest.mark.parametrize("upload", UPLOADS.values(), ids=UPLOADS)
 def test_the_answered_notebook_counts_however_it_is_packed(teacher, upload):
     files = download(MOODLE, PEOPLE[:2]) | {f"{FOLDER}/{k}": v for k, v in upload.items()}
-    teacher.grade(files)
+    teacher.match(files)
     assert teacher.marks == RIGHT
 
 
@@ -263,7 +295,7 @@ def test_names_in_a_zip_may_have_any_usual_encoding(teacher, first, last, encodi
         packed = zipped({unicodedata.normalize("NFD", name): text for name, text in files.items()})
     else:
         packed = zipped(files, encoding)
-    teacher.grade(packed, f"{ROSTER}s1,{first},{last},\n")
+    teacher.match(packed, f"{ROSTER}s1,{first},{last},\n")
     assert teacher.marks == {"s1": "s1", "aberg": "aberg"}
 
 
@@ -274,31 +306,31 @@ NAMESAKE = ("efrey2", "Eva", "Frey", 504)
 
 @pytest.mark.parametrize("layout", [MOODLE, CANVAS])
 def test_two_people_with_one_name_on_the_roster_stay_two_rows(teacher, layout):
-    rows = teacher.grade(download(layout, [*PEOPLE, NAMESAKE]))
+    rows = teacher.match(download(layout, [*PEOPLE, NAMESAKE]))
     assert sorted(teacher.marks.values()) == ["aberg", "cdunn", "efrey", "efrey2"]
     assert "efrey" not in teacher.marks and rows["efrey"]["points"] == ""
     assert sum("are two people" in row["notes"] for row in rows.values()) == 2
 
 
 def test_a_name_that_two_students_have_is_reported(teacher):
-    rows = teacher.grade(download(MOODLE), f"{ROSTER}efrey2,Eva,Frey,\n")
+    rows = teacher.match(download(MOODLE), f"{ROSTER}efrey2,Eva,Frey,\n")
     assert "matches 2 students on the roster: efrey, efrey2" in rows["Eva Frey_503"]["notes"]
 
 
 @pytest.mark.parametrize("folder", ["Anna Berg Smith", "aberg Carl Dunn", "Ann", "Lab 1"])
 def test_a_name_that_only_resembles_a_students_is_nobodys(teacher, folder):
-    teacher.grade({f"{folder}/{ONE}.ipynb": answered("x")}, f"{ROSTER}1,Ida,Jung,\n")
+    teacher.match({f"{folder}/{ONE}.ipynb": answered("x")}, f"{ROSTER}1,Ida,Jung,\n")
     assert list(teacher.marks) == [folder]
 
 
 def test_a_students_own_zip_cannot_pose_as_a_download(teacher):
     posing = zipped({f"Anna Berg_501_assignsubmission_file/{ONE}.ipynb": answered("efrey")})
-    teacher.grade(download(LAYOUTS["folders"], PEOPLE[:2]) | {"efrey.zip": posing})
+    teacher.match(download(LAYOUTS["folders"], PEOPLE[:2]) | {"efrey.zip": posing})
     assert teacher.marks == RIGHT
 
 
 def test_folders_of_groups_are_no_students(teacher):
-    teacher.grade(
+    teacher.match(
         download("a/{login}/{chapter}.ipynb", PEOPLE[:2])
         | download("b/{login}/{chapter}.ipynb", PEOPLE[2:]),
         None,
@@ -344,7 +376,7 @@ ROSTERS = {
 
 @pytest.mark.parametrize("roster", ROSTERS.values(), ids=ROSTERS)
 def test_a_roster_is_read_as_it_is_saved(teacher, roster):
-    rows = teacher.grade(download(MOODLE), roster)
+    rows = teacher.match(download(MOODLE), roster)
     assert teacher.marks == RIGHT
     assert [row["name"] for row in rows.values()] == ["Anna Berg", "Carl Dunn", "Eva Frey"]
 
@@ -355,7 +387,7 @@ def test_a_roster_is_read_as_it_is_saved(teacher, roster):
 )
 def test_a_roster_may_have_the_encoding_of_its_windows(teacher, first, last, encoding):
     roster = f"{ROSTER}s1,{first},{last},\n".encode(encoding)
-    rows = teacher.grade(download(MOODLE, [("s1", first, last, 1)]), roster)
+    rows = teacher.match(download(MOODLE, [("s1", first, last, 1)]), roster)
     assert teacher.marks == {"s1": "s1"} and rows["s1"]["name"] == f"{first} {last}"
 
 
@@ -363,7 +395,7 @@ def test_moodles_gradebook_has_only_addresses(teacher):
     roster = with_header(
         "First name,Last name,ID number,Email address\n", "{1},{2},,{0}@example.org\n"
     )
-    teacher.grade(download(MOODLE), roster)
+    teacher.match(download(MOODLE), roster)
     assert teacher.marks == {f"{login}@example.org": login for login in RIGHT}
 
 
@@ -386,8 +418,14 @@ def test_ids_that_have_lost_their_zeros_still_match_and_keep_their_edition(teach
     ],
 )
 def test_a_roster_that_cannot_be_trusted_is_refused_with_the_cause(teacher, roster, cause):
-    done = teacher.run(download(MOODLE), roster)
-    assert done.exit_code == 2 and cause in done.output and not teacher.jobs
+    with pytest.raises(UsageError) as refused:
+        read_roster(Path(teacher.write("roster.csv", roster)))
+    assert cause in str(refused.value)
+
+
+def test_such_a_roster_stops_the_command_before_any_lab(teacher):
+    done = teacher.run(download(MOODLE), "id,name\na,A\n,B\n")
+    assert done.exit_code == 2 and "without an id" in done.output and not teacher.jobs
 
 
 # -- the preview, and a term ----------------------------------------------------------------------
@@ -466,7 +504,7 @@ def test_moodles_worksheet_is_filled_in_on_its_own_scale(teacher, as_roster):
 
 
 def test_the_worksheet_tells_namesakes_apart(teacher):
-    teacher.grade(download(MOODLE, [*PEOPLE, NAMESAKE]), WORKSHEET)
+    teacher.match(download(MOODLE, [*PEOPLE, NAMESAKE]), WORKSHEET)
     assert teacher.marks == {f"{login}@example.org": login for login in [*RIGHT, "efrey2"]}
 
 
@@ -519,13 +557,13 @@ def with_cell(text, source):
 )
 def test_the_teacher_learns_of_borrowed_work(teacher, notebook, note):
     own = answered("aberg", edition="aberg")
-    rows = teacher.grade({f"aberg/{ONE}.ipynb": own, f"cdunn/{ONE}.ipynb": notebook})
+    rows = teacher.match({f"aberg/{ONE}.ipynb": own, f"cdunn/{ONE}.ipynb": notebook})
     assert note in rows["cdunn"]["notes"]
     assert rows["aberg"]["notes"] == "not handed in: 02"
 
 
 def test_the_teacher_sees_every_unanswered_exercise_but_no_optional_one(teacher):
-    rows = teacher.grade({f"aberg/{name}.ipynb": untouched(name) for name in (ONE, TWO)})
+    rows = teacher.match({f"aberg/{name}.ipynb": untouched(name) for name in (ONE, TWO)})
     expected = "01: interfaces, hosts, nat, resolver; 02: config, members, consensus, key"
     assert rows["aberg"]["unanswered"] == expected
 
@@ -536,7 +574,7 @@ def test_the_teacher_sees_every_unanswered_exercise_but_no_optional_one(teacher)
 def test_a_student_with_too_many_files_costs_nobody_else_a_grade(teacher, monkeypatch):
     monkeypatch.setattr(archives, "MOST_INNER_FILES", 5)
     many = zipped(dict.fromkeys((f"{k}.ipynb" for k in range(9)), ""))
-    rows = teacher.grade(download(MOODLE, PEOPLE[:2]) | {f"{FOLDER}/all.zip": many})
+    rows = teacher.match(download(MOODLE, PEOPLE[:2]) | {f"{FOLDER}/all.zip": many})
     assert "more than 5 files" in rows["efrey"]["notes"] and teacher.marks["aberg"] == "aberg"
 
 

@@ -14,6 +14,8 @@ from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import matching, roster, search
 from tests.downloads import CANVAS, MOODLE, ONE, PEOPLE, ROSTER, TWO, answered, download, zipped
 
+pytestmark = pytest.mark.usefixtures("notebooks_are_read_once")
+
 FILE, BOTH = f"{ONE}.ipynb", (ONE, TWO)
 TITLES = "Identifier,Full name,Email address,Status,Group,Grade\n"
 RIGHT = {login: login for login, *_ in PEOPLE}
@@ -362,6 +364,7 @@ HEADERS = [
 ]
 
 
+@pytest.mark.lengthy
 def test_every_roster_of_the_first_form_is_read_and_any_cell_finds_its_student(tmp_path):
     """Version 0.2 took the column `id` as it is, and matched a folder with any cell of a line."""
     draw = random.Random(1)

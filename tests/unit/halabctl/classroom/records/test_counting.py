@@ -17,10 +17,16 @@ from halabctl.classroom.records.results import Results
 from halabctl.migrations import downloads
 from halabctl.migrations import results as migration
 from tests.downloads import ONE, TWO, answered, untouched, zipped
+from tests.lengthy import lengthy_except
 from tests.released import unpack
 from tests.unit.halabctl.classroom.hand_ins.test_choosing import edited
+from tests.unit.halabctl.classroom.recorded_term import RecordedTerm
 from tests.unit.halabctl.classroom.records import test_term_results
-from tests.unit.halabctl.classroom.records.test_term_results import PEOPLE, THREE, export
+from tests.unit.halabctl.classroom.records.test_term_results import PEOPLE, ROSTER, THREE, export
+
+pytestmark = pytest.mark.usefixtures(
+    "forked_checker", "notebooks_are_read_once", "small_class_page"
+)
 
 term = test_term_results.term
 TITLES = "Identifier,Full name,Username,Group,Grade,Maximum Grade,Last modified (submission)\n"
@@ -138,7 +144,7 @@ def filled(term, ending):
     ]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", lengthy_except(range(4), 0))
 def test_a_drawn_term_has_one_result_in_any_order_and_with_any_repetition(term, seed):
     draw, commands, right = random.Random(seed), [], {login: {} for login in PEOPLE}
     packed, timed = [(True, False), (False, True), (True, True), (False, False)][seed % 4]
@@ -190,18 +196,22 @@ def test_two_unknown_numbers_with_one_name_ask_for_the_worksheets(term, listed):
 
 
 def test_the_same_id_in_halab_submit_makes_two_numbers_one_student(term):
-    term.run(*[moodle(term, week, {"ada": {ONE: week}})[0] for week in (2, 1)], "--to", "01")
-    assert term.column("points") == ["2", "", ""]
+    recorded = RecordedTerm()
+    paths = [moodle(term, week, {"ada": {ONE: week}})[0] for week in (2, 1)]
+    recorded.add(term.write("roster.csv", ROSTER), *paths)
+    assert [entry.student for entry in recorded.record.entries] == list(PEOPLE)
+    assert [recorded.points(login) for login in PEOPLE] == [{ONE: 2}, {}, {}]
 
 
 def test_a_worksheet_of_another_day_gives_no_upload_a_wrong_time(term):
     def run(mark, day):
         path, _, sheet = moodle(term, 1, {"ada": {ONE: mark}}, packed=False, timed=True)
         text = (term.folder / sheet).read_text().replace("1 November", f"{day} November")
-        term.run(path, "--to", "01", roster=text)
-        return term.column("points")[0]
+        recorded.add(term.write("roster.csv", text), path)
+        return recorded.points("ada")[ONE]
 
-    assert [run(1, 1), run(2, 2), run(1, 5), run(3, 1), run(1, 6)] == ["1", "2", "2", "3", "3"]
+    recorded = RecordedTerm()
+    assert [run(1, 1), run(2, 2), run(1, 5), run(3, 1), run(1, 6)] == [1, 2, 2, 3, 3]
 
 
 def test_an_old_download_with_new_file_times_gets_no_time_from_its_worksheet(term):
@@ -247,10 +257,11 @@ def test_a_corrected_roster_takes_a_newer_file_from_its_wrong_owner(term):
 
 
 def test_a_correction_in_a_duplicated_check_is_a_new_attempt(term):
+    recorded = RecordedTerm()
     for mark in (3, 16):
         text = edited(ONE, "hosts", "below the check, in its duplicate", f"!echo mark {mark}")
-        term.week("01", ada={ONE: text})
-    assert term.column("points")[0] == "16"
+        recorded.add(term.write("roster.csv", ROSTER), term.download(ada={ONE: text}))
+    assert recorded.points("ada") == {ONE: 16}
 
 
 def test_the_work_is_the_code_that_the_grader_runs():
@@ -460,7 +471,7 @@ def old(term):
     }
 
 
-@pytest.mark.parametrize("order", [(1, 2), (2, 1)])
+@pytest.mark.parametrize("order", lengthy_except([[1, 2], [2, 1]], [2, 1]))
 def test_old_downloads_start_no_lab_and_change_no_grade(term, old, order):
     before = term.table()
     assert term.column("points") == ["40", "36"]
@@ -470,6 +481,7 @@ def test_old_downloads_start_no_lab_and_change_no_grade(term, old, order):
         assert not term.labs and term.table() == before
 
 
+@pytest.mark.lengthy
 def test_a_draft_that_old_results_left_out_counts_only_if_the_teacher_says_so(term, old):
     ada, path, kept = "ada@example.org", term.out / "class.json", Results(term.out)
     kept.append(term_results.without(kept.known()[ada], [TWO]))  # she handed in nothing in week 2
@@ -483,6 +495,7 @@ def test_a_draft_that_old_results_left_out_counts_only_if_the_teacher_says_so(te
     assert term.labs == [(ada, "02")] and term.column("points") == ["25", "36"]
 
 
+@pytest.mark.lengthy
 def test_old_results_go_on_and_a_renamed_download_brings_no_draft_back(term, old):
     renamed = shutil.copy(old[1][0], term.folder / "renamed.zip")
     grade(term, str(renamed), *old[1][1:])

@@ -8,30 +8,40 @@ import re
 import shutil
 import tarfile
 import zipfile
+from pathlib import Path
 
 import nbformat
 import pytest
-from nbgrader.api import Gradebook
+from nbgrader.api import Base, Gradebook
+from sqlalchemy import create_engine
 
+from halab.core.errors import UsageError
 from halab.core.paths import CHECKS
 from halab.course import chapters
 from halab.grading.report import Chapter, Check, Report
 from halabctl import chapter_choice
 from halabctl.checker import runner
-from halabctl.classroom import job
-from halabctl.classroom.gradebooks import pages
+from halabctl.classroom import grading, job
+from halabctl.classroom.gradebooks import overriding, pages, platforms, tables
+from halabctl.classroom.gradebooks.overriding import Grade, Override
 from halabctl.classroom.graders import pool
 from halabctl.classroom.graders.pool import Graded
+from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records.results import Results
+from halabctl.classroom.request import Request
 from halabctl.cli import class_commands
 from tests.downloads import ONE, TWO, answered, ours, untouched, zipped
+from tests.lengthy import lengthy_except
 from tests.released import unpack
 from tests.unit.halabctl.classroom.facts import FACTS
+from tests.unit.halabctl.classroom.recorded_term import RecordedTerm, outcome_with
 from tests.unit.halabctl.cli.invoke import halab
 from tools import term_plan
 
-pytestmark = pytest.mark.usefixtures("forked_checker")
+pytestmark = pytest.mark.usefixtures(
+    "forked_checker", "notebooks_are_read_once", "small_class_page"
+)
 
 THREE = "03-pacemaker"
 WORTH = {ONE: 16, TWO: 24, THREE: 14}
@@ -53,6 +63,13 @@ def worksheet(**cells):
 def export(possible="100.00", **cells):
     lines = [f"X,{k},,{one},S,{cells.get(one, '')}\n" for k, one in enumerate(PEOPLE, 1)]
     return CANVAS.format(possible) + "".join(lines)
+
+
+def only_answers(text):
+    """A notebook without our text and code, which would take most of the time of a test."""
+    notebook = json.loads(text)
+    cells = [cell for cell in notebook["cells"] if "echo mark" in "".join(cell["source"])]
+    return json.dumps(notebook | {"cells": cells})
 
 
 class Term:
@@ -89,9 +106,10 @@ class Term:
         return Chapter(name=name, checks=[check])
 
     def evidence(self, one, outcome):
-        files = {"job.json": one.model_dump_json()}
+        notebooks = {name: only_answers(text) for name, text in one.notebooks.items()}
+        files = {"job.json": one.model_copy(update={"notebooks": notebooks}).model_dump_json()}
         files["outcome.json"] = outcome.model_dump_json(by_alias=True)
-        for name, text in one.notebooks.items():
+        for name, text in notebooks.items():
             files |= {f"executed/{name}.ipynb": text, f"{name}.answers": f"{name}\n"}
         packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=1) as archive:
@@ -153,6 +171,12 @@ def term(tmp_path, monkeypatch):
     monkeypatch.setattr(job, "course", lambda: "first")
     monkeypatch.setattr(job, "_conditions", lambda: "first")
     return made
+
+
+@pytest.fixture
+def roster_path(term):
+    """The path of the usual roster."""
+    return term.write("roster.csv", ROSTER)
 
 
 def test_the_stand_ins_have_the_points_of_the_course():
@@ -254,6 +278,7 @@ def test_a_regrade_gets_the_answers_of_every_week(term, monkeypatch):
     assert asked == [([ONE, TWO], [ONE, TWO])] and term.column("points")[0] == "30"
 
 
+@pytest.mark.lengthy
 @pytest.mark.parametrize(("mark", "shown"), [("fail", "20"), ("cheat", "")])
 def test_a_chapter_without_a_grade_holds_back_the_total_until_it_has_one(term, mark, shown):
     term.week("01-02", ada={ONE: 10, TWO: 20})
@@ -299,19 +324,21 @@ def test_an_older_download_does_not_bring_its_attempt_back(term):
 
 
 @pytest.mark.parametrize("packed", [False, True])
-def test_a_file_that_is_replaced_counts_if_its_content_is_new(term, packed):
-    for points, counts in ((16, "16"), (5, "5"), (16, "5")):
+def test_a_file_that_is_replaced_counts_if_its_content_is_new(term, roster_path, packed):
+    recorded = RecordedTerm()
+    for points, counts in ((16, 16), (5, 5), (16, 5)):
         name, text = f"ada/{ONE}.ipynb", answered(points)
         term.write(*(("in/all.zip", zipped({name: text})) if packed else (f"in/{name}", text)))
-        term.run(str(term.folder / "in"), "--to", "01")
-        assert term.column("points")[0] == counts
+        recorded.add(roster_path, term.folder / "in")
+        assert recorded.points("ada") == {ONE: counts}
 
 
-def test_the_platforms_time_decides_between_downloads(term):
+def test_the_platforms_time_decides_between_downloads(term, roster_path):
+    recorded = RecordedTerm()
     for day, points in (("09", 16), ("01", 5)):
         name = f"Lab_ada_attempt_2026-01-{day}-10-00-00_{ONE}.ipynb"
-        term.run(term.write(f"{day}.zip", zipped({name: answered(points)})), "--to", "01")
-    assert term.column("points")[0] == "16"
+        recorded.add(roster_path, term.write(f"{day}.zip", zipped({name: answered(points)})))
+    assert recorded.points("ada") == {ONE: 16}
 
 
 @pytest.mark.parametrize("notebook", [untouched, ours])
@@ -327,6 +354,7 @@ def test_a_late_chapter_of_an_earlier_week_counts(term):
     assert term.column("points") == ["16", "3", ""]
 
 
+@pytest.mark.lengthy
 @pytest.mark.parametrize("chapter", [ONE, TWO])
 def test_work_that_an_interruption_left_ungraded_gives_no_total(term, monkeypatch, chapter):
     def interrupted(jobs, submit):
@@ -343,11 +371,12 @@ def test_work_that_an_interruption_left_ungraded_gives_no_total(term, monkeypatc
     assert term.labs == [("ben", chapter[:2])] and term.column("points")[1]
 
 
-def test_a_name_that_two_uploads_share_moves_no_result(term):
+def test_a_name_that_two_uploads_share_moves_no_result(term, roster_path):
+    recorded = RecordedTerm()
     for name, chapter in (("ada", ONE), ("cy", TWO)):
         files = {f"submission/{name}_{chapter}.ipynb": answered(9, chapter)}
-        term.run(term.write(f"{name}-week.zip", zipped(files)), "--chapters", "01-02")
-    assert (term.column(ONE), term.column(TWO)) == (["9", "", ""], ["", "", "9"])
+        recorded.add(roster_path, term.write(f"{name}-week.zip", zipped(files)))
+    assert [recorded.points(login) for login in PEOPLE] == [{ONE: 9}, {}, {TWO: 9}]
 
 
 def test_ids_that_were_swapped_are_named_and_can_be_corrected(term):
@@ -376,8 +405,8 @@ def test_a_team_shares_one_lab_and_a_member_who_leaves_keeps_the_points(term):
     assert [row["Grade"] for row in filled] == ["20.00", "10.00", ""]
 
 
-def team_week(term, week, teams, **uploads):
-    """Grade a week of Moodle. `teams` has a letter for each of PEOPLE, `uploads` team -> marks."""
+def team_download(term, week, teams, **uploads):
+    """A worksheet and a download. `teams` has a letter for each of PEOPLE, `uploads` the marks."""
     roster = "Identifier,Full name,Username,Group,Grade,Maximum Grade\n"
     for number, ((login, name), team) in enumerate(zip(PEOPLE.items(), teams, strict=True)):
         roster += f"Participant {week}{number},{name},{login},Team {team},,40.00\n"
@@ -386,27 +415,34 @@ def team_week(term, week, teams, **uploads):
         for chapter, mark in marks.items():
             folder = f"Team {team}_{ord(team)}_assignsubmission_file"
             files[f"{folder}/{chapter}.ipynb"] = answered(mark, chapter)
-    return term.run(term.write(f"{week}.zip", zipped(files)), "--chapters", "01-02", roster=roster)
+    return term.write("roster.csv", roster), term.write(f"{week}.zip", zipped(files))
+
+
+def team_week(term, week, teams, **uploads):
+    """Grade such a week of Moodle."""
+    roster, download = team_download(term, week, teams, **uploads)
+    return term.run(download, "--chapters", "01-02", "--roster", roster, roster=None)
 
 
 @pytest.mark.parametrize(
     ("teams", "uploads", "points"),
     [
-        ("ABB", {"B": {ONE: 5, TWO: 20}}, ["16", "16", "5"]),  # Ben's new team packs its old work
-        ("ABB", {"B": {ONE: 7, TWO: 20}}, ["16", "16", "7"]),  # or a correction of it
-        ("ABB", {"B": {ONE: 16, TWO: 20}}, ["16", "16", "5"]),  # Ben brings his own along
-        ("AAA", {"A": {ONE: 12, TWO: 20}}, ["12", "12", "5"]),  # Cy joins, and the team corrects
-        ("ACB", {"C": {ONE: 12, TWO: 20}}, ["16", "12", "5"]),  # Ben goes on alone
-        ("AAB", {"A": {ONE: 12, TWO: 20}}, ["12", "12", "5"]),  # nobody moves
+        ("ABB", {"B": {ONE: 5, TWO: 20}}, [16, 16, 5]),  # Ben's new team packs its old work
+        ("ABB", {"B": {ONE: 7, TWO: 20}}, [16, 16, 7]),  # or a correction of it
+        ("ABB", {"B": {ONE: 16, TWO: 20}}, [16, 16, 5]),  # Ben brings his own along
+        ("AAA", {"A": {ONE: 12, TWO: 20}}, [12, 12, 5]),  # Cy joins, and the team corrects
+        ("ACB", {"C": {ONE: 12, TWO: 20}}, [16, 12, 5]),  # Ben goes on alone
+        ("AAB", {"A": {ONE: 12, TWO: 20}}, [12, 12, 5]),  # nobody moves
     ],
 )
 def test_a_team_replaces_nothing_that_a_member_earned_in_another(term, teams, uploads, points):
-    team_week(term, 1, "AAB", A={ONE: 16}, B={ONE: 5})
+    recorded = RecordedTerm()
+    recorded.add(*team_download(term, 1, "AAB", A={ONE: 16}, B={ONE: 5}))
     for _ in range(2):
-        team_week(term, 2, teams, **uploads)
-        assert term.column(ONE) == points
-        assert term.column(TWO) == ["20" if team in uploads else "" for team in teams]
-    assert term.labs == []
+        recorded.add(*team_download(term, 2, teams, **uploads))
+        counts = [recorded.points(login) for login in PEOPLE]
+        assert [own[ONE] for own in counts] == points
+        assert [own.get(TWO) for own in counts] == [20 if t in uploads else None for t in teams]
 
 
 def test_a_new_team_may_hand_in_what_gave_a_member_no_points(term):
@@ -417,13 +453,18 @@ def test_a_new_team_may_hand_in_what_gave_a_member_no_points(term):
 
 def test_the_teacher_hears_of_a_chapter_that_a_team_does_not_replace(term):
     team_week(term, 1, "AAB", A={ONE: 16}, B={ONE: 5})
-    assert re.search("note: ben: .* in another team", team_week(term, 2, "ABB", B={ONE: 5}))
+    said = team_week(term, 2, "ABB", B={ONE: 5, TWO: 20})
+    assert re.search("note: ben: .* in another team", said)
+    team_week(term, 2, "ABB", B={ONE: 5, TWO: 20})
+    assert (term.column(ONE), term.column(TWO)) == (["16", "16", "5"], ["", "20", "20"])
+    assert term.labs == []
 
 
 def test_a_corrected_list_of_teams_applies_to_the_same_download(term):
+    recorded = RecordedTerm()
     for teams in ("AAB", "ABB"):
-        team_week(term, 1, teams, A={ONE: 16}, B={ONE: 5})
-    assert term.column(ONE) == ["16", "5", "5"]
+        recorded.add(*team_download(term, 1, teams, A={ONE: 16}, B={ONE: 5}))
+    assert [recorded.points(login)[ONE] for login in PEOPLE] == [16, 5, 5]
 
 
 def test_a_student_whose_line_looks_like_a_total_is_found_in_any_week(term):
@@ -436,6 +477,7 @@ def test_a_student_whose_line_looks_like_a_total_is_found_in_any_week(term):
     assert term.table()["max"]["points"] == "10"
 
 
+@pytest.mark.lengthy
 def test_a_late_hand_in_reaches_the_gradebook_of_an_earlier_command(term):
     path = term.folder / "grades.db"
     term.week("01", "--gradebook", str(path), ada={ONE: 10})
@@ -468,12 +510,15 @@ def test_who_joins_a_team_does_not_inherit_from_who_left_the_course(term):
     assert "now stands for" not in said
 
 
-@pytest.mark.parametrize(("first", "points"), [("ada", "16"), ("upload-7", "2")])
-def test_a_name_inside_an_upload_does_not_replace_the_students_own(term, first, points):
+@pytest.mark.parametrize(("first", "points"), [("ada", 16), ("upload-7", 2)])
+def test_a_name_inside_an_upload_does_not_replace_the_students_own(
+    term, roster_path, first, points
+):
+    recorded = RecordedTerm()
     for folder, mark in ((first, 16), ("Zed", 2)):
         files = {f"{folder}/ada_{ONE}.ipynb": answered(mark), f"ben/{ONE}.ipynb": answered(1)}
-        term.run(term.write(f"{mark}.zip", zipped(files)), "--chapters", "01")
-    assert term.column("points")[0] == points
+        recorded.add(roster_path, term.write(f"{mark}.zip", zipped(files)))
+    assert recorded.points("ada") == {ONE: points}
 
 
 def test_a_forgotten_roster_loses_nobody(term):
@@ -522,7 +567,7 @@ def test_no_file_keeps_a_grade_that_has_changed(term):
     assert "adjustment" in (term.out / "canvas.csv").read_text()
 
 
-@pytest.mark.parametrize("released", ["class-0.2", "class-797b6cf"])
+@pytest.mark.parametrize("released", lengthy_except(["class-0.2", "class-797b6cf"], "class-0.2"))
 def test_results_of_a_released_halab_go_on(term, released):
     old = unpack(released, term.folder / "old")
     shutil.copytree(old / "results", term.out)
@@ -549,24 +594,37 @@ def test_the_folder_remembers_a_list_and_the_teacher_can_shorten_it(term):
     assert term.column("points") == ["15", "4", ""] and term.labs == []
 
 
+def find_passed_over(had, **options):
+    """The chapters that these options name, but that results with the list `had` do not take on."""
+    request = Request(**options)
+    named = request.week or chapter_choice.from_list(request.first, request.last, request.listed)
+    return grading._added_by_a_release(named, chapter_choice.from_list(None, None, had), request)
+
+
 @pytest.mark.parametrize(
     ("had", "same"),
     [
-        ("01-16,50", ("--to", "50")),
-        ("01-16,50", ("--chapters", "01-50")),
-        ("01-16,50", ("--only", "01,16-50")),
-        ("01-14,16,50", ("--chapters", "01-14,16-50")),
+        ("01-16,50", {"last": "50"}),
+        ("01-16,50", {"listed": "01-50"}),
+        ("01-16,50", {"only": "01,16-50"}),
+        ("01-14,16,50", {"listed": "01-14,16-50"}),
     ],
 )
-def test_a_chapter_that_an_update_adds_to_a_range_leaves_the_maximum_alone(
-    term, monkeypatch, had, same
-):
+def test_a_chapter_that_an_update_adds_to_a_range_is_passed_over(tmp_path, monkeypatch, had, same):
+    monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", tmp_path / "course")))
+    assert find_passed_over(had, **same) == ["17-monitoring"]
+    assert find_passed_over(had, listed=f"{had},17") == []
+
+
+@pytest.mark.lengthy
+@pytest.mark.parametrize("same", [("--to", "50"), ("--only", "01,16-50")])
+def test_such_a_chapter_leaves_the_maximum_alone(term, monkeypatch, same):
     monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
-    term.week(had, ada={ONE: 10})
+    term.week("01-16,50", ada={ONE: 10})
     before = float(term.column("of")[0])
     said = term.run(term.download(ben={ONE: 1}), *same)
     assert float(term.column("of")[0]) == before and ",16,17,50 would" in said
-    term.run("--chapters", f"{had},17")
+    term.run("--chapters", "01-16,50,17")
     assert float(term.column("of")[0]) == before + 26
 
 
@@ -578,10 +636,7 @@ def test_a_number_in_the_name_of_a_chapter_names_no_other_chapter(term, monkeypa
         file.rename(file.with_stem(new))
     (course / "test_50_banner.py").rename(course / "test_50_postgresql_17.py")
     monkeypatch.setenv("HALAB_COURSE", str(course))
-    term.week("01-16,50", ada={ONE: 10})
-    before = term.column("of")[0]
-    term.run(term.download(ben={ONE: 1}), "--to", new)
-    assert term.column("of")[0] == before
+    assert find_passed_over("01-16,50", last=new) == ["17-monitoring"]
 
 
 def test_a_roster_without_its_option_gets_a_note(term):
@@ -591,6 +646,7 @@ def test_a_roster_without_its_option_gets_a_note(term):
     assert done.exit_code == 0 and f"write --roster {roster}" in done.output
 
 
+@pytest.mark.lengthy
 def test_a_range_that_the_teacher_widens_takes_on_all_its_chapters(term, monkeypatch):
     monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
     term.week("01-07,50", ada={ONE: 10})
@@ -606,9 +662,15 @@ def test_a_list_of_chapters(listed, numbers):
     assert [name[:2] for name in chapter_choice.from_list(None, None, listed)] == numbers.split()
 
 
-@pytest.mark.parametrize("command", [["grade", "x"], ["run"], ["student", "x"]])
 @pytest.mark.parametrize("listed", ["", "03-01", "01,,02", "01-99", "one"])
-def test_a_wrong_list_is_refused(command, listed):
+def test_a_wrong_list_is_refused(listed):
+    with pytest.raises(UsageError, match="chapter"):
+        chapter_choice.from_list(None, None, listed)
+
+
+@pytest.mark.parametrize("command", [["grade", "x"], ["run"], ["student", "x"]])
+@pytest.mark.parametrize("listed", ["", "03-01"])
+def test_each_command_refuses_a_wrong_list(command, listed):
     done = halab(*command, "--chapters", listed)
     assert done.exit_code == 2 and "chapter" in done.output
 
@@ -659,8 +721,15 @@ def test_an_edition_has_only_the_chosen_chapters(tmp_path):
         "ada,,+3,",
     ],
 )
-def test_an_override_that_halab_cannot_apply_costs_only_that_student_the_grade(term, line):
+def test_an_override_that_halab_cannot_apply_is_named_with_its_student(term, line):
     term.override("ada,01,3,", line)
+    right, [(student, why)] = overriding.sorted_out(term.out / "overrides.csv", PEOPLE, {ONE: 16})
+    assert right == [Override("ada", ONE, 3, "")]
+    assert student == "ada" and why.startswith("overrides.csv, line 3: ")
+
+
+def test_such_an_override_costs_only_that_student_the_grade(term):
+    term.override("ada,01,3,", "ada,12,5,bonus")
     sheet = term.write("export.csv", worksheet())
     said = term.week("01", "--fill", sheet, ada={ONE: 16}, ben={ONE: 8}, status=2)
     assert said.startswith("error: overrides.csv, line 3: ") and "ada gets no grade" in said
@@ -687,6 +756,20 @@ def test_the_feedback_has_the_total_and_the_points_that_count(term):
 # -- what goes back --------------------------------------------------------------------------------
 
 
+def graded(student, points, *overrides, name=""):
+    """The row of a student with these points in chapter 01."""
+    entry = Entry(student=student, name=name or PEOPLE[student])
+    return Grade(outcome_with(student, {ONE: points}), entry, list(overrides))
+
+
+def read_export(term, text, assignment=None):
+    return platforms.read(Path(term.write("export.csv", text)), assignment)
+
+
+def rows_by(key, text):
+    return {row[key]: row for row in csv.DictReader(io.StringIO(text))}
+
+
 def test_the_teachers_entries_in_a_worksheet_stay_or_are_named(term):
     term.override("ada,01,20,bonus")
     term.week("01", ada={ONE: 16}, ben={ONE: 8}, cy={ONE: 4})
@@ -706,13 +789,14 @@ def test_the_teachers_entries_in_a_worksheet_stay_or_are_named(term):
 
 
 def test_a_corrected_override_replaces_its_own_comment(term):
-    term.week("01", ada={ONE: 16})
     text = worksheet(ada=",100.00,Yes,good<br><br>work")
-    for line, own in [("ada,01,19,a", ["19: a"]), ("ada,01,17,b", ["17: b"]), ("", [])]:
-        term.override(line)
-        term.fill(text)
-        text = (term.out / "moodle-worksheet.csv").read_text()
-        comment = term.table("moodle-worksheet.csv", "Username")["ada"]["Feedback comments"]
+    for overrides, own in [
+        ([Override("ada", ONE, 19, "a")], ["19: a"]),
+        ([Override("ada", ONE, 17, "b")], ["17: b"]),
+        ([], []),
+    ]:
+        text = read_export(term, text).filled([graded("ada", 16, *overrides)], 16)
+        comment = rows_by("Username", text)["ada"]["Feedback comments"]
         assert comment.split(f"<br>{ONE} set to ") == ["good<br><br>work", *own]
 
 
@@ -732,23 +816,29 @@ def test_the_preview_misses_no_chapter_of_an_earlier_week(term):
 
 
 def test_canvas_keeps_an_excused_student(term):
-    term.week("01", ada={ONE: 16}, ben={ONE: 8})
-    said = term.fill(export(ada="EX"), "--assignment", "Lab")
-    assert list(term.table("canvas-gradebook.csv", "SIS Login ID")) == ["", "ben"]
-    assert "keeps EX" in said and "1 of 2 grades written" in said and "no grade for X" in said
+    book = read_export(term, export(ada="EX"), "Lab")
+    text, count, notes = book.fill_in([graded("ada", 16), graded("ben", 8)], 16)
+    assert list(rows_by("SIS Login ID", text)) == ["", "ben"] and count == 1
+    assert "keeps EX" in notes[0] and notes[1:] == ["no grade for X"]
 
 
 SCALES = [
-    (worksheet().replace("Maximum Grade", "Scale").replace("100.00", '"Fail\nPass"'), ()),
-    (export(ada="B+"), ("--assignment", "Lab")),
-    (export(ada="complete"), ("--assignment", "Lab")),
-    (export("0.00"), ("--assignment", "Lab")),
+    (worksheet().replace("Maximum Grade", "Scale").replace("100.00", '"Fail\nPass"'), None),
+    (export(ada="B+"), "Lab"),
+    (export(ada="complete"), "Lab"),
+    (export("0.00"), "Lab"),
 ]
 
 
-@pytest.mark.parametrize(("text", "options"), SCALES, ids=["Moodle", "B+", "complete", "0"])
-def test_a_scale_is_refused_before_any_lab_starts(term, text, options):
-    sheet = term.write("export.csv", text)
+@pytest.mark.parametrize(("text", "assignment"), SCALES, ids=["Moodle", "B+", "complete", "0"])
+def test_a_scale_is_refused(term, text, assignment):
+    with pytest.raises(UsageError, match="cannot fill"):
+        read_export(term, text, assignment)
+
+
+@pytest.mark.parametrize(("scale", "options"), [(0, ()), (1, ("--assignment", "Lab"))])
+def test_a_scale_is_refused_before_any_lab_starts(term, scale, options):
+    sheet = term.write("export.csv", SCALES[scale][0])
     said = term.week("01", "--fill", sheet, *options, ada={ONE: 16}, status=2)
     assert "cannot fill" in said and not term.labs
 
@@ -761,9 +851,8 @@ def test_a_worksheet_with_a_scale_is_still_a_roster(term):
 
 @pytest.mark.parametrize("mark", ["B+", "complete", "0.00", "EX"])
 def test_halab_takes_the_only_assignment_of_canvas_only_if_it_is_empty(term, mark):
-    term.week("01", ada={ONE: 16})
-    term.fill(export(cy=mark))
-    assert term.table("canvas-gradebook.csv", "SIS Login ID")["ada"]["HA workbook"] == "16.00"
+    text = read_export(term, export(cy=mark)).filled([graded("ada", 16)], 16)
+    assert rows_by("SIS Login ID", text)["ada"]["HA workbook"] == "16.00"
 
 
 def test_a_worksheet_that_fits_nobody_says_so(term):
@@ -783,7 +872,14 @@ def test_the_number_of_another_assignment_gives_no_stranger_a_grade(term):
     )
 
 
-@pytest.mark.parametrize("seed", range(3))
+def make_empty_gradebook(path):
+    """nbgrader would start alembic for a new file, which takes seconds."""
+    engine = create_engine(f"sqlite:///{path}")
+    Base.metadata.create_all(engine)
+    engine.dispose()
+
+
+@pytest.mark.parametrize("seed", lengthy_except(range(3), 0))
 def test_all_files_agree_on_each_total(term, seed):
     draw, points, failed = random.Random(seed), {one: {} for one in PEOPLE}, set()
     for _ in range(3):
@@ -812,6 +908,7 @@ def test_all_files_agree_on_each_total(term, seed):
             totals[one] = sum(points[one].values())
     term.override(*lines)
     term.fill(worksheet())
+    make_empty_gradebook(term.folder / "grades.db")
     term.fill(export(), "--gradebook", str(term.folder / "grades.db"))
     moodle = term.table("moodle-worksheet.csv", "Username")
     canvas, columns = (term.table(f"canvas{n}.csv", "SIS Login ID") for n in ("-gradebook", ""))
@@ -874,8 +971,8 @@ def test_the_exam_takes_as_long_as_its_record_says():
     assert f"About {hours} hours {minutes} minutes." in first
 
 
-def table(term, name="class.csv", **form):
-    return list(csv.reader(io.StringIO((term.out / name).read_text()), **form))
+def table(term, name="class.csv"):
+    return list(csv.reader(io.StringIO((term.out / name).read_text())))
 
 
 @pytest.mark.parametrize(
@@ -921,27 +1018,49 @@ def test_a_roster_without_hand_ins_is_applied(term):
 
 
 @pytest.mark.parametrize(
-    "options",
+    ("options", "why"),
     [
-        "--regrade --to 01",
-        "--regrade week1.zip",
-        "--student (.*)",
-        "--labs 2 --scheduler tls://127.0.0.1:1",
-        "--fill sheet.csv --assignment Lab",
+        ({"regrade": True, "last": "01"}, "--from and --to need hand-ins"),
+        ({"regrade": True, "hand_ins": (Path("week1.zip"),)}, "--regrade reads no download"),
+        ({"pattern": "(.*)"}, "--student needs hand-ins"),
+        ({"labs": 2, "scheduler": "tls://127.0.0.1:1"}, "--scheduler excludes --labs"),
     ],
 )
-def test_an_option_without_an_effect_is_refused(term, options):
-    term.week("01", ada={ONE: 5})
-    term.write("sheet.csv", worksheet())
-    term.run(*options.split(), status=2)
+def test_an_option_without_an_effect_is_refused(term, options, why):
+    term.write("out/results.jsonl", "")
+    with pytest.raises(UsageError, match=why):
+        Request(out=term.out, **options).refuse_wrong_use()
+
+
+def test_an_assignment_is_refused_for_a_worksheet_of_moodle(term):
+    term.write("out/results.jsonl", "")
+    assert "is for Canvas" in term.fill(worksheet(), "--assignment", "Lab", status=2)
+
+
+def exports_with(name):
+    quoted = '"' + name.replace('"', '""') + '"'
+    return worksheet().replace("Ada North", quoted), export().replace("X", quoted)
+
+
+def find_formulas(text):
+    """The cells that a spreadsheet would run, with any of the usual separators."""
+    cells = []
+    for separator in ",;\t":
+        for row in csv.reader(io.StringIO(text), delimiter=separator):
+            cells += [cell for cell in row if cell.lstrip(' "').startswith(("=", "@"))]
+    return cells
 
 
 @pytest.mark.parametrize("name", ["a;=1+1", "a\t=1+1", 'a;"=1+1', "a\n=1+1", "a; @x"])
 def test_a_name_stays_text_wherever_a_spreadsheet_splits(term, name):
-    quoted = '"' + name.replace('"', '""') + '"'
-    for sheet in (worksheet().replace("Ada North", quoted), export().replace("X", quoted)):
+    grades = [graded("ada", 5, name=name)]
+    texts = [read_export(term, sheet).filled(grades, 16) for sheet in exports_with(name)]
+    for text in [*texts, tables.class_csv(grades), tables.canvas_csv(grades)]:
+        assert name[-2:] in text and not find_formulas(text)
+
+
+def test_no_table_of_the_results_has_a_name_as_a_formula(term):
+    for sheet in exports_with("a;=1+1"):
         term.run(term.download(ada={ONE: 5}), "--to", "01", roster=sheet)
         for path in term.out.glob("*.csv"):
-            for separator in ",;\t":
-                cells = [c for row in table(term, path.name, delimiter=separator) for c in row]
-                assert not [c for c in cells if c.lstrip(' "').startswith(("=", "@"))], path
+            assert not find_formulas(path.read_text()), path
