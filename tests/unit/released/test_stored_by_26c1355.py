@@ -53,6 +53,7 @@ def test_old_given_cells_are_no_work_of_the_student(work, chapter, lost):
     assert (seen.answered, seen.begun) == (0, False)
 
 
+@pytest.mark.lengthy
 @pytest.mark.parametrize(
     ("own", "graded"),
     [

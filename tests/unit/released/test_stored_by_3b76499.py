@@ -4,6 +4,7 @@ import json
 import zipfile
 
 import nbformat
+import pytest
 
 from halab.course import chapters
 from halab.grading.report import Report
@@ -27,6 +28,7 @@ from tests.unit.released.test_stored_by_797b6cf import (
 )
 
 
+@pytest.mark.lengthy
 def test_work_keeps_every_answer_and_note_in_an_update(settings, tmp_path):
     work = unpack("work-3b76499", tmp_path / "work")
     solved = {path: path.read_bytes() for path in work.glob("0[1-7]-*.ipynb")}

@@ -47,6 +47,7 @@ def test_an_own_cell_keeps_the_name_that_the_first_cell_gave_a_node(work, lost):
     assert not copy.withheld and "first = old = lab.nodes[0]" in copy.code_texts[2]
 
 
+@pytest.mark.lengthy
 @pytest.mark.parametrize(
     "own",
     [
@@ -113,6 +114,7 @@ def test_a_copy_without_a_place_gets_a_note_and_neither_a_lab_nor_zero(grade, te
     assert (row["02-corosync"], row["points"]) == ("", "")
 
 
+@pytest.mark.lengthy
 def test_a_stored_grade_stays_when_its_copy_would_get_none(grade, teacher, work, monkeypatch):  # noqa: F811
     old = read(work, "01-environment")
     old.metadata.halab.version = "0.6"

@@ -67,6 +67,7 @@ def notebooks(folder):
 # -- work/ ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.lengthy
 def test_work_keeps_every_answer_and_every_older_copy_in_the_next_update(
     settings, tmp_path, monkeypatch
 ):
@@ -310,7 +311,7 @@ def test_a_teachers_chapter_keeps_its_record_its_code_and_its_checks(course, tmp
     assert "50-banner" in runner.chapters(course)
     assert manifests.code(record.code).trouble.name == "silent"
     assert callable(manifests.code(course / "test_50_banner.py").test_mode)
-    assert halab("student", "edition").exit_code == 0
+    assert halab("student", "edition", "--chapters", "01,50").exit_code == 0
     text = "\n".join(sources(tmp_path / "edition" / "50-banner.ipynb"))
     assert chapters.MISSING in text and "> /etc/motd" not in text
 

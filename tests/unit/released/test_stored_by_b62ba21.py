@@ -82,6 +82,7 @@ def test_an_update_keeps_every_answer_under_the_new_first_line(work, tmp_path, c
     assert see(saved(read(tmp_path, chapter))).unanswered == ()
 
 
+@pytest.mark.lengthy
 def test_the_answer_to_rejoin_stays_python_and_waits_for_the_node(hand_ins):
     ran = copies.copy_of(saved(read(hand_ins / "merged", "04-virtual-ip"))).code_texts
     assert "home.start()\nhome.wait_for_ssh()" + merging.WAIT in ran
@@ -99,6 +100,7 @@ def test_a_hand_in_runs_its_answers_and_no_old_given_cell(work, chapter, lost):
     nbformat.validate(copy.notebook)
 
 
+@pytest.mark.lengthy
 @pytest.mark.parametrize("chapter", older_hand_ins.PRINTING)
 def test_the_update_and_the_grader_merge_alike(hand_ins, chapter):
     copied = [saved(read(hand_ins / student, chapter)) for student in older_hand_ins.STUDENTS]

@@ -13,7 +13,7 @@ from halabctl.classroom.hand_ins import copies, search
 from halabctl.classroom.hand_ins.copies import copy_of
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.results import Results
-from halabctl.editions import student_edition
+from halabctl.editions import student_edition, work_copies
 from halabctl.jupyter.jupyterlab import WELCOME, lay_out
 from tests.jobs import job_of
 from tests.released import DATA, unpack, without_our_lines
@@ -25,6 +25,18 @@ def cells(path):
     return nbformat.v4.reads(path.read_text()).cells
 
 
+@pytest.mark.parametrize("release", ["0.1", "0.2", "797b6cf", "3b76499"])
+def test_the_first_chapter_keeps_every_answer_in_an_update(release, tmp_path):
+    path = unpack(f"work-{release}", tmp_path) / "01-environment.ipynb"
+    answers = [c.source for c in cells(path) if c.metadata.get("nbgrader", {}).get("solution")]
+    work_copies.provide(tmp_path, path.stem, "pacemaker", "student")
+    assert nbformat.read(path, 4).metadata.halab.version == student_edition.SERIES
+    now = "\n".join(cell.source for cell in cells(path))
+    assert answers and "A note of my own." in now
+    assert all(without_our_lines(text) in now for text in answers)
+
+
+@pytest.mark.lengthy
 @pytest.mark.parametrize("release", ["0.1", "0.2"])
 def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tmp_path):
     work, before = (unpack(f"work-{release}", tmp_path / name) for name in ("work", "before"))

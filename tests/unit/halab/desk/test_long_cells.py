@@ -11,6 +11,7 @@ from halab.core.shell import ThisMachine
 from halab.desk import _console_cells, _long_cells, magics
 from halab.desk._long_cells import LIMIT
 from halab.host.lab_host import Host
+from tests.lengthy import lengthy_except
 from tests.unit.halab.desk.test_node_cells import cells  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("cells")
@@ -24,7 +25,9 @@ def run(monkeypatch):
 
 
 @pytest.mark.parametrize(("kind", "line"), SCRIPTS)
-@pytest.mark.parametrize("filler", ["a", "'", "\n", "\U0001f600", "$VIP"])
+@pytest.mark.parametrize(
+    "filler", lengthy_except(["a", "'", "\n", "\U0001f600", "$VIP"], "\U0001f600")
+)
 def test_a_cell_as_long_as_the_limit_arrives_whole(run, kind, line, filler):
     frame = "cat > got <<'END'\n{}\nEND\necho $# $VIP>vip "
     text = filler * ((LIMIT - len(frame.format(""))) // len(filler.encode()))

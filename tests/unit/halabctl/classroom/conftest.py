@@ -1,20 +1,14 @@
 """Fixtures of the tests of a class."""
 
-from dataclasses import replace
 from functools import cache
-from pathlib import PurePosixPath
 
-import itables.options
 import pytest
 
 from halab.core import manifests
 from halabctl import course_digest
-from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.search import Notebook
 
 OF_COURSE = course_digest.of_course
 OF_OURS = cache(OF_COURSE)
-SEE, COPY_OF = choosing.see, copies.copy_of
 
 
 @pytest.fixture(autouse=True)
@@ -25,36 +19,3 @@ def our_digest_is_made_once(monkeypatch: pytest.MonkeyPatch) -> None:
         return OF_COURSE(checks=checks) if manifests.own_folders() else OF_OURS(checks=checks)
 
     monkeypatch.setattr(course_digest, "of_course", of_course)
-
-
-@cache
-def see_once(data: bytes) -> choosing.Seen:
-    return SEE(Notebook(PurePosixPath(), lambda: data))
-
-
-@cache
-def copy_once(data: bytes) -> copies.Copy:
-    return COPY_OF(data)
-
-
-@pytest.fixture
-def notebooks_are_read_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Many tests hand in the same bytes. Only a teacher's folder can change what these mean."""
-
-    def see(file: Notebook) -> choosing.Seen:
-        return SEE(file) if manifests.own_folders() else replace(see_once(file.read()), file=file)
-
-    def copy_of(data: bytes) -> copies.Copy:
-        return COPY_OF(data) if manifests.own_folders() else copy_once(data)
-
-    monkeypatch.setattr(choosing, "see", see)
-    monkeypatch.setattr(copies, "copy_of", copy_of)
-
-
-@pytest.fixture
-def small_class_page(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
-    """Leave out DataTables: its megabyte is written again after each student."""
-    script = tmp_path / "datatables.js"
-    script.touch()
-    script.with_suffix(".css").touch()
-    monkeypatch.setattr(itables.options, "dt_bundle", script)

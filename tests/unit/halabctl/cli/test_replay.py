@@ -33,7 +33,7 @@ STICKY = exercises.find("stickiness").checks[0]
 
 
 @pytest.fixture
-def labs(monkeypatch):
+def labs(monkeypatch, notebooks_are_read_once, small_class_page):
     """The jobs that got a lab. A notebook with the mark `good` earns its one point."""
     jobs = []
 
@@ -211,12 +211,14 @@ def test_sudo_is_never_allowed_to_ask(tmp_path, monkeypatch):
     assert Path("asked").read_text() == "--non-interactive\n"
 
 
+@pytest.mark.lengthy
 def test_the_real_program_refuses_too_many_bytes(tmp_path, root, capfd):
     replay.replay(bytes(2 * replay_service.LARGEST), tmp_path, [ONE])
     out, err = capfd.readouterr()
     assert "untested: a replay takes at most 9 MB" in out and not err
 
 
+@pytest.mark.lengthy
 def test_the_waiting_process_gives_a_connection_away_and_ends_with_its_lab(tmp_path):
     holder, lab = os.pipe()
     path, program = Path("replay.sock"), [sys.executable, "-m", replays.__name__, "replay.sock"]

@@ -115,7 +115,14 @@ def test_a_backup_does_not_stand_in_for_an_unreadable_chapter(tmp_path, text):
 def test_an_answer_that_ran_but_is_not_saved_yet_is_not_missing(tmp_path):
     save(tmp_path)
     hand_in_note.remember(SimpleNamespace(raw_cell=ANSWER))
-    assert not hand_in_note.note(tmp_path, ONE, ["resolver"])  # in a process of its own
+    assert not note(tmp_path)
+
+
+@pytest.mark.lengthy
+def test_a_kernel_tells_the_notes_process_which_cells_it_ran(tmp_path):
+    save(tmp_path)
+    hand_in_note.remember(SimpleNamespace(raw_cell=ANSWER))
+    assert not hand_in_note.note(tmp_path, ONE, ["resolver"])
 
 
 def test_a_kernel_starts_no_process_for_a_saved_answer(tmp_path, monkeypatch):

@@ -93,6 +93,7 @@ def test_a_cell_without_work_is_no_answer(source):
     assert not seen.begun and "hosts" in seen.unanswered
 
 
+@pytest.mark.lengthy
 @pytest.mark.parametrize("saved", [str, without_metadata])
 def test_no_untouched_chapter_is_begun(saved):
     for chapter in chapters.names():

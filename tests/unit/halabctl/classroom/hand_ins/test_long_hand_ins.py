@@ -24,11 +24,18 @@ def test_the_commonest_name_in_a_long_log_is_that_of_the_nodes():
     assert Variant.in_notebook(new_notebook(cells=[new_code_cell(log)])).node_name == "vega"
 
 
-def test_millions_of_lines_are_refused_before_they_take_memory():
-    data = chapter_with(output=["y\n"] * 2_000_001)
+@pytest.mark.lengthy
+def test_millions_of_lines_are_refused():
+    with pytest.raises(StudentError, match="2,000,000 lines; clear its outputs"):
+        copies.copy_of(chapter_with(output=["y\n"] * 2_000_001))
+
+
+def test_too_many_lines_are_refused_before_they_take_memory(monkeypatch):
+    monkeypatch.setattr(copies, "_MOST_LINES", 20_000)  # to trace millions would take seconds
+    data = chapter_with(output=["y\n"] * 20_001)
     tracemalloc.start()
     try:
-        with pytest.raises(StudentError, match="2,000,000 lines; clear its outputs"):
+        with pytest.raises(StudentError, match="lines; clear its outputs"):
             copies.copy_of(data)
         assert tracemalloc.get_traced_memory()[1] < len(data)
     finally:

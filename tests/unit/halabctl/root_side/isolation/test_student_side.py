@@ -156,7 +156,7 @@ def test_it_sees_no_password_of_a_mirror_or_proxy(cell: Cell) -> None:
 )
 def test_it_can_make_no_file_that_runs_with_other_rights(cell: Cell, call: str) -> None:
     assert cell("cd /tmp; touch file; chmod 755 file; cp --archive file copy").returncode == 0
-    done = cell(f'cd /tmp; {sys.executable} -c "import os; {call}"')
+    done = cell(f'cd /tmp; {sys.executable} -S -c "import os; {call}"')
     assert re.search("not (permitted|supported)", done.stderr)
     assert cell("find /tmp -type f -perm /6000").stdout == ""
 
@@ -216,7 +216,7 @@ def test_what_root_may_do_on_the_machine_is_refused(cell: Cell, attack: str) -> 
 def test_it_cannot_trace_a_process_of_root_that_enters(cell: Cell, supervisor: int) -> None:
     """It could let that process write any file of the machine (CVE-2015-8709)."""
     namespace = f"/proc/{supervisor}/fd/{student_side.USER}"
-    argv = [sys.executable, "-c", ENTERING, namespace]
+    argv = [sys.executable, "-S", "-c", ENTERING, namespace]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as entering:
         assert entering.stdin and entering.stdout and entering.stdout.readline() == b"\n"
         done = cell(f"ls /proc/{entering.pid}/root/")
@@ -243,6 +243,7 @@ def test_it_shares_no_memory_with_the_machine(cell: Cell) -> None:
     assert done.stdout.strip() != os.readlink("/proc/self/ns/ipc")
 
 
+@pytest.mark.lengthy
 def test_a_folder_is_shared_while_it_runs(cell: Cell, supervisor: int, folder: Path) -> None:
     mine = folder / "home" / "my work"
     mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
@@ -255,6 +256,7 @@ def test_a_folder_is_shared_while_it_runs(cell: Cell, supervisor: int, folder: P
     assert (mine / "answers").stat().st_uid == 0
 
 
+@pytest.mark.lengthy
 def test_another_disk_is_hidden_until_it_is_shared(
     cell: Cell, supervisor: int, folder: Path
 ) -> None:
@@ -268,6 +270,7 @@ def test_another_disk_is_hidden_until_it_is_shared(
     assert cell("ls /mnt; touch /mnt/more").stdout == "answers\n"
 
 
+@pytest.mark.lengthy
 def test_a_folder_inside_a_shared_one_leaves_no_mount_on_the_machine(
     cell: Cell, supervisor: int, folder: Path
 ) -> None:
@@ -306,5 +309,5 @@ def test_it_has_a_run_folder_and_a_home_to_write_to(cell: Cell) -> None:
 def test_a_program_there_gets_no_keys_of_whoever_starts_it(cell: Cell) -> None:
     keyring = f"ctypes.CDLL(None).syscall({restricted._KEYCTL}, 0, -3, 0)"  # linux/keyctl.h: id
     ours = eval(keyring, {"ctypes": ctypes})
-    theirs = int(cell(f"{sys.executable} -c 'import ctypes; print({keyring})'").stdout)
+    theirs = int(cell(f"{sys.executable} -S -c 'import ctypes; print({keyring})'").stdout)
     assert ours < 0 or ours != theirs
