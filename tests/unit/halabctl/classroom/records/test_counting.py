@@ -74,6 +74,21 @@ def test_which_attempt_counts(attempts, counts):
     assert counting.counting(seen(*attempts)).work == counts
 
 
+@pytest.mark.parametrize(
+    ("new", "words"),
+    [
+        (a("y", "3"), ""),
+        (a("y", "1"), "is an earlier attempt than week1"),
+        (a("y"), f"counts, because halab first saw it after week1; {counting.NO_TIME}"),
+        (a("y", "3", aside=True), "does not count, because --only leaves its chapter out"),
+        (a("y", "3", guessed=True), "has this student's name only inside it, so week1 counts"),
+        (a("y", "3", answered=False), "has no answer of the student's, so week1 counts"),
+    ],
+)
+def test_the_teacher_reads_why_a_file_counts_or_does_not(new, words):
+    assert counting.remark(seen(a("x", "2", place="week1"), new), new) == words
+
+
 def test_a_repetition_changes_nothing_and_with_times_neither_does_the_order():
     draw = random.Random(1)
     for _ in range(300):
