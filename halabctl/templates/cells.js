@@ -6,10 +6,12 @@
    so nobody has to build it. `halabctl.jupyter.jupyterlab` installs it. */
 "use strict";
 
-/* JupyterLab breaks long lines of output inside their words, and lets a sidebar squeeze the live picture. */
+/* JupyterLab breaks long lines of output inside their words, lets a sidebar squeeze the live picture, and lets the
+   toolbar of a narrow notebook spill over its text. */
 document.head.append(Object.assign(document.createElement("style"), {
   textContent: `.jp-OutputArea .jp-RenderedText pre { word-break: normal; overflow-wrap: anywhere }
-    [id="server-proxy:cluster"] { min-width: 230px }` }));
+    [id="server-proxy:cluster"] { min-width: 230px }
+    @media (max-width: 1100px) { .jp-NotebookPanel > .jp-NotebookPanel-toolbar { overflow: hidden } }` }));
 
 const SHELL = /^%%(host|nodes?|console)\b/;
 let shared; // JupyterLab's own modules: name -> version -> how to get it

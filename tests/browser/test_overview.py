@@ -75,36 +75,30 @@ def test_a_replay_with_fewer_points_stands_beside_the_grade(served):
     desk.shot("replay")
 
 
-#: From now on, `framesOutOfSight` counts the frames in which the selected cell is out of sight.
-#: A ResizeObserver reports after the page's own work for a frame, and before its paint.
-COUNT_FRAMES = """() => {
-  window.framesOutOfSight = 0;
-  const ruler = document.body.appendChild(document.createElement("div"));
-  new ResizeObserver(() => {
-    const cell = document.querySelector(".jp-NotebookPanel.jp-Activity .jp-Cell.jp-mod-active");
-    const { top } = cell?.getBoundingClientRect() ?? { top: 0 };
-    if (top < 0 || top > innerHeight) window.framesOutOfSight++;
-    requestAnimationFrame(() => { ruler.style.width = `${3 - ruler.offsetWidth}px`; });
-  }).observe(ruler);
-  ruler.style.cssText = "position: fixed; width: 1px; height: 1px";
+#: Presses Shift+Enter in the moment in which the selected cell has slipped out of sight.
+RUN_OUT_OF_SIGHT = """cell => {
+  cell.closest(".jp-WindowedPanel-outer").scrollTo(0, 0);
+  const key = { key: "Enter", keyCode: 13, shiftKey: true, bubbles: true, cancelable: true };
+  cell.dispatchEvent(new KeyboardEvent("keydown", key));
 }"""
 
 
-def test_go_on_with_shows_its_cell_as_soon_as_it_is_selected(served):
+def test_go_on_with_shows_its_cell_before_it_can_run(served):
     desk, overview = served
     overview.paths.progress.mkdir(parents=True, exist_ok=True)
     bookmarks.write(overview.paths, Bookmark(chapter="07-fencing", cell=FAR_DOWN.cell))
     link = desk.first_page.get_by_role("link", name=re.compile("7. .*, at "))
     link.wait_for()
-    desk.page.evaluate(COUNT_FRAMES)
     desk.page.evaluate("() => { window.requestIdleCallback = () => 0; }")  # a browser that is busy
     link.click()
     selected = desk.panel.locator(".jp-Cell.jp-mod-active")
     expect(selected).to_contain_text(f"Exercise: {FAR_DOWN.exercise.name}", timeout=START)
+    expect(selected).to_be_in_viewport(timeout=5000)
+    selected.evaluate(RUN_OUT_OF_SIGHT)
     desk.page.wait_for_timeout(3000)  # the cells above still grow
+    expect(selected).to_contain_text(f"Exercise: {FAR_DOWN.exercise.name}")
     expect(selected).to_be_in_viewport()
     desk.shot("go-on-with")
-    assert desk.page.evaluate("framesOutOfSight") == 0
 
 
 def test_the_file_list_leaves_the_live_picture_readable_in_a_small_window(served):
