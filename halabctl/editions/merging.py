@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import accumulate
 
 from nbformat import NotebookNode
@@ -294,27 +295,41 @@ def _imports(sources: list[str]) -> dict[str, str]:
 def _undefined(sources: Iterable[str]) -> set[str]:
     """The names that these cells use, and that none of them defines."""
     used, defined = set[str](), set(dir(builtins))
-    for node in _nodes(sources):
-        if isinstance(node, ast.Name):
-            used.add(node.id)
-        defined.update(name for name, _ in _defined(node))
+    for source in filter(_is_short, sources):
+        own_used, own_defined = _find_names(source)
+        used |= own_used
+        defined |= own_defined
     return used - defined
 
 
 def _too_early(sources: list[str]) -> set[str]:
     """The names that a cell uses before any cell has defined them."""
     found, defined = set[str](), set[str]()
-    for source in sources:
+    for source in filter(_is_short, sources):
         found |= _undefined([source]) - defined
-        defined.update(name for node in _nodes([source]) for name, _ in _defined(node))
+        defined |= _find_names(source)[1]
     return found
+
+
+@lru_cache(maxsize=512)  # a merge asks five times, and all copies share the given cells
+def _find_names(source: str) -> tuple[frozenset[str], frozenset[str]]:
+    """The names that a cell uses, and those that it defines."""
+    used, defined = set[str](), set[str]()
+    for node in _nodes([source]):
+        if isinstance(node, ast.Name):
+            used.add(node.id)
+        defined.update(name for name, _ in _defined(node))
+    return frozenset(used), frozenset(defined)
+
+
+def _is_short(source: str) -> bool:
+    """False for a pasted log, whose syntax tree could fill the memory."""
+    return len(source) <= 100_000
 
 
 def _nodes(sources: Iterable[str]) -> Iterator[ast.AST]:
     """The syntax nodes of the cells that are Python, and of what IPython expands in a magic."""
-    for source in sources:
-        if len(source) > 100_000:  # a pasted log, whose tree could fill the memory
-            continue
+    for source in filter(_is_short, sources):
         if _language(source) and not source.startswith(("%%time", "%%capture")):
             source = source.partition("\n")[0]
             if WATCH.search(source):
