@@ -87,10 +87,12 @@ def test_only_what_has_changed_gets_a_lab_again(labs, points):
     assert not any(job.checks for job in labs)
 
 
+@pytest.mark.lengthy
 def test_an_earlier_and_better_attempt_does_not_count(labs, points):
     assert [points({ONE: mark})[ONE] for mark in ("good", "bad", "good")] == [1, 0, 1]
 
 
+@pytest.mark.lengthy
 def test_a_chapter_is_repeated_once_the_hand_in_lacks_the_one_before(labs, points):
     points({ONE: "good", TWO: "good"})
     assert points({TWO: "good"}) == {TWO: 1}

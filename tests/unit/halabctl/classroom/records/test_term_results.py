@@ -257,6 +257,7 @@ def test_an_update_changes_no_grade_until_the_teacher_asks(term, monkeypatch, ch
     assert f"ada: {ONE}: 10 of 16 points -> 9 of 16 points" in said
 
 
+@pytest.mark.lengthy
 def test_each_chapter_is_graded_again_for_the_edition_that_it_was_made_for(term, monkeypatch):
     term.week("01", ada={ONE: 10})
     term.week("02", ada={TWO: answered(20, TWO, "ada")})
@@ -379,6 +380,7 @@ def test_a_name_that_two_uploads_share_moves_no_result(term, roster_path):
     assert [recorded.points(login) for login in PEOPLE] == [{ONE: 9}, {}, {TWO: 9}]
 
 
+@pytest.mark.lengthy
 def test_ids_that_were_swapped_are_named_and_can_be_corrected(term):
     swapped = "id,name\nada,Ben South\nben,Ada North\n"
     first = term.download(**{"Ada North": {ONE: 16}, "Ben South": {ONE: 1}})
@@ -489,6 +491,7 @@ def test_a_late_hand_in_reaches_the_gradebook_of_an_earlier_command(term):
     assert not path.exists()
 
 
+@pytest.mark.lengthy
 def test_a_teachers_new_chapter_outdates_no_grade_of_ours(term, monkeypatch):
     term.week("01-02", ada={ONE: 10, TWO: 20})
     folder = shutil.copytree(CHECKS.parent / "tests/toy", term.folder / "own")

@@ -18,6 +18,7 @@ from halab.host.user_ids import STUDENTS
 from halabctl.migrations import taken_folders
 from halabctl.root_side.isolation import student_mounts
 from halabctl.root_side.isolation.student_mounts import DEVICES
+from tests.lengthy import lengthy_except
 from tests.needs import needs_mounts
 
 pytestmark = needs_mounts
@@ -144,15 +145,18 @@ def test_it_sees_no_password_of_a_mirror_or_proxy(cell: Cell) -> None:
 
 @pytest.mark.parametrize(
     "call",
-    [
+    lengthy_except(
+        [
+            "os.chmod('file', 0o4755)",
+            "os.chmod('file', 0o2755)",
+            "os.chmod(os.open('file', os.O_RDONLY), 0o4755)",
+            "os.chmod('file', 0o4755, dir_fd=os.open('.', os.O_RDONLY))",
+            "os.open('new', os.O_CREAT, 0o4755)",
+            "os.mknod('new', 0o4755)",
+            "os.setxattr('file', 'security.capability', bytes([0, 0, 0, 2]) + bytes(16))",
+        ],
         "os.chmod('file', 0o4755)",
-        "os.chmod('file', 0o2755)",
-        "os.chmod(os.open('file', os.O_RDONLY), 0o4755)",
-        "os.chmod('file', 0o4755, dir_fd=os.open('.', os.O_RDONLY))",
-        "os.open('new', os.O_CREAT, 0o4755)",
-        "os.mknod('new', 0o4755)",
-        "os.setxattr('file', 'security.capability', bytes([0, 0, 0, 2]) + bytes(16))",
-    ],
+    ),
 )
 def test_it_can_make_no_file_that_runs_with_other_rights(cell: Cell, call: str) -> None:
     assert cell("cd /tmp; touch file; chmod 755 file; cp --archive file copy").returncode == 0
