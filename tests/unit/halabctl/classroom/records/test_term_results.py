@@ -68,7 +68,10 @@ def export(possible="100.00", **cells):
 def only_answers(text):
     """A notebook without our text and code, which would take most of the time of a test."""
     notebook = json.loads(text)
-    cells = [cell for cell in notebook["cells"] if "echo mark" in "".join(cell["source"])]
+    cells = []
+    for cell in notebook["cells"]:
+        if cell.get("outputs") or "echo mark" in "".join(cell["source"]):
+            cells.append(cell)
     return json.dumps(notebook | {"cells": cells})
 
 
