@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 import nbformat
+from nbformat.v4 import new_code_cell
 
 from halab.core.errors import HalabError, LabError, StudentError
 from halab.core.timeouts import seconds
@@ -35,6 +36,8 @@ from halabctl.run import checkpoints
 FOLDER = "second-pass"
 NO_SOLUTIONS = "your grade may be higher, because a second pass needs your teacher's solutions"
 ENDED_EARLY = "the second pass gave no credit, because {}"
+#: With these parameters, a notebook takes the lab in which it runs.
+THIS_LAB = "lab_name = engine = nodes = None"
 
 
 class SecondPass:
@@ -45,6 +48,7 @@ class SecondPass:
         text = demonstrations.skipped(job.notebooks[chapter], chapter)
         self.notebook = nbformat.reads(text, 4)
         self.required = find_required(self.notebook, chapter, job.variant)
+        _override_parameters(self.notebook, _find_opening_cells(chapter, job.variant.node_name))
         #: The student's notebooks that lead to this chapter, if it begins on their own cluster.
         self.passed: dict[str, str] = {}
         #: The snapshot of that cluster.
@@ -178,6 +182,17 @@ def _find_opening_cells(chapter: str, node_name: str) -> list[str]:
         for cell in cells[:2]
         if "halab.begin(" in cell.source or "parameters" in cell.metadata.get("tags", [])
     ]
+
+
+def _override_parameters(notebook: nbformat.NotebookNode, given: list[str]) -> None:
+    """Follow an edited cell `parameters` with one that selects the grading's lab.
+
+    The student may have named their own lab there. In the first pass, papermill overrides that.
+    """
+    for position, cell in enumerate(notebook.cells):
+        if "parameters" in cell.metadata.get("tags", []) and cell.source not in given:
+            notebook.cells.insert(position + 1, new_code_cell(THIS_LAB))
+            return
 
 
 def _extract_solutions(complete: nbformat.NotebookNode) -> dict[str, str]:
