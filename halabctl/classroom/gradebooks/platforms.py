@@ -18,6 +18,7 @@ from typing import Any
 
 from halab.core.errors import UsageError, unknown
 from halab.grading.export import into_gradebook
+from halab.grading.report import CREDIT
 from halabctl.checker.export import as_sheet, as_text, csv_line
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.hand_ins import roster_file
@@ -268,6 +269,8 @@ def _into_nbgrader(grade: Grade, gradebook: Any) -> bool:
     extra[graded[-1].name] += grade.total - sum(grade.chapters[one.name] for one in graded)
     for name, points in extra.items():
         cells = gradebook.find_submission_notebook(name, name, student).grades
+        # A credit's cell may come later, and an override that moved to it would count twice.
+        cells = [cell for cell in cells if not cell.cell.name.endswith(CREDIT)]
         min(cells, key=lambda one: one.cell.name).extra_credit = points
     gradebook.db.commit()
     return True
