@@ -207,12 +207,19 @@ def foreign_marks(cell: NotebookNode) -> Iterator[str]:
         is_teachers = re.match("(FOR.)?(TEACHER|INSTRUCTOR)", tag)
         if tag != "SOLUTION" and (names_solution(tag) or is_teachers or tag in REMOVING):
             yield f'the tag "{tag.lower()}"'
+    yield from find_marked_lines(cell.source, cell.cell_type)
+
+
+@lru_cache(maxsize=LINES)
+def find_marked_lines(source: str, cell_type: str) -> tuple[str, ...]:
+    """The place of each line of a cell that may mark a secret outside our markers."""
+    places = []
     # A part keeps its lines, so that their numbers stay right. So does the title of a fold.
-    text = part(*KINDS).sub(lambda found: BEGIN + "\n" * found[0].count("\n"), cell.source)
+    text = part(*KINDS).sub(lambda found: BEGIN + "\n" * found[0].count("\n"), source)
     text = FOLD.sub(lambda found: " ".join(found[0].split()) + "\n" * found[0].count("\n"), text)
     lines = text.split("\n")
-    is_code = cell.cell_type == "code"
-    is_otters = cell.cell_type == "raw" or "```otter" in text
+    is_code = cell_type == "code"
+    is_otters = cell_type == "raw" or "```otter" in text
     for number, line in enumerate(lines, 1):
         plain = re.sub(r"(?<!`)`[^`]+`", "code", line)
         has_tests = is_otters and words(line) == ["BEGIN", "TESTS"]
@@ -222,8 +229,9 @@ def foreign_marks(cell: NotebookNode) -> Iterator[str]:
         if rest is not None:
             below = re.sub(r"</?\w+>", "", "\n".join([rest, *lines[number:]]))
             is_mark = is_mark or not below.lstrip(":*_ \t\n").startswith(BEGIN)  # ours may follow
-        if is_mark or (cell.cell_type != "markdown" and HIDDEN.match(line)):
-            yield f'line {number} ("{line.strip()[:60]}")'
+        if is_mark or (cell_type != "markdown" and HIDDEN.match(line)):
+            places.append(f'line {number} ("{line.strip()[:60]}")')
+    return tuple(places)
 
 
 @lru_cache(maxsize=LINES)

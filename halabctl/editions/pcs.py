@@ -101,8 +101,7 @@ def add_folds(notebook: NotebookNode, solved: bool = False) -> NotebookNode:
 
     Unless the notebook is `solved`, a fold shows a command from a solution only in its form.
     """
-    made = deepcopy(notebook)
-    made.cells = []
+    made = deepcopy(NotebookNode(notebook, cells=[]))
     for cell in notebook.cells:
         made.cells.append(cell)
         if text := _text(cell, solved):
