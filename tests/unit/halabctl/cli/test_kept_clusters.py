@@ -4,6 +4,7 @@ import json
 import os
 import threading
 from contextlib import nullcontext
+from functools import cache
 from types import SimpleNamespace
 
 import pytest
@@ -13,7 +14,7 @@ from halab.core.command import Result
 from halab.core.errors import LabError, UsageError
 from halab.core.locks import only_one
 from halab.core.paths import CHECKS
-from halab.course import begin, clusters, incident, prerequisites, questions
+from halab.course import begin, clusters, incident, incident_files, prerequisites, questions
 from halab.desk.magics import LabMagics
 from halab.drills import turns
 from halab.grading.report import Check
@@ -27,10 +28,14 @@ from halabctl.cli import course_commands, incident_commands
 from halabctl.migrations import labs
 from halabctl.root_side.broker import cluster_keeper, verbs
 from halabctl.root_side.broker.listener import Broker
-from halabctl.run import booting, chain, checkpoints, reset
+from halabctl.run import booting, chain, checkpoints, page, reset
+from tests.lengthy import lengthy_except
 from tests.unit.halabctl.cli.invoke import halab
 from tests.unit.halabctl.root_side.broker import test_cluster_keeper
 from tests.unit.halabctl.root_side.broker.test_cluster_keeper import build, disks
+
+OUR_INCIDENTS = cache(incident_files.catalogue)
+WRITE_PAGE = page.write
 
 
 class Engine(test_cluster_keeper.Engine):
@@ -94,6 +99,8 @@ def engine(inside, settings, tmp_path, monkeypatch):
         (chain, "RUNS", tmp_path / "runs"),
         (chain, "start_kernel", lambda *_, **__: None),
         (chain.Run, "_chapter", chapter),
+        (page, "write", lambda folder, *_: (folder / page.INDEX).touch()),
+        (incident_files, "catalogue", OUR_INCIDENTS),
         (incident_commands, "_ask", ask),
     ]:
         monkeypatch.setattr(where, name, value)
@@ -102,7 +109,7 @@ def engine(inside, settings, tmp_path, monkeypatch):
     with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
         thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
         thread.start()
-        engine.broker = broker
+        engine.broker, engine.lab = broker, lab
         build(engine, "mine")
         yield engine
         broker.shutdown()
@@ -118,11 +125,11 @@ def kept(engine):
 
 def work(engine, text):
     """Work in the cluster as `halab exec` lets a person do."""
-    ok("exec", "true")
+    clusters.enter(engine.lab)
     build(engine, text)
 
 
-@pytest.mark.parametrize("first", ["01", "07", "08"])
+@pytest.mark.parametrize("first", lengthy_except(["01", "07", "08"], "08"))
 def test_a_run_sets_only_the_cluster_aside_that_it_found(engine, first):
     ok("run", "--from", first, "--to", "13")
     assert kept(engine) == ["mine"]
@@ -130,7 +137,7 @@ def test_a_run_sets_only_the_cluster_aside_that_it_found(engine, first):
     assert disks(engine) == ["mine"] * 3
 
 
-@pytest.mark.parametrize("first", ["03", "14"])
+@pytest.mark.parametrize("first", lengthy_except(["03", "14"], "03"))
 def test_a_run_from_a_later_chapter_makes_its_start_in_a_lab_without_nodes(engine, first):
     current().down()
     ok("run", "--from", first, "--to", first)
@@ -150,20 +157,23 @@ def test_a_students_notebooks_never_get_our_solutions(engine, tmp_path):
 
 
 @pytest.mark.lengthy
-def test_twenty_runs_do_not_push_a_students_cluster_out(engine):
-    for _ in range(20):
-        ok("run", "--to", "13")
+def test_twenty_runs_do_not_push_a_students_cluster_out(engine, monkeypatch):
+    for _ in range(19):
+        ok("run", "--to", "01")
+    monkeypatch.setattr(page, "write", WRITE_PAGE)
+    ok("run")
     assert kept(engine) == ["mine", "ours", "ours", "ours"]
     ok("restore")
     assert disks(engine) == ["mine"] * 3
 
 
+@pytest.mark.lengthy
 def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
     for number in range(10):
         work(engine, f"work {number}")
-        ok("reset", "06")
-    for _ in range(5):
-        ok("run", "--to", "09")
+        reset.reset_to(engine.lab, "06", print)
+    for last in ("09", "01", "01", "01", "09"):
+        ok("run", "--to", last)
     work(engine, "latest")
     for _ in range(5):
         ok("incident", "start", "aarhus")
@@ -174,21 +184,23 @@ def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
 
 
 def test_the_cluster_of_a_run_is_a_students_once_they_enter(engine):
-    ok("run")
-    work(engine, "changed")
-    ok("run")
+    ok("run", "--to", "01")
+    ok("exec", "true")
+    build(engine, "changed")
+    ok("run", "--to", "01")
     ok("restore")
     assert (disks(engine), kept(engine)) == (["changed"] * 3, ["mine", "ours"])
 
 
 def test_a_cluster_is_kept_even_if_nobody_was_seen_in_it(engine):
     """A terminal in JupyterLab may have been open since before the run."""
-    ok("run")
+    ok("run", "--to", "01")
     build(engine, "changed")
-    ok("run")
+    ok("run", "--to", "01")
     assert kept(engine) == ["mine", "changed"]
 
 
+@pytest.mark.lengthy
 def test_resets_beside_jupyterlab_push_nothing_out(engine, monkeypatch):
     monkeypatch.setattr(course_commands, "jupyterlab_open", lambda lab: True)
     for _ in range(11):
@@ -211,17 +223,20 @@ def test_a_run_that_is_busy_in_other_labs_still_holds_this_one(engine):
     ok("reset", "06")
     with only_one(saved_clusters.branches_lock(engine.host.paths), "a run"):
         assert halab("reset", "02").exit_code == halab("run").exit_code == 2
-        work(engine, "visited")
+        ok("exec", "true")
+        build(engine, "visited")
     ok("restore")
     assert (disks(engine), kept(engine)) == (["mine"] * 3, ["visited"])
 
 
+@pytest.mark.lengthy
 def test_whoever_looks_into_a_run_gets_a_copy_but_takes_nothing_over(engine, monkeypatch):
     def during(chapter):
         if chapter.startswith("10"):
             with monkeypatch.context() as another_terminal:
                 another_terminal.delenv("HALAB_COMMAND")
-                work(engine, "visited")
+                ok("exec", "true")
+                build(engine, "visited")
 
     engine.during = during
     ok("run", "--to", "13")
@@ -230,7 +245,9 @@ def test_whoever_looks_into_a_run_gets_a_copy_but_takes_nothing_over(engine, mon
     assert disks(engine) == ["mine"] * 3
 
 
-@pytest.mark.parametrize("then", [("start", "aarhus"), ("leave",)])
+@pytest.mark.parametrize(
+    "then", [("start", "aarhus"), pytest.param(("leave",), marks=pytest.mark.lengthy)]
+)
 def test_a_chapter_that_was_done_on_an_incidents_cluster_stays(engine, capsys, then):
     ok("incident", "start", "aarhus")
     begin.begin("06")
@@ -257,6 +274,7 @@ def test_chapter_08_keeps_the_incident_that_it_ends(engine, monkeypatch):
     assert disks(engine) == ["mine"] * 3
 
 
+@pytest.mark.lengthy
 def test_the_cluster_before_many_incidents_comes_back_though_halab_made_it(engine):
     ok("reset", "06")
     build(engine, "before")
@@ -334,14 +352,14 @@ def test_no_cluster_is_exchanged_during_a_drill(engine, monkeypatch):
 
 
 def test_halabs_clusters_give_way_when_the_copies_get_too_large(engine, monkeypatch):
-    ok("run")
-    ok("run")
+    ok("run", "--to", "01")
+    ok("run", "--to", "01")
     monkeypatch.setattr(saved_clusters, "size", lambda top: len(kept(engine)) * 6 * 10**9)
     work(engine, "more")
-    ok("run")
+    ok("run", "--to", "01")
     assert kept(engine) == ["mine", "more"]
     work(engine, "too much")
-    ok("run")
+    ok("run", "--to", "01")
     assert kept(engine) == ["mine", "more", "too much"]
 
 
@@ -362,6 +380,7 @@ def test_kept_disks_boot_a_second_time_before_the_chapters_run(monkeypatch, fail
     assert ["a node is late" in step.text for step in heard] == [True] * failures
 
 
+@pytest.mark.lengthy
 def test_the_students_cluster_outlasts_any_number_of_tours(engine):
     mine = disks(engine)
     for _ in range(12):
@@ -393,20 +412,20 @@ def test_no_exercise_runs_on_the_tours_cluster(engine):
 def ten(engine):
     """The lab keeps ten clusters of the student's, who works in an eleventh."""
     for number in range(10):
-        work(engine, f"work {number}")
-        ok("reset", "06")
-    work(engine, "latest")
+        build(engine, f"work {number}")
+        clusters.set_aside(engine.lab, "halab reset 06-drills", print)
+    build(engine, "latest")
     return kept(engine)
 
 
-@pytest.mark.parametrize("command", ["reset 02", "run --to 01", "restore 5 --copy", "down"])
-def test_without_a_terminal_no_command_pushes_a_students_cluster_out(engine, ten, command):
-    done = halab(*command.split())
-    assert done.exit_code == 2 and "would remove cluster 1 of" in done.output
-    assert (disks(engine), kept(engine)) == (["latest"] * 3, ten)
+def test_without_a_terminal_no_command_pushes_a_students_cluster_out(engine, ten):
+    for command in ("reset 02", "run --to 01", "restore 5 --copy", "down"):
+        done = halab(*command.split())
+        assert done.exit_code == 2 and "would remove cluster 1 of" in done.output, command
+        assert (disks(engine), kept(engine)) == (["latest"] * 3, ten), command
 
 
-@pytest.mark.parametrize("command", ["incident start aarhus", "tour"])
+@pytest.mark.parametrize("command", lengthy_except(["incident start aarhus", "tour"], "tour"))
 def test_nor_does_one_that_follows_work_on_an_incidents_cluster(engine, ten, command):
     ok("incident", "start", "aarhus")
     begin.begin("06")
@@ -414,7 +433,7 @@ def test_nor_does_one_that_follows_work_on_an_incidents_cluster(engine, ten, com
     assert kept(engine) == [*ten, "latest"]
 
 
-@pytest.mark.parametrize("command", ["reset 02", "run --to 01", "down"])
+@pytest.mark.parametrize("command", lengthy_except(["reset 02", "run --to 01", "down"], "reset 02"))
 def test_a_person_is_asked_once_about_the_cluster_that_goes(engine, ten, monkeypatch, command):
     monkeypatch.setattr(questions, "is_interactive", lambda: True)
     done = halab(*command.split(), input="\n")

@@ -35,10 +35,12 @@ from halabctl.editions import (
 )
 from halabctl.jupyter import first_page
 from halabctl.root_side.broker import verbs
+from tests.lengthy import lengthy_except
 
 pytestmark = pytest.mark.usefixtures("forked_checker")
 
 TOY = Path(__file__).parents[3] / "toy"
+MARKS_OF = cell_matching.marks_of
 SOLVED = f"{BEGIN}\nSECRET\n{END}"
 CASES = """import pytest
 @pytest.mark.check(points=2)
@@ -48,6 +50,25 @@ def test_IPv6(): assert __name__
 """
 
 
+def toy_chapter():
+    notebook = nbformat.v4.to_notebook(json.loads((TOY / "50-motd.ipynb").read_bytes()))
+    notebook.cells[4].source = SOLVED
+    del notebook.cells[4].metadata["nbgrader"]
+    return notebook
+
+
+def read_with(*cells):
+    """Read the toy chapter with these cells from the sixth on, in the test's working folder.
+
+    Return index -> slip of the cells that `examination` refuses, and the text that students get.
+    """
+    notebook, path = toy_chapter(), Path("50-motd.ipynb")
+    notebook.cells[5:5] = cells
+    path.write_text(json.dumps(notebook))
+    complete, slips = notebook_file.load(path)
+    return slips, json.dumps(student_edition.student_chapter(complete, path.stem))
+
+
 class Desk:
     """A teacher's folder with the toy chapter, whose fifth cell is its exercise."""
 
@@ -55,10 +76,8 @@ class Desk:
         self.folder, self.out = shutil.copytree(TOY, top / "course"), top / "out"
         self.folder.chmod(0o755)
         self.path = self.folder / "50-motd.ipynb"
-        self.notebook = nbformat.read(self.path, as_version=4)
+        self.notebook = toy_chapter()
         self.cell = self.notebook.cells[4]
-        self.cell.source = SOLVED
-        del self.cell.metadata["nbgrader"]
 
     def save(self):
         self.path.write_text(json.dumps(self.notebook))
@@ -90,11 +109,17 @@ def forget_chapters():
                 function.cache_clear()
 
 
+def marks_of(chapter):
+    """Let `forget_chapters` spare the marks of our own chapters, which take a second to find."""
+    return MARKS_OF(chapter) if chapter < "50" else MARKS_OF.__wrapped__(chapter)
+
+
 @pytest.fixture
 def real(tmp_path, monkeypatch):
     desk = Desk(tmp_path)
     monkeypatch.setenv("HALAB_COURSE", str(desk.folder))
     monkeypatch.setattr(exercises.this_kernel, "chapter", "")
+    monkeypatch.setattr(cell_matching, "marks_of", marks_of)
     forget_chapters()
     yield desk
     forget_chapters()
@@ -108,6 +133,7 @@ def desk(real, monkeypatch):
     return real
 
 
+@pytest.mark.lengthy
 def test_our_chapters_have_no_slip_and_need_no_tidying():
     examination.examine(chapters.names())
     for path in map(chapters.path, chapters.names()):
@@ -150,8 +176,14 @@ def test_a_marker_with_one_meaning_gives_a_stub(desk, form):
         "cat <<E\nE\nx = 1 << n\n## begin my way \nSECRET\n###END MY WAY",
     ],
 )
-def test_doubtful_markers_are_refused_in_any_cell(desk, new, text):
-    desk.notebook.cells.insert(5, new(text, id="slip"))
+def test_doubtful_markers_are_a_slip_in_any_cell(new, text):
+    slips, shown = read_with(new(text))
+    assert 5 in slips and "SECRET" not in shown
+
+
+@pytest.mark.parametrize("new", [new_code_cell, new_markdown_cell, new_raw_cell])
+def test_a_cell_with_a_slip_is_refused(desk, new):
+    desk.notebook.cells.insert(5, new(f"{BEGIN}\nSECRET", id="slip"))
     desk.refuses(r"50-motd.ipynb, cell 6 \(id slip\)")
 
 
@@ -288,6 +320,7 @@ def test_names_may_have_digits_capitals_and_underscores_and_each_case_counts(rea
     TypeAdapter(verbs.Reason).validate_python(f"halab reset {name}")
 
 
+@pytest.mark.lengthy
 def test_the_name_of_a_parametrised_check_selects_its_cases(write, path):
     write(CASES)
     report = runner.run(["02-corosync"], path, only=["02-corosync/warning"])
@@ -296,12 +329,16 @@ def test_the_name_of_a_parametrised_check_selects_its_cases(write, path):
 
 @pytest.mark.parametrize(
     ("code", "message"),
-    [
-        ("\nimport nothing_such", "line 2: ModuleNotFoundError"),
+    lengthy_except(
+        [
+            ("\nimport nothing_such", "line 2: ModuleNotFoundError"),
+            ("def (", "SyntaxError"),
+            (CASES.replace("points=2", "needs=['gone']"), 'needs "gone"'),
+            (None, "is missing"),
+        ],
         ("def (", "SyntaxError"),
-        (CASES.replace("points=2", "needs=['gone']"), 'needs "gone"'),
         (None, "is missing"),
-    ],
+    ),
 )
 def test_faulty_checks_are_refused(real, code, message):
     (real.folder / "test_50_motd.py").unlink()
@@ -310,12 +347,14 @@ def test_faulty_checks_are_refused(real, code, message):
     real.refuses(f"course/test_50_motd.py.*{message}")
 
 
+@pytest.mark.lengthy
 def test_a_chapter_that_nobody_has_handed_in_counts_in_the_maximum(real):
 
     nobody = Some(outcome=Some(chapters=[]), entry=Some(due=["50-motd"]))
     assert tables.points_by_chapter([nobody]) == {"50-motd": 3}
 
 
+@pytest.mark.lengthy
 def test_the_first_page_takes_the_maximum_from_the_checks(real, settings):
     (real.folder / "test_50_motd.py").write_text(CASES)
     with ThreadPoolExecutor() as pool:  # as in Jupyter's server
@@ -350,6 +389,7 @@ def test_the_tag_of_a_solution_may_have_capitals(desk):
     desk.refuses("cell 6")
 
 
+@pytest.mark.lengthy
 def test_a_damaged_chapter_or_cell_hides_no_name_of_the_others(desk):
     desk.notebook.cells += map(new_code_cell, ["crm status now", "greeting_50 = 1"])
     desk.save()
@@ -372,6 +412,7 @@ def test_a_diagnosis_with_the_name_of_ours_belongs_to_its_own_chapter(desk, monk
         assert trouble.diagnosis_runs(lab) is planted
 
 
+@pytest.mark.lengthy
 def test_nbgrader_releases_the_chapter(desk):
     desk.notebook.cells[3].source = f"![](a.svg) Write `{BEGIN}`.\n{SOLVED}"
     desk.cell.source += "\n# begin hidden tests\nSECRET\n# end hidden tests"
@@ -517,6 +558,6 @@ def test_solutions_in_a_block_stay_behind(desk, block):
         ("<!-- DÉBUT SOLUTION -->", "<!-- FIN SOLUTION -->"),
     ],
 )
-def test_a_translated_marker_with_a_single_sign_is_refused(desk, begin, end):
-    desk.notebook.cells.insert(5, new_code_cell(f"{begin}\nSECRET\n{end}"))
-    desk.refuses("looks like a marker")
+def test_a_translated_marker_with_a_single_sign_is_a_slip(begin, end):
+    slips, shown = read_with(new_code_cell(f"{begin}\nSECRET\n{end}"))
+    assert "looks like a marker" in slips[5] and "SECRET" not in shown

@@ -1,5 +1,7 @@
 """The marks of otter, nbgrader and Jupyter Book, and the files beside a teacher's notebook."""
 
+import json
+
 import nbformat
 import pytest
 from click.testing import CliRunner
@@ -12,7 +14,7 @@ from halabctl.classroom.request import Request
 from halabctl.cli.course_commands import student
 from halabctl.editions import student_edition
 from tests.unit.halabctl.editions import test_examination
-from tests.unit.halabctl.editions.test_examination import SOLVED
+from tests.unit.halabctl.editions.test_examination import SOLVED, read_with
 
 real, desk = test_examination.real, test_examination.desk
 REMOVE = {"nbgrader": {"remove": True}}
@@ -40,9 +42,9 @@ REMOVE = {"nbgrader": {"remove": True}}
         new_markdown_cell("```{solution} why\nSECRET\n```"),
     ],
 )
-def test_a_foreign_mark_is_refused(desk, cell):
-    desk.notebook.cells.insert(5, cell)
-    desk.refuses("cell 6")
+def test_a_foreign_mark_is_a_slip(cell):
+    slips, shown = read_with(cell)
+    assert 5 in slips and "SECRET" not in shown
 
 
 TITLES = [
@@ -111,7 +113,16 @@ HIDING_METADATA = [
         ),
     ],
 )
-def test_a_doubtful_cell_is_refused_unless_it_is_for_students(desk, cell):
+def test_a_doubtful_cell_is_a_slip_unless_it_is_for_students(cell):
+    slips, shown = read_with(cell)
+    assert "for-students" in slips[5] and "SECRET" not in shown
+    cell.metadata.setdefault("tags", []).append("for-students")
+    slips, shown = read_with(cell)
+    assert not slips and "SECRET" in shown
+
+
+def test_a_doubtful_cell_is_refused_unless_it_is_for_students(desk):
+    cell = new_markdown_cell(TITLES[0])
     desk.notebook.cells.insert(5, cell)
     desk.refuses("cell 6.*for-students")
     cell.metadata.setdefault("tags", []).append("for-students")
@@ -138,10 +149,10 @@ def test_a_doubtful_cell_is_refused_unless_it_is_for_students(desk, cell):
         f"<details><summary>Solution</summary>\n\n{SOLVED}\n</details>",
     ],
 )
-def test_prose_may_use_the_words(desk, text):
-    desk.notebook.cells.insert(5, new_markdown_cell(text))
-    desk.notebook.cells.insert(5, new_code_cell("answer: int = 1  # the answer of a node"))
-    desk.edition()
+def test_prose_may_use_the_words(text):
+    code = new_code_cell("answer: int = 1  # the answer of a node")
+    slips, shown = read_with(code, new_markdown_cell(text))
+    assert not slips and "SECRET" not in shown
 
 
 def test_a_task_may_have_folds_and_a_cell_may_hide_its_input(desk):
@@ -165,11 +176,10 @@ def test_a_task_may_have_folds_and_a_cell_may_hide_its_input(desk):
     ],
 )
 @pytest.mark.parametrize("tags", [[], ["for-students"]])
-def test_a_comment_stays_behind(desk, text, tags):
-    desk.notebook.cells.insert(5, new_markdown_cell(text, id="mine", metadata={"tags": tags}))
-    desk.edition()
-    cells = nbformat.read(desk.out / desk.path.name, as_version=4).cells
-    (shown,) = [cell.source for cell in cells if cell.id == "mine"]
+def test_a_comment_stays_behind(text, tags):
+    slips, chapter = read_with(new_markdown_cell(text, id="mine", metadata={"tags": tags}))
+    assert not slips and "SECRET" not in chapter
+    (shown,) = [cell["source"] for cell in json.loads(chapter)["cells"] if cell["id"] == "mine"]
     assert "Before" in shown and "after" in shown
 
 
