@@ -350,7 +350,8 @@ def load(**given: object) -> Settings:
     An argument that is None counts as not given. Raises UsageError that names the setting, what it
     must be and what was given.
     """
-    environment = {name: os.environ[name] for name in os.environ if name.startswith(PREFIX)}
+    names = {name for name in os.environ if name.startswith(PREFIX)} - INTERNAL
+    environment = {name: os.environ[name] for name in names}
     arguments = {name: value for name, value in given.items() if value is not None}
     # Every wait calls this: while environment and file are the same, the answer comes from a cache.
     return _load(
@@ -367,7 +368,7 @@ def _load(
     """`environment` and `file` are what pydantic reads anew: they are the key of the cache."""
     known = {PREFIX + name.upper() for name in Settings.model_fields}
     for name in sorted(name for name, _ in environment):
-        if name not in known | INTERNAL | {CONFIG}:
+        if name not in known | {CONFIG}:
             raise unknown("setting", name, known, LIST)
     try:
         settings = Settings(**dict(given))  # type: ignore[arg-type]
