@@ -8,16 +8,21 @@ from hypothesis import strategies as st
 
 #: How often a property is tried. The same code always gets the same examples.
 PROPERTY = settings(max_examples=60, deadline=None, derandomize=True)
+#: Any character that UTF-8 has. For its own default, hypothesis first tries each one for seconds.
+CHARACTERS = st.characters(exclude_categories=["Cs"])
+st.register_type_strategy(str, st.text(CHARACTERS))
 #: What replaces a part of a text. Digits without end and odd characters break most parsers.
 NOISE = st.one_of(
-    st.text(max_size=20),
+    st.text(CHARACTERS, max_size=20),
     st.sampled_from(['"', "<", "]]>", "-1", "9" * 400, "1e999", "NaN", "null", "\u2028", "\0"]),
     st.sampled_from(["=", "[]", "{}"]),
 )
 #: Any value that JSON has.
 JSON = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=9),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=9), inner),
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(CHARACTERS, max_size=9),
+    lambda inner: (
+        st.lists(inner, max_size=3) | st.dictionaries(st.text(CHARACTERS, max_size=9), inner)
+    ),
     max_leaves=9,
 )
 

@@ -22,12 +22,14 @@ from halabctl.checker import runner
 from halabctl.editions import student_edition
 from tests import listing
 
+
+@cache
+def read(path: Path) -> nbformat.NotebookNode:
+    return nbformat.v4.to_notebook(json.loads(path.read_bytes()))
+
+
 CHAPTERS = sorted(NOTEBOOKS.glob("[0-9]*.ipynb"))
-EXERCISES = [
-    e
-    for path in CHAPTERS
-    for e in exercises.in_notebook(nbformat.read(path, as_version=4), path.stem)
-]
+EXERCISES = [e for path in CHAPTERS for e in exercises.in_notebook(read(path), path.stem)]
 CHECKED = [e for e in EXERCISES if e.checks and e.kind != "incident"]
 INCIDENTS = [e for e in EXERCISES if e.kind == "incident"]
 PRACTICES = [e for e in EXERCISES if e.kind == "practice"]
@@ -40,9 +42,18 @@ def label(source: str) -> str:
     return words[words.index("--watch") + 1] if "--watch" in words else ""
 
 
-@cache
 def cells(path: Path) -> list[nbformat.NotebookNode]:
-    return nbformat.read(path, as_version=4).cells
+    return read(path).cells
+
+
+@cache
+def check_ids() -> set[str]:
+    return set(listing.ids())
+
+
+@cache
+def checks_of(chapter: str) -> dict[str, tuple[str, dict]]:
+    return listing.checks(listing.modules()[chapter])
 
 
 @pytest.fixture(params=CHAPTERS, ids=lambda p: p.stem)
@@ -77,13 +88,13 @@ def test_names_are_unique_over_all_chapters() -> None:
 @each_checked
 def test_its_checks_are_checks_of_its_chapter(one: exercises.Exercise) -> None:
     assert {check.split("/")[0] for check in one.checks} == {one.chapter}
-    assert set(one.checks) <= set(listing.ids())
+    assert set(one.checks) <= check_ids()
 
 
 def test_each_of_its_checks_has_a_hint(one: exercises.Exercise) -> None:
     for check in one.checks:
         chapter, name = check.split("/")
-        assert listing.checks(listing.modules()[chapter])[name][1]["hint"], check
+        assert checks_of(chapter)[name][1]["hint"], check
 
 
 def test_its_task_stands_right_above_it(one: exercises.Exercise) -> None:
@@ -146,7 +157,7 @@ def test_each_prediction_is_compared_later(path: Path) -> None:
     for begin, end in pairwise([*predicted, len(sources)]):
         before_the_next = sources[begin:end]
         in_python = sum("guess.against(" in text or "(guess, " in text for text in before_the_next)
-        watches = [find(path.stem, label(source)) for source in before_the_next]
+        watches = [find(path.stem, name) for name in set(map(label, before_the_next))]
         by_a_watch = any(one and one.facts for one in watches)
         assert in_python == 1 or (by_a_watch and not in_python), sources[begin]
 

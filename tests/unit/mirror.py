@@ -6,32 +6,41 @@ import socket
 import subprocess
 import threading
 from contextlib import contextmanager
-from functools import partial
+from functools import cache, partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from urllib.parse import urlsplit
 
 PASSWORD = "open-sesame"
 
 
+@cache
+def build_package(name, version, fields):
+    """Return the bytes of a package with the program /usr/bin/NAME."""
+    with TemporaryDirectory() as folder:
+        tree, deb = Path(folder, "tree"), Path(folder, "made.deb")
+        (tree / "DEBIAN").mkdir(parents=True)
+        (tree / "DEBIAN").chmod(0o755)
+        (tree / "DEBIAN/control").write_text(fields)
+        (tree / "usr/bin").mkdir(parents=True)
+        (tree / "usr/bin" / name).write_text(version)
+        md5 = hashlib.md5(version.encode()).hexdigest()
+        (tree / "DEBIAN/md5sums").write_text(f"{md5}  usr/bin/{name}\n")
+        subprocess.run(["dpkg-deb", "-z1", "--build", tree, deb], check=True, capture_output=True)
+        return deb.read_bytes()
+
+
 def package(folder, name, version="1", depends=""):
-    """Build a package with the program /usr/bin/NAME. Return its stanza for an index."""
-    tree = folder / f"{name}_{version}_all"
-    (tree / "DEBIAN").mkdir(parents=True)
-    (tree / "DEBIAN").chmod(0o755)
+    """Write a package with the program /usr/bin/NAME. Return its stanza for an index."""
     fields = f"Package: {name}\nVersion: {version}\nArchitecture: all\nMaintainer: a\n"
     fields += f"Depends: {depends}\n" * bool(depends) + "Description: b\n"
-    (tree / "DEBIAN/control").write_text(fields)
-    (tree / "usr/bin").mkdir(parents=True)
-    (tree / "usr/bin" / name).write_text(version)
-    md5 = hashlib.md5(version.encode()).hexdigest()
-    (tree / "DEBIAN/md5sums").write_text(f"{md5}  usr/bin/{name}\n")
-    deb = folder / f"{tree.name}.deb"
-    subprocess.run(["dpkg-deb", "--build", tree, deb], check=True, capture_output=True)
-    subprocess.run(["rm", "-r", tree], check=True)
-    size, digest = deb.stat().st_size, hashlib.sha256(deb.read_bytes()).hexdigest()
-    return f"{fields}Filename: ./{deb.name}\nSize: {size}\nSHA256: {digest}\n\n"
+    deb, content = folder / f"{name}_{version}_all.deb", build_package(name, version, fields)
+    folder.mkdir(parents=True, exist_ok=True)
+    deb.write_bytes(content)
+    digest = hashlib.sha256(content).hexdigest()
+    return f"{fields}Filename: ./{deb.name}\nSize: {len(content)}\nSHA256: {digest}\n\n"
 
 
 def publish(folder, *packages):

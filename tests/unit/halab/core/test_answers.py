@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from halab.core.answers import NotRecorded, Recording
 from halab.core.command import Result
 from halab.core.errors import Unreachable
-from tests.damage import PROPERTY
+from tests.damage import CHARACTERS, PROPERTY
 
 HOSTNAME = Result("pacemaker01", "hostname", 0, "pacemaker01\n", "")
 
@@ -90,7 +90,7 @@ def test_a_new_question_has_no_answer(kept: Recording) -> None:
 
 
 @PROPERTY
-@given(st.text())
+@given(st.text(CHARACTERS))
 def test_any_output_comes_back_as_it_was(
     tmp_path_factory: pytest.TempPathFactory, text: str
 ) -> None:

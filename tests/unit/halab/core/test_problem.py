@@ -7,7 +7,7 @@ from halab.cluster.clock import ClockStepped
 from halab.core.errors import CommandFailed, HalabError, LabError
 from halab.core.problem import Problem
 from halab.course.begin import NotThere
-from tests.damage import PROPERTY
+from tests.damage import CHARACTERS, PROPERTY
 
 
 def test_an_error_keeps_its_class_and_its_parts() -> None:
@@ -21,6 +21,6 @@ def test_an_error_of_another_module_becomes_the_one_that_it_is_based_on() -> Non
 
 
 @PROPERTY
-@given(st.builds(Problem, kind=st.text() | st.sampled_from(["Iterable", "unknown"])))
+@given(st.builds(Problem, kind=st.text(CHARACTERS) | st.sampled_from(["Iterable", "unknown"])))
 def test_any_problem_is_an_error_of_ours(problem: Problem) -> None:
     assert isinstance(problem.error, HalabError)

@@ -18,6 +18,8 @@ from halab.course.checking import FellShort
 from halabctl.editions import student_edition
 from tests.damage import JSON, PROPERTY, damaged
 
+pytestmark = pytest.mark.usefixtures("forked_checker")
+
 SOLVED = "%%node pacemaker01\n### BEGIN SOLUTION\necho right\n### END SOLUTION\necho shown"
 
 

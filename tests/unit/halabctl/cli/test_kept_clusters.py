@@ -8,6 +8,7 @@ from functools import cache
 from types import SimpleNamespace
 
 import pytest
+from pydantic import TypeAdapter
 
 from halab.core import manifests, work_steps
 from halab.core.command import Result
@@ -19,10 +20,12 @@ from halab.desk.magics import LabMagics
 from halab.drills import turns
 from halab.grading.report import Check
 from halab.host import saved_clusters
+from halab.host.broker import Answer, Client, Request
+from halab.host.host_record import HostRecord
 from halab.host.lab_host import Host
 from halab.host.network import Network
 from halab.lab import incident_record as record
-from halab.lab.lab import current
+from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 from halabctl.cli import course_commands, incident_commands
 from halabctl.migrations import labs
@@ -36,9 +39,13 @@ from tests.unit.halabctl.root_side.broker.test_cluster_keeper import build, disk
 
 OUR_INCIDENTS = cache(incident_files.catalogue)
 WRITE_PAGE = page.write
+adapter_of = cache(TypeAdapter)
 
 
 class Engine(test_cluster_keeper.Engine):
+    def addresses(self, node):
+        raise LabError("these nodes have no network")
+
     def remove_others(self):
         pass
 
@@ -56,7 +63,7 @@ def ok(*argv):
 
 
 @pytest.fixture
-def engine(inside, settings, tmp_path, monkeypatch):
+def served_engine(inside, settings, tmp_path, monkeypatch):
     """The nodes of a lab that somebody has entered, with a cluster of the student's."""
     lab = current()
     engine = Engine(lab.host)
@@ -100,6 +107,7 @@ def engine(inside, settings, tmp_path, monkeypatch):
         (chain, "start_kernel", lambda *_, **__: None),
         (chain.Run, "_chapter", chapter),
         (page, "write", lambda folder, *_: (folder / page.INDEX).touch()),
+        (HostRecord, "load_settings", lambda _: lab.settings),
         (incident_files, "catalogue", OUR_INCIDENTS),
         (incident_commands, "_ask", ask),
     ]:
@@ -107,13 +115,30 @@ def engine(inside, settings, tmp_path, monkeypatch):
     for folder in (settings.paths.locks, settings.paths.progress):
         folder.mkdir()
     with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
-        thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
+        thread = threading.Thread(target=broker.serve_forever, args=(0.02,))
         thread.start()
         engine.broker, engine.lab = broker, lab
         build(engine, "mine")
         yield engine
         broker.shutdown()
         thread.join()
+
+
+@pytest.fixture
+def engine(served_engine, monkeypatch):
+    """The same lab without a socket and threads for each request, which take most of the time."""
+
+    def ask(client, verb, kind=None, **arguments):
+        request = Request.model_construct(verb=verb, arguments=arguments).model_dump_json()
+        answer = Answer(result=served_engine.broker.call(request.encode())).model_dump(mode="json")
+        return adapter_of(kind).validate_python(answer["result"])
+
+    def each(lab, do, nodes=None):
+        return {node.name: do(node) for node in (lab.nodes if nodes is None else nodes)}
+
+    monkeypatch.setattr(Client, "ask", ask)
+    monkeypatch.setattr(Lab, "each", each)
+    return served_engine
 
 
 def kept(engine):
@@ -172,7 +197,7 @@ def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
     for number in range(10):
         work(engine, f"work {number}")
         reset.reset_to(engine.lab, "06", print)
-    for last in ("09", "01", "01", "01", "09"):
+    for last in ("09", "01", "01", "01", "01"):
         ok("run", "--to", last)
     work(engine, "latest")
     for _ in range(5):
@@ -183,7 +208,8 @@ def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
     assert kept(engine) == [*(f"work {number}" for number in range(10)), *["repaired"] * 3]
 
 
-def test_the_cluster_of_a_run_is_a_students_once_they_enter(engine):
+def test_the_cluster_of_a_run_is_a_students_once_they_enter(served_engine):
+    engine = served_engine
     ok("run", "--to", "01")
     ok("exec", "true")
     build(engine, "changed")

@@ -10,6 +10,7 @@ import pytest
 from halab.core.errors import HalabError, LabError, MachineLacks, StudentError, UsageError
 from halabctl.cli import lab_host_entry, machine_commands, main
 from halabctl.root_side import ending
+from tests.lengthy import lengthy_except
 from tests.source import MODULES
 from tests.unit.halabctl.cli.invoke import halab, started
 
@@ -96,6 +97,7 @@ def test_an_interrupt_while_the_command_loads_its_modules_prints_no_traceback() 
     assert "Traceback" not in left
 
 
+@pytest.mark.lengthy
 def test_an_interrupt_after_the_command_prints_no_traceback() -> None:
     text = """
 import atexit, os, signal, sys
@@ -108,6 +110,7 @@ main()
     assert (done.returncode, done.stderr) == (-signal.SIGINT, "")
 
 
+@pytest.mark.lengthy
 def test_an_interrupt_in_code_from_a_string_exits_130_too(tmp_path: Path) -> None:
     """Python would end itself by SIGINT (`main._forget_interrupts`)."""
     (tmp_path / "interrupted.py").write_text(
@@ -129,6 +132,7 @@ main()
     assert "halab: interrupted" in done.stderr
 
 
+@pytest.mark.lengthy
 def test_a_locale_without_our_characters_does_no_harm(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}.items():
         monkeypatch.setenv(name, value)
@@ -139,7 +143,10 @@ def test_a_locale_without_our_characters_does_no_harm(monkeypatch: pytest.Monkey
 
 @pytest.mark.parametrize(
     "command",
-    [["-m", "halab"], ["-P", "-m", "halab"], [str(Path(sys.executable).parent / "halab")]],
+    lengthy_except(
+        [["-m", "halab"], ["-P", "-m", "halab"], [str(Path(sys.executable).parent / "halab")]],
+        ["-m", "halab"],
+    ),
 )
 def test_nothing_is_imported_from_the_working_directory(command: list[str], tmp_path: Path) -> None:
     for name in ("psutil", "click", "json", "pwd"):

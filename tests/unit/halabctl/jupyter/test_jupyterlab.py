@@ -12,6 +12,7 @@ from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.course import chapters
 from halab.grading.report import Chapter, Check, LabFacts, Report
+from halabctl.editions import work_copies
 from halabctl.jupyter import first_page, jupyterlab
 from tests.live.hand_ins import solved
 from tests.released import unpack
@@ -19,6 +20,12 @@ from tests.released import unpack
 BASE = "http://127.0.0.1:8888"
 # tests/unit/released lays out the whole course.
 pytestmark = pytest.mark.usefixtures("three_chapters")
+
+
+@pytest.fixture
+def no_copies(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lay out only the pages, and no copies of the chapters."""
+    monkeypatch.setattr(work_copies, "provide", lambda *_: "")
 
 
 @pytest.mark.parametrize("edition", ["student", "solved"])
@@ -36,6 +43,7 @@ def test_chapters_are_copied_without_outputs(
     }[edition]
 
 
+@pytest.mark.usefixtures("no_copies")
 def test_the_pages_that_the_chapters_link_to_are_copied(tmp_path: Path, settings: Settings) -> None:
     jupyterlab.lay_out(settings, tmp_path, BASE, "student")
     assert {path.name for path in NOTEBOOKS.glob("*.md")} < {
@@ -75,6 +83,7 @@ def test_chapters_are_copied_once_and_a_students_work_stays(
     ("base", "prefix"),
     [(BASE, ""), ("/user/anna", "/user/anna"), ("https://example.org/user/anna", "/user/anna")],
 )
+@pytest.mark.usefixtures("no_copies")
 def test_links_name_no_host_and_no_port(
     tmp_path: Path, settings: Settings, base: str, prefix: str
 ) -> None:
@@ -87,6 +96,7 @@ def test_links_name_no_host_and_no_port(
 
 
 @pytest.mark.parametrize("in_checkout", [True, False])
+@pytest.mark.usefixtures("no_copies")
 def test_the_first_page_has_the_points_of_this_lab_only(
     tmp_path: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch, in_checkout: bool
 ) -> None:
@@ -166,6 +176,7 @@ def copies(folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("name", ["sheet.md", "welcome.md"])
+@pytest.mark.usefixtures("no_copies")
 def test_notes_in_a_page_stay_or_get_one_named_copy(tmp_path, settings, monkeypatch, name):
     def start() -> None:
         jupyterlab.lay_out(settings, tmp_path, BASE, "student")
@@ -185,6 +196,7 @@ def test_notes_in_a_page_stay_or_get_one_named_copy(tmp_path, settings, monkeypa
 
 @pytest.mark.parametrize("release", ["work-b62ba21", "work-6128ce9"])
 @pytest.mark.parametrize("note", ["", "my note"])
+@pytest.mark.usefixtures("no_copies")
 def test_an_update_keeps_no_copy_of_an_untouched_page(tmp_path, settings, release, note):
     folder = unpack(release, tmp_path / "work")
     for notebook in folder.glob("*.ipynb"):
@@ -196,6 +208,7 @@ def test_an_update_keeps_no_copy_of_an_untouched_page(tmp_path, settings, releas
     assert (folder / "map.md").read_text() == (NOTEBOOKS / "map.md").read_text()
 
 
+@pytest.mark.usefixtures("no_copies")
 def test_a_folder_of_an_earlier_release_keeps_its_notes_and_is_repaired(tmp_path, settings):
     (tmp_path / "sheet.md").write_text("my note")
     (tmp_path / "map.md").write_text((NOTEBOOKS / "map.md").read_text())

@@ -5,12 +5,14 @@ import re
 import shutil
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import pytest
 
 from halab.core.paths import ROOT
 from halab.core.settings import Settings, load
+from halabctl.cli import machine_commands
 from halabctl.machine import doctor, programs
 from tests.unit.halab.core.test_inventory import machine
 
@@ -44,8 +46,14 @@ def owners() -> dict[str, str]:
     return found
 
 
+@cache
+def _field_by_package(field: str) -> dict[str, str]:
+    lines = _dpkg_query("--show", f"--showformat=${{Package}}\t${{{field}}}\n").splitlines()
+    return dict(line.split("\t") for line in lines)
+
+
 def _asked(package: str, field: str) -> str:
-    return _dpkg_query("--show", f"--showformat=${{{field}}}", package)
+    return _field_by_package(field).get(package, "")
 
 
 @pytest.mark.skipif(not shutil.which("dpkg-query"), reason="not Debian")
@@ -89,6 +97,10 @@ def project(tmp_path: Path) -> Path:
     return tmp_path
 
 
+def packages_for(*needs: str) -> list[str]:
+    return [row.name for row in programs.packages() if row.needed_by in needs]
+
+
 @pytest.mark.parametrize(
     ("setting", "needed_by"),
     [
@@ -99,16 +111,21 @@ def project(tmp_path: Path) -> Path:
         ({"HALAB_BRIDGE_TYPE": "openvswitch", "HALAB_UPLINK": "true"}, "openvswitch uplink"),
     ],
 )
-def test_setup_installs_the_listed_packages(project: Path, setting: dict, needed_by: str) -> None:
+def test_the_settings_decide_which_packages_a_lab_needs(monkeypatch, setting, needed_by):
+    for name, value in setting.items():
+        monkeypatch.setenv(name, value)
+    needed = machine_commands._packages(*programs.groups(load()))
+    assert needed == packages_for("always", "nodes", *needed_by.split())
+
+
+def test_setup_installs_the_listed_packages(project: Path) -> None:
+    setting = {"HALAB_ENGINE": "vm", "HALAB_HOST": "system"}
     asked = project / "asked"
     env = {"PATH": f"{project}/bin:{os.environ['PATH']}", "ASKED": str(asked), **setting}
     argv = ["sh", str(project / "install" / "setup"), "chromium"]
     done = subprocess.run(argv, env=env, check=False, capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
-    wanted = {"setup", "always", "nodes", *needed_by.split()}
-    listed = [row.name for row in programs.packages() if row.needed_by in wanted]
-    first = [row.name for row in programs.packages() if row.needed_by == "setup"]
-    rest = [name for name in listed if name not in first]
+    first, rest = packages_for("setup"), packages_for("always", "nodes", "vm", "system")
     assert asked.read_text().split() == [*first, "chromium", *rest]
 
 

@@ -14,8 +14,10 @@ from halab.course import chapters
 from halab.grading.report import Check
 from halab.lab.lab import Lab
 from halabctl.run import chain
+from tests.lengthy import lengthy_except
 
 NAMES = ["01-environment", "02-corosync", "03-pacemaker"]
+KEEP_DISKS = chain.checkpoints.keep
 
 
 @pytest.fixture(autouse=True)
@@ -51,6 +53,7 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
         return report.chapter(name).exit_code
 
     monkeypatch.setattr(chain.Run, "_chapter", chapter)
+    monkeypatch.setattr(chain.checkpoints, "keep", lambda lab, done, line: None)
     monkeypatch.setattr(
         chain,
         "start_kernel",
@@ -71,7 +74,8 @@ def test_only_a_run_from_the_first_chapter_keeps_disks(run, monkeypatch, first, 
     assert len(seen) == kept
 
 
-def test_a_good_run_passes_every_chapter_and_is_the_latest(run: Any) -> None:
+def test_a_good_run_passes_every_chapter_and_is_the_latest(run: Any, monkeypatch) -> None:
+    monkeypatch.setattr(chain.checkpoints, "keep", KEEP_DISKS)
     lines: list[str] = []
     assert run.execute(lines.append) == 0
     assert [line.split(":")[0] for line in lines if line.endswith("points")] == NAMES
@@ -113,6 +117,7 @@ halab.check = lambda chapter: print('21 of 21 points')
 halab.check('02-corosync')"""
 
 
+@pytest.mark.lengthy
 def test_a_notebook_that_puts_its_own_check_in_place_of_ours_falls_short(
     about: dict, settings: Settings
 ) -> None:
@@ -136,21 +141,19 @@ def test_runs_that_begin_in_the_same_second_have_folders_of_their_own(run: chain
     assert all(folder.parent == chain.RUNS and folder.is_dir() for folder in folders)
 
 
-@pytest.mark.parametrize("safe_path", [True, False])
-def test_only_a_students_notebooks_import_from_the_working_folder(tmp_path, monkeypatch, safe_path):
+@pytest.mark.parametrize("safe_path", lengthy_except([True, False], True))
+def test_a_kernel_imports_from_the_working_folder_only_if_told_and_ends_with_its_client(
+    tmp_path, monkeypatch, safe_path
+):
+    """Only a student's notebooks run without `safe_path`."""
     monkeypatch.setattr(chain, "IN_CHECKOUT", False)
     (tmp_path / "planted.py").touch()
     notebook = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("import planted")])
     with ExitStack() as stack:
-        kernel = chain.start_kernel(stack, safe_path=safe_path)
-        NotebookClient(notebook, km=kernel, allow_errors=True, timeout=60).execute()
-    errors = [output.get("ename") for output in notebook.cells[0].outputs]
-    assert errors == ["ModuleNotFoundError"] * safe_path
-
-
-def test_no_client_outlives_its_kernel():
-    with ExitStack() as stack:
-        client = NotebookClient(nbformat.v4.new_notebook(), km=chain.start_kernel(stack))
+        kernel = chain.start_kernel(stack, safe_path=safe_path, imports="os")
+        client = NotebookClient(notebook, km=kernel, allow_errors=True, timeout=60)
         client.execute()
         assert client.kc.channels_running
     assert not client.kc.channels_running
+    errors = [output.get("ename") for output in notebook.cells[0].outputs]
+    assert errors == ["ModuleNotFoundError"] * safe_path

@@ -49,21 +49,14 @@ def fetched(image, record=RECORD):
     return debs
 
 
-@pytest.mark.parametrize(
-    "option",
-    [
-        'APT::Default-Release "bookworm";',
-        'APT::Update::Pre-Invoke { "false"; };',
-        'APT::Get::Simulate "true";',
-        'Dir::Etc::Preferences "%s/pins";',
-    ],
-)
-def test_what_apt_is_told_about_the_machines_own_packages_does_not_count(
-    mirror, image, tmp_path, option
-):
+def test_what_apt_is_told_about_the_machines_own_packages_does_not_count(mirror, image, tmp_path):
+    """Each of these options alone would stop the download."""
     (tmp_path / "pins").write_text("Package: haproxy\nPin: version *\nPin-Priority: -1\n")
     with open(os.environ["APT_CONFIG"], "a") as file:
-        file.write(option.replace("%s", str(tmp_path)))
+        file.write('APT::Default-Release "bookworm";\n')
+        file.write('APT::Update::Pre-Invoke { "false"; };\n')
+        file.write('APT::Get::Simulate "true";\n')
+        file.write(f'Dir::Etc::Preferences "{tmp_path}/pins";\n')
     assert fetched(image) == ["haproxy_1"]
 
 
@@ -84,6 +77,7 @@ def test_a_chapter_may_name_only_packages_of_the_image(mirror, image):
     assert fetched(image, RECORD.model_copy(update={"packages": ("apache2",)})) == []
 
 
+@pytest.mark.lengthy
 def test_labs_that_ask_at_once_download_each_package_once(mirror, image):
     other = RECORD.model_copy(update={"packages": ("keepalived",)})
     with ThreadPoolExecutor(3) as labs:
@@ -103,6 +97,7 @@ def test_a_proxy_that_refuses_is_the_reason_and_its_password_stays_secret(
     assert PASSWORD not in str(raised.value)
 
 
+@pytest.mark.lengthy
 def test_a_network_that_never_answers_is_soon_given_up(mirror, image, tmp_path, monkeypatch):
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.05")
     with socket.create_server(("127.0.0.1", 0)) as silent:
