@@ -20,8 +20,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Literal
 
-import nbformat
 from pydantic import BaseModel, ValidationError
+lazy import nbformat
 
 from halab.core.errors import UsageError, unknown
 from halab.core.settings import Settings

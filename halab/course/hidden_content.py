@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from urllib.parse import unquote
 
-from nbformat import NotebookNode
+lazy from nbformat import NotebookNode
 
 from halab.course import solution_markers
 from halab.course.solution_markers import BEGIN, END, FOR_STUDENTS, KINDS
@@ -35,6 +35,7 @@ EMPTY_FOLD = re.compile(
 #: HTML that a browser does not show.
 INVISIBLE = re.compile(
     r"(?i)<(?:template|script|noscript)\b|<\w[^<>]*(?:display\s*:\s*none|visibility\s*:\s*hidden)"
+    r"|<\w[^<>]*(?:opacity|font-size)\s*:\s*0(?![.\d]*[1-9])"
     r"""|<\w(?:[^<>"']|"[^"<>]*"|'[^'<>]*')*\shidden(?=[\s=/>])"""
 )
 #: Code and comments (CommonMark). Whichever begins first has the other one as its text.

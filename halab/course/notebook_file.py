@@ -7,8 +7,8 @@ from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
-import nbformat
-from nbformat import NotebookNode
+lazy import nbformat
+lazy from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
 from halab.core.paths import NOTEBOOKS

@@ -8,8 +8,8 @@ import ast
 from contextlib import suppress
 from functools import cache
 
-from IPython import get_ipython
-from nbformat import NotebookNode
+lazy from IPython import get_ipython
+lazy from nbformat import NotebookNode
 
 from halab.core.errors import UsageError, unknown
 from halab.course import chapters, exercises, notebook_file

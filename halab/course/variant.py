@@ -7,8 +7,8 @@ from collections import Counter
 from copy import deepcopy
 from functools import lru_cache
 
-from nbformat import NotebookNode
 from pydantic import BaseModel
+lazy from nbformat import NotebookNode
 
 from halab.core.settings import PREFIX, Settings
 

@@ -106,12 +106,13 @@ class ExerciseVerdict(BaseModel):
     """The verdict on the answer to a required exercise.
 
     `checks` are the ids of its own checks. It weighs their points, guards aside, and at least 1.
+    An answer is "not judged" if an earlier mistake may have failed it, and no second pass has told.
     """
 
     name: str
     checks: list[str]
     weight: float = Field(ge=1)
-    verdict: Literal["right", "wrong", "missing"]
+    verdict: Literal["right", "wrong", "missing", "not judged"]
 
 
 class Chapter(BaseModel):

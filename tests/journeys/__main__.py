@@ -42,6 +42,7 @@ from halab.grading.finding import DEFECT
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab, current
 from halabctl.editions import student_edition
+from halabctl.editions.lessons import FOR_SHOW
 from halabctl.jupyter.jupyterlab import KERNEL_CONFIG
 from halabctl.run import booting
 from tests.journeys import interruptions, routes
@@ -57,6 +58,8 @@ BRINGS_BACK = re.compile(r'run the cell of the exercise "([\w-]+)"')
 #: Begins the line with which a journey asks `lead` for a stop.
 GO_ON = "after a stop, go on with "
 COMMAND = clusters.new_command()
+#: The journey of `make test`. It skips the cells that are only for show, and keeps no disks.
+QUICK = "quick"
 
 
 class Lost(Exception):
@@ -86,6 +89,8 @@ class Walk:
         }
         student_edition.with_solutions(notebook, valid)
         cells = student_edition.with_check_cells(notebook, chapter).cells
+        if journey == QUICK:
+            cells = [cell for cell in cells if FOR_SHOW not in cell.metadata.get("tags", [])]
         self.cells = {cell.id: cell.source for cell in cells if cell.cell_type == "code"}
         self.exercises = {one.cell: one for one in exercises.in_notebook(notebook, chapter)}
 
@@ -266,7 +271,7 @@ def travel(journey: str, route: Route, chapters: list[str], asked: argparse.Name
         faults, last = faults + found, chapter
         if not found:
             passed.append(chapter)
-            if not records[chapter].optional:
+            if not records[chapter].optional and journey != QUICK:
                 with suppress(LabError):  # with little disk space, only the branches cannot run
                     lab.engine.keep_disks(disks(journey, chapter))
     return faults
@@ -310,7 +315,7 @@ def main() -> int:
         cell, _, kind = one.partition("=")
         if kind not in KINDS or not any(outlines.find(name, cell) for name in CHAPTERS):
             parser.error(f'"{one}" needs the id of a cell, "=", and one of {", ".join(KINDS)}')
-    planned = routes.planned() | {"quick": routes.quick()}
+    planned = routes.planned() | {QUICK: routes.quick()}
     for name in asked.journeys:
         if name not in planned and not name.isdecimal():
             parser.error(f'unknown journey "{name}"; give {", ".join(planned)}, or a number')

@@ -24,9 +24,14 @@ class ClassAnswers:
         return Counter(verdict for group in self.answers.values() for verdict in group.values())
 
     @property
+    def judged(self) -> int:
+        """The number of students whose answer is right, wrong or missing."""
+        return self.counts.total() - self.counts["not judged"]
+
+    @property
     def success_rate(self) -> float:
-        """The share of right answers, among the students who handed the chapter in."""
-        return self.counts["right"] / self.counts.total()
+        """The share of right answers among the judged ones; 1 if none is judged."""
+        return self.counts["right"] / self.judged if self.judged else 1
 
     @property
     def groups(self) -> list[tuple[str, dict[str, str]]]:

@@ -25,12 +25,15 @@ def judge_by_own_cluster(chapter: Chapter, required: Iterable[RequiredExercise])
     for exercise in required:
         checks = select_checks(chapter, exercise.checks)
         is_right = all(check.is_good for check in checks)
+        follows_mistake = any(earlier.verdict != "right" for earlier in chapter.exercises)
         verdict = ExerciseVerdict(
             name=exercise.name,
             checks=[check.id for check in checks],
             weight=max(sum(check.max_points for check in checks if not check.guard), 1),
             verdict="missing" if not exercise.answer else "right" if is_right else "wrong",
         )
+        if verdict.verdict == "wrong" and follows_mistake:
+            verdict.verdict = "not judged"  # only a second pass can tell whose failure it is
         chapter.exercises.append(verdict)
 
 

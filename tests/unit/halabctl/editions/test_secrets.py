@@ -86,6 +86,8 @@ HIDING_TEXTS = [
     "<DETAILS>\n\nSECRET\n</DETAILS>",
     "```{dropdown} More\nSECRET\n```",
     '<p style="display: none">SECRET</p>',
+    '<p style="opacity:0">SECRET</p>',
+    '<span style="font-size: 0px">SECRET</span>',
     "<span hidden>SECRET</span>",
 ]
 HIDING_METADATA = [

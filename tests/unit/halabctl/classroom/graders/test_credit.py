@@ -81,3 +81,10 @@ def test_a_pass_is_skipped_where_it_cannot_raise_the_points(passed, missing, can
 
 def test_a_chapter_without_required_exercises_gets_no_pass():
     assert not credit.can_raise_points(Chapter(name="09-exam", checks=graded().checks))
+
+
+def test_only_a_second_pass_blames_an_answer_that_fails_after_a_mistake():
+    chapter = graded(missing="a")
+    assert [each.verdict for each in chapter.exercises] == ["missing", "not judged", "not judged"]
+    credit.enter_blame(chapter, {"c"})
+    assert [each.verdict for each in chapter.exercises] == ["missing", "right", "wrong"]
