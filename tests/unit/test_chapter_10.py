@@ -35,6 +35,7 @@ def with_tester(folder, script, limit):
     return own_agent.complaint(done.stdout)
 
 
+@pytest.mark.lengthy
 def test_the_time_limit_is_for_each_action_and_not_for_all(tmp_path):
     script = "for k in $(seq 20); do sleep 0.2; done; echo agent passed all tests"
     assert with_tester(tmp_path, script, 3) is None
