@@ -69,6 +69,10 @@ def make_hand_ins():
         answer, count = re.subn(pattern, instead, exercise.solution)
         assert count, f"the solution of {exercise_name} has changed"
         found[f"slip-{name}"] = HandIn(exercise.chapter, {exercise.name: answer}, {exercise.name})
+    # The later answers use the misspelt name, too, as they must on this student's cluster.
+    apache = found["slip-Website"].chapter
+    answers = {e.name: e.solution.replace("WebSite", "Website") for e in list_required(apache)}
+    found["slip-Website-throughout"] = HandIn(apache, answers, {"website"})
     for chapter in FIRST_HALF:
         found[f"solved-{chapter[:2]}"] = HandIn(chapter)
         found[f"true-{chapter[:2]}"] = answer_all_with_true(chapter)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from nbformat import NotebookNode
 
 from halabctl.classroom.graders.required_exercises import RequiredExercise
+from halabctl.classroom.graders.resource_names import find_renames, rename_resources
 
 
 class Mending:
@@ -76,6 +77,8 @@ class Mending:
         """Run a code cell: the student's text, or ours for an exercise that we have replaced."""
         cell = self.cells[position]
         source = cell.source if cell.cell_type == "code" else ""
+        if any(cell.id in exercise.cells for exercise in self.required):
+            source = rename_resources(source, self._find_renames())
         for exercise in self.replaced:
             if cell.id in exercise.cells:
                 source = self.solutions.get(cell.id, "")  # a cell that the student added has none
@@ -83,6 +86,14 @@ class Mending:
                 source = self.solutions.get(cell.id, source)
         if source.strip():
             self.run_cell(source)
+
+    def _find_renames(self) -> dict[str, str]:
+        """Return the name of each resource in a replaced answer -> its name in our solution."""
+        renames: dict[str, str] = {}
+        for exercise in self.replaced:
+            solution = "\n".join(self.solutions.get(cell, "") for cell in exercise.cells)
+            renames |= find_renames(exercise.answer, solution)
+        return renames
 
     def _is_prediction_of(self, exercise: RequiredExercise, position: int) -> bool:
         """Tell whether a cell is a prediction between an exercise and the cell that judges it."""
