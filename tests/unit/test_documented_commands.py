@@ -10,6 +10,7 @@ import pytest
 from halab.core.errors import UsageError
 from halab.core.paths import ROOT
 from halabctl.classroom.request import Request
+from halabctl.cli import refusals
 from halabctl.cli.main import main
 
 PAGES = [
@@ -51,7 +52,9 @@ def parse(words, inline):
     options = {name for one in command.get_params(context) for name in one.opts}
     if inline and set(words) <= options:
         return
-    values = command.make_context(command.name, list(words), parent=context).params
+    with command.make_context(command.name, list(words), parent=context) as parsed:
+        refusals.refuse_wrong_use()  # `run` keeps its error until it has recorded it
+    values = parsed.params
     if command.name == "grade":  # it checks the combination of its options after click
         del values["as_json"]
         Request(**values).refuse_wrong_use()

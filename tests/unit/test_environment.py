@@ -101,7 +101,9 @@ def test_the_lock_names_no_package_index() -> None:
 
 def test_every_imported_package_is_a_direct_dependency() -> None:
     files = [*MODULES, *ROOT.glob("checks/*/*.py"), *ROOT.glob("tests/**/*.py")]
-    found = re.findall(r"(?m)^ *(?:from|import) (\w+)", "\n".join(f.read_text() for f in files))
+    found = re.findall(
+        r"(?m)^ *(?:lazy )?(?:from|import) (\w+)", "\n".join(f.read_text() for f in files)
+    )
     ours = {"halab", "halabctl", "install", "checks", "tests", *(f.stem for f in files)}
     distributions = metadata.packages_distributions()
     needed = set()

@@ -8,9 +8,10 @@ from types import ModuleType
 import pytest
 
 from halab.core.paths import ROOT
+from tests.lengthy import lengthy_except
 
 
-@pytest.mark.parametrize("has_python", [True, False])
+@pytest.mark.parametrize("has_python", lengthy_except([True, False], False))
 def test_the_old_environment_stays_until_the_new_one_exists(tmp_path, has_python):
     venv = tmp_path / "my venv"
     venv.mkdir()

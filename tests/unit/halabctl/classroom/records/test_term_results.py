@@ -12,8 +12,7 @@ from pathlib import Path
 
 import nbformat
 import pytest
-from nbgrader.api import Base, Gradebook
-from sqlalchemy import create_engine
+from nbgrader.api import Base, Gradebook, create_engine
 
 from halab.core.errors import UsageError
 from halab.core.paths import CHECKS
