@@ -28,6 +28,10 @@ FOLD = re.compile(
     r"(?im)<details\b|^\s*[`:]{3,}\s*\{(?:dropdown|toggle)\}|^\s*:class:.*\b(?:dropdown|toggle)\b"
     r"""|^\s*:{3,}.*\bcollapse=["']?true|^\s*\?{3}\+? \w"""
 )
+#: A MyST directive that an option folds. Its fence looks like that of code.
+FOLDED_DIRECTIVE = re.compile(
+    r"(?im)^\s*[`~]{3,}\s*\{.*\n(?:[ \t]*:.*\n)*?[ \t]*:class:.*\b(?:dropdown|toggle)\b"
+)
 #: A fold with nothing but its title.
 EMPTY_FOLD = re.compile(
     r"(?is)<details\b[^>]*>\s*<summary\b(?:(?!</summary>).)*</summary>\s*</details>"
@@ -85,12 +89,13 @@ def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
         if (key in HIDING_METADATA and value) or value == "hidden" or (key, value) == COLAB_FORM:
             yield f'the metadata "{key}"'
     if cell.cell_type == "markdown":
+        has_folded_directive = FOLDED_DIRECTIVE.search(text)
         for kind, start, end in _find_code_and_comments(text):
             if kind != "comment":
                 text = text[:start] + "x" * (end - start) + text[end:]
         if INVISIBLE.search(text):
             yield "invisible HTML"
-        if FOLD.search(EMPTY_FOLD.sub("", text)) and not is_task:
+        if (has_folded_directive or FOLD.search(EMPTY_FOLD.sub("", text))) and not is_task:
             yield "a fold"
 
 

@@ -85,6 +85,7 @@ HIDING_TEXTS = [
     "<details><summary>If you are stuck</summary>SECRET</details>",
     "<DETAILS>\n\nSECRET\n</DETAILS>",
     "```{dropdown} More\nSECRET\n```",
+    "```{admonition} More\n:name: more\n:class: tip, dropdown\nSECRET\n```",
     '<p style="display: none">SECRET</p>',
     '<p style="opacity:0">SECRET</p>',
     '<span style="font-size: 0px">SECRET</span>',
