@@ -77,6 +77,15 @@ def test_a_chapter_is_replaced_and_every_old_copy_with_work_stays(course):
     assert course.open() == ""
 
 
+def test_a_correction_that_the_student_has_made_already_needs_no_note_and_no_old_copy(course):
+    course.answer(SHELL, "my rule")
+    corrected = course.source("01-09").replace("-w", "--write")
+    course.edit(lambda notebook: cell(notebook, "01-09").update(source=corrected))
+    course.correct("01-09", "-w", "--write")
+    assert course.open() == "" and not list(course.folder.glob("0.*"))
+    assert course.source("01-09") == corrected and "my rule" in course.source(SHELL)
+
+
 def test_answers_own_cells_edits_and_outputs_stay_in_their_places(course):
     def work(notebook):
         cell(notebook, "01-17").source += "  # why?"
