@@ -51,6 +51,9 @@ CODE_OR_COMMENT = re.compile(
     # The definition of a link that leads nowhere, as in `[//]: # (a comment)`.
     r"""|^[ ]{0,3}\[[^\]\n]*\]:[ \t]*(?:\#|<>)[ \t]+[("'][^\n]*)"""
 )
+HTML_COMMENT = re.compile(r"(?s)<!--.*?(?:-->|\Z)")
+#: A code cell whose output is its own text, rendered.
+MARKUP_MAGIC = re.compile(r"\s*%%(html|HTML|markdown|svg|SVG)\b")
 LIST_ITEM = re.compile(r"(?m)^ *(?:[-*+]|\d+[.)]) ")
 
 
@@ -62,7 +65,7 @@ def remove_from(notebook: NotebookNode) -> dict[int, str]:
     slips = {}
     shown = [pair for pair in enumerate(notebook.cells) if not solution_markers.is_removed(pair[1])]
     for position, (index, cell) in enumerate(shown):
-        if cell.cell_type != "code":
+        if cell.cell_type != "code" or MARKUP_MAGIC.match(cell.source):
             _drop_comments(cell)
         below = shown[position + 1][1].metadata.get("halab") if position + 1 < len(shown) else None
         is_task = isinstance(below, dict) and "exercise" in below
@@ -88,7 +91,7 @@ def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
         # The extension Exercise writes "hidden", and Colab shows only the title of a "form".
         if (key in HIDING_METADATA and value) or value == "hidden" or (key, value) == COLAB_FORM:
             yield f'the metadata "{key}"'
-    if cell.cell_type == "markdown":
+    if cell.cell_type == "markdown" or MARKUP_MAGIC.match(text):
         has_folded_directive = FOLDED_DIRECTIVE.search(text)
         for kind, start, end in _find_code_and_comments(text):
             if kind != "comment":
@@ -111,6 +114,11 @@ def without_comments(text: str) -> str:
 
 def _find_code_and_comments(text: str) -> Iterator[tuple[str, int, int]]:
     """The kind, the start and the end of each piece of code and of each comment in Markdown."""
+    magic = MARKUP_MAGIC.match(text)
+    if magic and magic[1] != "markdown":  # HTML has no code that quotes a comment
+        for comment in HTML_COMMENT.finditer(text):
+            yield "comment", *comment.span()
+        return
     position = 0
     while found := CODE_OR_COMMENT.search(text, position):
         kind = next(

@@ -42,6 +42,11 @@ STUB = notebook_file.STUB
 #: Which halab made a copy: copies of the same 0.x work with each other.
 SERIES = ".".join(version("halab").split(".")[:2])
 SOLUTION = re.compile(rf"(?ms)^([ \t]*){BEGIN}\n.*?^[ \t]*{END}$")
+#: The keys of a cell's metadata that nbformat defines, or that a tool of the course reads.
+KNOWN_METADATA = {
+    *("tags", "name", "jupyter", "collapsed", "scrolled", "editable", "deletable", "format"),
+    *("raw_mimetype", "slideshow", "magics_language", "nbgrader", "halab"),
+}
 #: nbgrader's configuration of a course: our stub, and enough time for a cell that waits for a
 #: cluster.
 CONFIG = f"""c = get_config()
@@ -237,6 +242,8 @@ def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.
     made.cells = [cell for cell in cells if cell.id not in removed]
     for cell in [made, *made.cells]:
         _drop_solution_notes(cell.metadata)
+    for cell in made.cells:
+        _drop_unknown_metadata(cell)
     code = [cell for cell in made.cells if cell.cell_type == "code" and cell.source.strip()]
     if code and "only=" not in code[-1].source:
         code[-1].source = code[-1].source.replace("halab.check(", "halab.points(")
@@ -249,6 +256,13 @@ def _drop_solution_notes(metadata: dict) -> None:
         for key in list(notes):
             if key == "otter" or solution_markers.names_solution(key):
                 del notes[key]
+
+
+def _drop_unknown_metadata(cell: nbformat.NotebookNode) -> None:
+    """Remove the metadata that no editor shows, since it may hold an author's notes."""
+    if solution_markers.FOR_STUDENTS not in cell.metadata.get("tags", ()):
+        for key in cell.metadata.keys() - KNOWN_METADATA:
+            del cell.metadata[key]
 
 
 def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbformat.NotebookNode:

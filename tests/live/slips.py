@@ -27,7 +27,7 @@ MISTAKES = {
     "no-monitor": ("website", " op monitor interval=1min", ""),
     "Website": ("website", "WebSite", "Website"),
     "wrong-config": ("config", r"(?s)quorum \{.*?\}", ""),
-    "wrong-members": ("members", r" *scp .*\n", ""),
+    "wrong-members": ("members", r"    ssh .*", "    ssh $node systemctl stop corosync"),
     "wrong-delay": ("delay", "systemctl enable corosync-delay", ""),
     "wrong-power": ("power", "stonith-enabled=true", "stonith-enabled=false"),
     "wrong-fence-key": ("fence-key", r"for node .*\n", ""),
@@ -41,6 +41,7 @@ class HandIn:
     chapter: str
     answers: dict[str, str] = field(default_factory=dict)
     blamed: set[str] = field(default_factory=set)
+    loses_at_the_end: bool = False
 
 
 def list_required(chapter):
@@ -73,6 +74,10 @@ def make_hand_ins():
     apache = found["slip-Website"].chapter
     answers = {e.name: e.solution.replace("WebSite", "Website") for e in list_required(apache)}
     found["slip-Website-throughout"] = HandIn(apache, answers, {"website"})
+    # The last answer passes its own check, and leaves something that the chapter's end finds.
+    last = exercises.find("favourite")
+    answer = f"{last.solution}\ncrm configure property maintenance-mode=true"
+    found["fails-at-the-end"] = HandIn(last.chapter, {last.name: answer}, loses_at_the_end=True)
     for chapter in FIRST_HALF:
         found[f"solved-{chapter[:2]}"] = HandIn(chapter)
         found[f"true-{chapter[:2]}"] = answer_all_with_true(chapter)
@@ -96,6 +101,8 @@ def find_fault(hand_in, graded):
     lost = sum(weights[name] for name in hand_in.blamed) / sum(weights.values())
     least = round(graded.max_points * (1 - lost), 2)
     blamed = {exercise.name for exercise in graded.exercises if exercise.verdict != "right"}
+    if hand_in.loses_at_the_end:
+        return "" if graded.points < graded.max_points and not graded.credit else "nothing lost"
     if graded.points < least - 0.01:
         return f"less than {least:g}"
     if lost == 1 and graded.points:

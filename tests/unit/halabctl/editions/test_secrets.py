@@ -186,6 +186,24 @@ def test_a_comment_stays_behind(text, tags):
     assert "Before" in shown and "after" in shown
 
 
+@pytest.mark.parametrize("magic", ["%%html", "%%HTML", "%%markdown", "%%svg"])
+def test_a_rendered_code_cell_hides_nothing_either(magic):
+    slips, chapter = read_with(new_code_cell(f"{magic}\n<p>Before</p><!-- SECRET -->"))
+    assert not slips and "SECRET" not in chapter and "<p>Before</p>" in chapter
+    slips, chapter = read_with(new_code_cell(f"{magic}\n<details><summary>A</summary>SECRET"))
+    assert slips and "SECRET" not in chapter
+
+
+def test_indented_html_is_no_quoted_code():
+    assert "SECRET" not in hidden_content.without_comments("%%html\n\n    <!-- SECRET -->")
+
+
+def test_unknown_metadata_of_a_cell_stays_behind():
+    slide = {"slideshow": {"slide_type": "slide"}}
+    slips, chapter = read_with(new_markdown_cell("Text", metadata={"notes": "SECRET"} | slide))
+    assert not slips and "SECRET" not in chapter and "slide_type" in chapter
+
+
 @pytest.mark.parametrize(
     "text", ["`<!-- a -->`", "```xml\n<!-- a -->\n```", "A:\n\n    <!-- a -->"]
 )
