@@ -6,7 +6,7 @@ from pathlib import Path
 from halab.core.errors import UsageError
 from halab.core.files import refuse_untrusted
 from halab.core.paths import IN_CHECKOUT, ROOT
-from halab.course.chapters import all_records, named, names, way_to
+from halab.course.chapters import all_manifests, named, names, way_to
 
 
 def up_to(name: str) -> list[Path]:
@@ -24,7 +24,7 @@ def pick(first: str | None, last: str | None) -> list[str]:
     """
     known = names()
     begin = known.index(named(first)) if first is not None else 0
-    required = [k for k, record in enumerate(all_records().values()) if not record.optional]
+    required = [k for k, record in enumerate(all_manifests().values()) if not record.optional]
     end = known.index(named(last)) if last is not None else max([begin, *required])
     if begin > end:
         raise UsageError(
@@ -53,7 +53,7 @@ def from_list(first: str | None, last: str | None, listed: str | None) -> list[s
 
 def require_nodes(chosen: list[str], nodes: int) -> None:
     """Raise UsageError when one of these chapters needs more nodes than the lab has."""
-    records = all_records()
+    records = all_manifests()
     for name in chosen:
         least = records[name].nodes
         if nodes < least:

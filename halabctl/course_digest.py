@@ -40,17 +40,19 @@ def of_own_files(*, checks: bool = True) -> dict[str, str]:
 
     `checks`: whether `test_*.py` counts.
     """
-    records, digests = manifests.records(), {}
-    own_records = [record for record in records.values() if record.folder != NOTEBOOKS]
+    chapter_manifests, digests = manifests.read_all(), {}
+    own_manifests = [
+        manifest for manifest in chapter_manifests.values() if manifest.folder != NOTEBOOKS
+    ]
     for folder in manifests.own_folders():
         paths = {str(path.relative_to(folder)): path for path in files(folder)}
         code = {name: _read_code(path) for name, path in paths.items()}
-        for chapter in records:
+        for chapter in chapter_manifests:
             names = _select_own_files(code, chapter)
             names = {name for name in names if checks or not paths[name].match(TESTS)}
             digest = _of({paths[name]: name for name in names}) if names else ""
             if checks and ACCEPTS_RESOURCES in _numbers_up_to(chapter):
-                resources = {name for record in own_records for name in record.resources}
+                resources = {name for manifest in own_manifests for name in manifest.resources}
                 digest += ",".join(sorted(resources))
             if digest:
                 digests[chapter] = digest
@@ -92,8 +94,8 @@ def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
 
 def _numbers_up_to(chapter: str) -> set[str]:
     """The numbers of a chapter and of those that it builds on."""
-    records, numbers = manifests.records(), {chapter[:2]}
-    while chapter in records and (chapter := records[chapter].after or ""):
+    chapter_manifests, numbers = manifests.read_all(), {chapter[:2]}
+    while chapter in chapter_manifests and (chapter := chapter_manifests[chapter].after or ""):
         numbers.add(chapter[:2])
     return numbers
 

@@ -61,7 +61,7 @@ class Chapters:
         """Reset the lab before a chapter that does not go on from the one before it."""
         name, previous = item.path.stem, self.last
         self.last = name
-        is_branch = name in chapters.names() and chapters.all_records()[name].optional
+        is_branch = name in chapters.names() and chapters.all_manifests()[name].optional
         if is_branch and name != previous and not chapters.goes_on(name, previous):
             subprocess.run(python("halab", "reset", name), check=True)
 

@@ -112,7 +112,7 @@ def extend(app: Sphinx, parts: Mapping[str, Callable[[], str]]) -> dict[str, boo
 def contents(app: Sphinx, optional: bool | None = None) -> str:
     """List the chapters with their goals, as Markdown: all, the optional ones, or the others."""
     lines = []
-    for name, record in chapters.all_records().items():
+    for name, record in chapters.all_manifests().items():
         if optional not in (None, record.optional):
             continue
         facts = chapters.facts(name, _chapter(app, name))

@@ -401,7 +401,7 @@ def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
 )
 def test_tidy(lab: Lab) -> None:
     """ClusterIP and WebSite run, and the cluster has no other resources except fence devices"""
-    later = {name for record in manifests.records().values() for name in record.resources}
+    later = {name for manifest in manifests.read_all().values() for name in manifest.resources}
     later -= {"ClusterIP", "WebSite"}  # what remains belongs to other chapters
     want = {"ClusterIP": "runs", "WebSite": "runs"}
     #: Node -> where WebSite is, if that node last saw nothing wrong but an unfinished start.

@@ -1,7 +1,7 @@
 """When an incident counts as solved. No verdict names a cause unless the student asks for it.
 
 `halabctl.run.incident_service` calls this module on the machine's side of the lab host. The
-records of the chapters say what must hold (`halab.core.manifests.AfterIncident`).
+manifests of the chapters say what must hold (`halab.core.manifests.AfterIncident`).
 """
 
 import hashlib
@@ -18,7 +18,7 @@ from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
 from halab.core import manifests, work_steps
 from halab.core.errors import HalabError, LabError
-from halab.core.manifests import AfterIncident, Record
+from halab.core.manifests import AfterIncident, Manifest
 from halab.core.timeouts import full_waits
 from halab.course import chapters
 from halab.drills import until
@@ -169,14 +169,14 @@ def explain(after: str) -> str:
 
 def _is_crashed(after: str) -> bool:
     """Whether the crash test applies. It needs fencing, and one node that serves the page."""
-    return _demands(after).fencing and not manifests.records()[after].optional
+    return _demands(after).fencing and not manifests.read_all()[after].optional
 
 
 def _demands(after: str) -> AfterIncident:
     """Of the chapters that lead to this one, the last one that sets a field decides it."""
     given = {}
-    for record in chapters.way_to(after):
-        given.update(record.incident.model_dump(exclude_unset=True))
+    for manifest in chapters.way_to(after):
+        given.update(manifest.incident.model_dump(exclude_unset=True))
     return AfterIncident(**given)
 
 
@@ -235,7 +235,7 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
 
 def _own_checks(chapter: str) -> list[Check]:
     """A chapter's checks up to the first that fails, without those that a repair may fail."""
-    ignored = [f"{chapter}/{name}" for name in manifests.records()[chapter].incident.ignored]
+    ignored = [f"{chapter}/{name}" for name in manifests.read_all()[chapter].incident.ignored]
     return [check for check in _run([chapter], first_failure=True) if check.id not in ignored]
 
 
@@ -314,11 +314,11 @@ def _sacrificed(lab: Lab, after: str) -> str:
     return "; ".join(dict.fromkeys(found))
 
 
-def _resources(way: list[Record]) -> list[str]:
+def _resources(way: list[Manifest]) -> list[str]:
     """The resources that these chapters leave in the cluster."""
     names: list[str] = []
-    for record in way:
-        names = [*([] if record.rebuilds else names), *record.resources]
+    for manifest in way:
+        names = [*([] if manifest.rebuilds else names), *manifest.resources]
     return names
 
 
@@ -368,11 +368,11 @@ def _quiet_checks(after: str) -> list[Check]:
     """Run the checks that change nothing, of all chapters that lead to this one."""
     work_steps.say("running the earlier chapters' checks, without their drills")
     whole, some = [], []
-    for record in chapters.way_to(after):
-        if record.incident.checks == "all":
-            whole.append(record.name)
+    for manifest in chapters.way_to(after):
+        if manifest.incident.checks == "all":
+            whole.append(manifest.name)
         else:
-            some += [f"{record.name}/{name}" for name in record.incident.checks]
+            some += [f"{manifest.name}/{name}" for name in manifest.incident.checks]
     with _counted(), ThreadPoolExecutor(1) as beside:  # they only read, and often wait for a node
         others = beside.submit(_run_only, some)
         return _run(whole) + others.result()

@@ -1,6 +1,6 @@
-"""The record of each chapter, and the course's own code. halab knows no chapter by name.
+"""The manifest of each chapter, and the course's own code. halab knows no chapter by name.
 
-A chapter is `NN-name.ipynb`, its record `NN-name.toml`, its checks `test_NN_name.py` and, if it
+A chapter is `NN-name.ipynb`, its manifest `NN-name.toml`, its checks `test_NN_name.py` and, if it
 needs code of its own, `chapter_NN.py`. Ours lie in `notebooks/` and in a folder of `checks/`. A
 teacher's lie together in the folder that the setting `course` names.
 """
@@ -64,7 +64,7 @@ class AfterIncident(BaseModel):
     two_node: bool = False
 
 
-class Record(BaseModel):
+class Manifest(BaseModel):
     """What halab needs to know about a chapter. docs/chapters.md explains each field."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
@@ -138,8 +138,8 @@ def own_folders() -> list[Path]:
     return [folder]
 
 
-def records() -> dict[str, Record]:
-    """Name -> record of all chapters, in order. Raises UsageError."""
+def read_all() -> dict[str, Manifest]:
+    """Name -> manifest of all chapters, in order. Raises UsageError."""
     return read(NOTEBOOKS, *own_folders())
 
 
@@ -149,8 +149,8 @@ def numbers_of_teachers(folders: Iterable[Path]) -> set[str]:
     return {number for number in numbers if number > "15"}
 
 
-def read(*folders: Path) -> dict[str, Record]:
-    """Name -> record of the chapters in these folders, in order. Raises UsageError.
+def read(*folders: Path) -> dict[str, Manifest]:
+    """Name -> manifest of the chapters in these folders, in order. Raises UsageError.
 
     The chapters of all folders but the first are optional.
     """
@@ -158,24 +158,24 @@ def read(*folders: Path) -> dict[str, Record]:
 
 
 def _contents(folder: Path) -> tuple[tuple[str, bytes], ...]:
-    """The names of a folder's chapters, each with the text of its record."""
+    """The names of a folder's chapters, each with the text of its manifest."""
     found = []
     for name in glob("[0-9][0-9]-*.ipynb", root_dir=folder):
         try:
-            with open(f"{folder}/{name.removesuffix('.ipynb')}.toml", "rb") as record:
-                found.append((name, record.read()))
+            with open(f"{folder}/{name.removesuffix('.ipynb')}.toml", "rb") as manifest:
+                found.append((name, manifest.read()))
         except FileNotFoundError:
             found.append((name, b""))
     return tuple(found)
 
 
 @lru_cache(maxsize=8)
-def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Record]:
+def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Manifest]:
     """`contents` is only the key of the cache: grading asks thousands of times."""
     notebooks = [path for folder in folders for path in folder.glob("[0-9][0-9]-*.ipynb")]
     taken = numbers_of_teachers(folders[1:])
     notebooks = [one for one in notebooks if one.parent != folders[0] or one.name[:2] not in taken]
-    found: dict[str, Record] = {}
+    found: dict[str, Manifest] = {}
     previous = None
     for notebook in sorted(notebooks, key=lambda path: path.name):
         original = notebook.with_stem(re.sub(r"-Copy\d+$", "", notebook.stem))
@@ -191,18 +191,18 @@ def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Record]:
             # A chapter that we add must not come between two of a teacher's.
             theirs = [name for name in found if name[:2] in taken]
             previous = theirs[-1] if theirs else min(previous, _BEFORE_A_TEACHERS)
-        record = _parse(path, text, previous, optional=own)
-        if record.after and record.after not in found:
-            message = f"{path}: after: {record.after} is no earlier chapter"
+        manifest = _parse(path, text, previous, optional=own)
+        if manifest.after and manifest.after not in found:
+            message = f"{path}: after: {manifest.after} is no earlier chapter"
             raise UsageError(message, fix=f"name one of {', '.join(found)}")
-        found[record.name] = record
-        previous = record.name
+        found[manifest.name] = manifest
+        previous = manifest.name
     return found
 
 
 @lru_cache(maxsize=200)
-def _parse(path: Path, text: bytes, previous: str | None, *, optional: bool) -> Record:
-    """A chapter starts from the one before it, unless its record names another."""
+def _parse(path: Path, text: bytes, previous: str | None, *, optional: bool) -> Manifest:
+    """A chapter starts from the one before it, unless its manifest names another."""
     try:
         given = {
             "after": previous,
@@ -210,15 +210,17 @@ def _parse(path: Path, text: bytes, previous: str | None, *, optional: bool) -> 
             "name": path.stem,
             "folder": path.parent,
         }
-        return Record.model_validate(given | {"optional": True} if optional else given)
+        return Manifest.model_validate(given | {"optional": True} if optional else given)
     except ValueError as error:
         why = first_problem(error) if isinstance(error, ValidationError) else error
-        raise UsageError(f"{path}: {why}", fix="correct the record; see docs/chapters.md") from None
+        raise UsageError(
+            f"{path}: {why}", fix="correct the manifest; see docs/chapters.md"
+        ) from None
 
 
-def with_service() -> Record:
+def with_service() -> Manifest:
     """The first chapter that ends with a service which a drill can watch."""
-    return next(record for record in read(NOTEBOOKS).values() if record.service)
+    return next(manifest for manifest in read(NOTEBOOKS).values() if manifest.service)
 
 
 def code(path: Path) -> ModuleType:

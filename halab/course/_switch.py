@@ -70,7 +70,7 @@ def _in_words(offer: Offer, chapter: Outline) -> str:
         return f"a copy of your own cluster from the end of chapter {offer.mark.reached}"
     if offer.mark:
         return offer.mark.whose if offer.mark.reached else "your cluster from before the incident"
-    after = chapter.record.after
+    after = chapter.manifest.after
     return f"our cluster from the end of chapter {after}" if after else "new nodes"
 
 

@@ -70,7 +70,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     from halab.course.questions import is_interactive  # IPython is slow to import
 
     outline = outlines.read(str(chapter))
-    before, own = outline.before, outline.record
+    before, own = outline.before, outline.manifest
     exercises.this_kernel.chapter = own.name
     lab = current(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
@@ -98,8 +98,8 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
         step = f"Its cluster is down. First {down}. Then go on" if down else "Go on"
         print(f'This chapter has begun here. {step}, or start over with halab.reset("{chapter}").')
         return lab
-    for record in before:
-        _require(lab, prerequisites.result_of(record), chapters.number(record.name), chapter)
+    for manifest in before:
+        _require(lab, prerequisites.result_of(manifest), chapters.number(manifest.name), chapter)
     if before:
         mutual_ssh.allow(lab)
     optional_packages.offer(lab, own)
@@ -148,13 +148,13 @@ def tools(chapter: str) -> ModuleType:
 
     Raises UsageError for an unknown chapter, and for one without code.
     """
-    record = chapters.way_to(str(chapter))[-1]
-    if not record.code.exists():
-        raise UsageError(f"{record.name} has no code of its own", fix=f"write {record.code}")
+    manifest = chapters.way_to(str(chapter))[-1]
+    if not manifest.code.exists():
+        raise UsageError(f"{manifest.name} has no code of its own", fix=f"write {manifest.code}")
     exercises.this_kernel.chapter = (
-        exercises.this_kernel.chapter or record.name
+        exercises.this_kernel.chapter or manifest.name
     )  # it may lack `begin`
-    return manifests.code(record.code)
+    return manifests.code(manifest.code)
 
 
 def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from halab.core import manifests
 from halab.core.errors import UsageError, unknown
-from halab.core.manifests import Record, Value
+from halab.core.manifests import Manifest, Value
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS
 from halab.core.settings import PREFIX
 
@@ -25,17 +25,17 @@ if TYPE_CHECKING:
 MISSING = "your_answer_is_missing"
 _OURS = manifests.read(NOTEBOOKS).values()
 #: The numbers of our chapters that any lab can run.
-ANYWHERE = tuple(record.name[:2] for record in _OURS if not record.capabilities)
+ANYWHERE = tuple(manifest.name[:2] for manifest in _OURS if not manifest.capabilities)
 
 
-def all_records() -> dict[str, Record]:
-    """Name -> record of all chapters. Raises UsageError for a wrong record."""
+def all_manifests() -> dict[str, Manifest]:
+    """Name -> manifest of all chapters. Raises UsageError for a wrong manifest."""
     return manifests.read(NOTEBOOKS, *manifests.own_folders())
 
 
 def names() -> list[str]:
     """Return the names of the chapters in order: `01-environment`, `02-corosync`, …"""
-    return list(all_records())
+    return list(all_manifests())
 
 
 def number(name: str) -> int:
@@ -45,8 +45,8 @@ def number(name: str) -> int:
 
 def path(name: str) -> Path:
     """Return the notebook of a chapter."""
-    record = all_records().get(name)
-    return record.notebook if record else NOTEBOOKS / f"{name}.ipynb"
+    manifest = all_manifests().get(name)
+    return manifest.notebook if manifest else NOTEBOOKS / f"{name}.ipynb"
 
 
 #: Words per minute for a student who reads and runs the cells, and minutes per exercise.
@@ -70,17 +70,17 @@ class Facts:
 def facts(name: str, notebook: NotebookNode) -> Facts:
     """Return what the first cell of a chapter says about it; "" for what it does not say.
 
-    The time is that of its record; else it follows from the text and the number of exercises.
+    The time is that of its manifest; else it follows from the text and the number of exercises.
     """
     first = notebook.cells[0].source
-    record = all_records().get(name)
+    manifest = all_manifests().get(name)
     paragraphs = dict(re.findall(r"^\*\*(.+?)\.\*\* *(.*)", first, re.M))
     return Facts(
         name=name,
         title=first.partition("\n")[0].lstrip("# ") or name,
         goal=paragraphs.get("Goal", ""),
         needs=paragraphs.get("What you need", ""),
-        minutes=round(60 * record.hours) if record and record.hours else _minutes(notebook),
+        minutes=round(60 * manifest.hours) if manifest and manifest.hours else _minutes(notebook),
     )
 
 
@@ -107,31 +107,31 @@ def _points_in(data: bytes) -> float:
     return stated or sum(about.get("points", 0) for about in cells)
 
 
-def way_to(name: str) -> list[Record]:
-    """The records of a chapter and of those that it builds on, the first one first."""
-    records = all_records()
-    way = [records[named(name)]]
+def way_to(name: str) -> list[Manifest]:
+    """The manifests of a chapter and of those that it builds on, the first one first."""
+    chapter_manifests = all_manifests()
+    way = [chapter_manifests[named(name)]]
     while way[0].after:
-        way.insert(0, records[way[0].after])
+        way.insert(0, chapter_manifests[way[0].after])
     return way
 
 
 def goes_on(name: str, previous: str | None) -> bool:
     """True if a chapter can begin on the cluster that the chapter `previous` has left."""
-    record = all_records()[name]
-    return previous is not None and record.after == previous and not record.fresh
+    manifest = all_manifests()[name]
+    return previous is not None and manifest.after == previous and not manifest.fresh
 
 
 def following(name: str) -> str:
     """The chapter that comes after this one; empty if the student has a choice."""
-    later = [one for one in all_records().values() if one.after == name]
+    later = [one for one in all_manifests().values() if one.after == name]
     later = [one for one in later if not one.optional] or later
     return later[0].name if len(later) == 1 else ""
 
 
 def leading_to(name: str, among: Collection[str]) -> list[str]:
     """Those of these chapters that lead to a chapter without a gap, on one cluster, in order."""
-    before = all_records()[name].after or ""
+    before = all_manifests()[name].after or ""
     if before in among and goes_on(name, before):
         return [*leading_to(before, among), before]
     return []
@@ -155,10 +155,10 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
     Raises UsageError when it can run none of them.
     """
     capabilities = settings.capabilities
-    records = all_records()
+    chapter_manifests = all_manifests()
     left, lacking = [], []
     for name in chosen:
-        needs = records[name].capabilities if name in records else ()
+        needs = chapter_manifests[name].capabilities if name in chapter_manifests else ()
         lacks = [need for need in needs if not getattr(capabilities, need)]
         lacking += lacks
         if not lacks and not other_settings(name, settings):
@@ -183,7 +183,7 @@ def possible(chosen: list[str], settings: Settings) -> list[str]:
 
 def other_settings(name: str, settings: Settings) -> str:
     """The settings that a chapter needs and this lab lacks, as text."""
-    return as_text(lacking_settings(name, settings)) if name in all_records() else ""
+    return as_text(lacking_settings(name, settings)) if name in all_manifests() else ""
 
 
 def lacking_settings(name: str, settings: Settings) -> dict[str, Value]:
@@ -198,8 +198,8 @@ def lacking_settings(name: str, settings: Settings) -> dict[str, Value]:
 def demanded_settings(name: str) -> dict[str, Value]:
     """The settings that a chapter and those before it demand."""
     demanded: dict[str, Value] = {}
-    for record in way_to(name):
-        demanded.update(record.settings.items())
+    for manifest in way_to(name):
+        demanded.update(manifest.settings.items())
     return demanded
 
 

@@ -171,22 +171,22 @@ def find(name: str, chapter: str | None = None) -> Exercise:
     Chapters may use the same name. The search begins in `chapter`, by default in the one that this
     kernel has begun, and goes on from the first chapter.
     """
-    records = chapters.all_records()
+    chapter_manifests = chapters.all_manifests()
     chapter = chapter or this_kernel.chapter
-    if chapter in records:
+    if chapter in chapter_manifests:
         own = {one.name: one for one in of_chapter(chapter) or _read(chapter)}
-        if found := own.get(name) or own.get(records[chapter].renamed.get(name, "")):
+        if found := own.get(name) or own.get(chapter_manifests[chapter].renamed.get(name, "")):
             return found
     if name not in known():  # an older copy of a chapter may ask
-        for record in records.values():
-            if name in record.retired:
-                checks = tuple(check_id(check, record.name) for check in record.retired[name])
-                return Exercise(name, record.name, "", "", checks, "", "outcome", optional=True)
-            if name in record.renamed:
-                for one in of_chapter(record.name):
-                    if one.name == record.renamed[name]:
+        for manifest in chapter_manifests.values():
+            if name in manifest.retired:
+                checks = tuple(check_id(check, manifest.name) for check in manifest.retired[name])
+                return Exercise(name, manifest.name, "", "", checks, "", "outcome", optional=True)
+            if name in manifest.renamed:
+                for one in of_chapter(manifest.name):
+                    if one.name == manifest.renamed[name]:
                         return one
-                name = record.renamed[name]
+                name = manifest.renamed[name]
     if name not in known():
         raise unknown("exercise", name, known())
     return known()[name]

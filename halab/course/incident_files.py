@@ -91,7 +91,7 @@ def _read(path: Path, others: dict[str, Path]) -> Incident:
             given["logs"] = [*part.logs, *given.get("logs", ())]
             given["values"] = part.values | given.get("values", {})
         found = Incident.model_validate(given | {"name": path.stem})
-        if found.after not in manifests.records():
+        if found.after not in manifests.read_all():
             raise ValueError(f"after: {found.after} is no chapter")
         return found
     except (ValueError, TypeError) as error:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from halab.core.errors import DeadlinePassed, MachineLacks
 from halab.core.files import read_text
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 
@@ -30,53 +30,53 @@ LONGEST = 280
 FAILED = ".failed"
 
 
-def name_of(record: Record) -> str:
+def name_of(manifest: Manifest) -> str:
     """The name of a chapter's repository. It changes with the list of packages."""
-    return f"{record.name}-{hashlib.sha256(' '.join(record.packages).encode()).hexdigest()[:8]}"
+    return f"{manifest.name}-{hashlib.sha256(' '.join(manifest.packages).encode()).hexdigest()[:8]}"
 
 
-def wanted(record: Record) -> bool:
+def wanted(manifest: Manifest) -> bool:
     """True if a chapter has packages that the image lacks."""
-    return record.optional and bool(record.packages)
+    return manifest.optional and bool(manifest.packages)
 
 
-def offer(lab: Lab, record: Record) -> None:
+def offer(lab: Lab, manifest: Manifest) -> None:
     """Let apt on every node know a chapter's packages. Raises MachineLacks."""
-    if not wanted(record) or not lab.settings.capabilities.makes_nodes:
+    if not wanted(manifest) or not lab.settings.capabilities.makes_nodes:
         return
-    url = f"http://{lab.settings.host_address}/{name_of(record)}"
+    url = f"http://{lab.settings.host_address}/{name_of(manifest)}"
 
     def there() -> bool:
         return lab.nodes[0].run("curl --fail --head %s", f"{url}/Packages").ok
 
     if not there() and SERVED in os.environ:
-        _ask(lab.settings, record)
+        _ask(lab.settings, manifest)
     if not there():
         raise MachineLacks(
-            f"the packages of {record.name} could not be downloaded",
-            fix=f"run `halab image --chapter {record.name[:2]}` outside the lab, and try again",
+            f"the packages of {manifest.name} could not be downloaded",
+            fix=f"run `halab image --chapter {manifest.name[:2]}` outside the lab, and try again",
         )
     source = f"deb [trusted=yes] {url} ./"
     command = "echo %s > %s && apt-get -qq update"
-    lab.each(lambda node: node.check_output(command, source, _source_list(record)))
+    lab.each(lambda node: node.check_output(command, source, _source_list(manifest)))
 
 
-def _ask(settings: Settings, record: Record) -> None:
+def _ask(settings: Settings, manifest: Manifest) -> None:
     """Request a chapter's packages, and wait for the answer. Raises MachineLacks."""
     from halab.course import questions  # slow to import, and commands do not need it
 
     if questions.is_interactive():  # a batch run must print the same each time
         print("downloading the packages of this chapter")
-    request = _request(settings, record)
+    request = _request(settings, manifest)
     failure = request.with_suffix(FAILED)
     failure.unlink(missing_ok=True)
     request.touch()
-    command = f"`halab image --chapter {record.name[:2]}`"
+    command = f"`halab image --chapter {manifest.name[:2]}`"
     try:
         eventually(lambda: not request.exists(), within=LONGEST)
     except DeadlinePassed:
         raise MachineLacks(
-            f"the download of the packages of {record.name} has not ended yet",
+            f"the download of the packages of {manifest.name} has not ended yet",
             fix=f"try again in some minutes; outside the lab, {command} waits for its end",
         ) from None
     with suppress(FileNotFoundError):
@@ -84,15 +84,15 @@ def _ask(settings: Settings, record: Record) -> None:
         raise MachineLacks(read_text(failure), fix=fix)
 
 
-def begun(lab: Lab, record: Record) -> bool:
+def begun(lab: Lab, record: Manifest) -> bool:
     """True if a chapter has begun on this cluster, because a node knows its packages."""
     running = [node for node in lab if node.state == "running"]
     return any(node.run("test -e %s", _source_list(record)).ok for node in running)
 
 
-def _request(settings: Settings, record: Record) -> Path:
-    return settings.paths.progress / f"{record.name}.packages"
+def _request(settings: Settings, manifest: Manifest) -> Path:
+    return settings.paths.progress / f"{manifest.name}.packages"
 
 
-def _source_list(record: Record) -> str:
-    return f"/etc/apt/sources.list.d/{record.name}.list"
+def _source_list(manifest: Manifest) -> str:
+    return f"/etc/apt/sources.list.d/{manifest.name}.list"

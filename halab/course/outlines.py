@@ -1,7 +1,7 @@
-"""A chapter as a student meets it: its record, its code cells, and what their tags say about them.
+"""A chapter as a student meets it: its manifest, its code cells, and what their tags say about them.
 
     >>> chapter = read("04")
-    >>> chapter.name, chapter.record.after, chapter.find("address").title
+    >>> chapter.name, chapter.manifest.after, chapter.find("address").title
     ('04-virtual-ip', '03-pacemaker', 'the exercise "address"')
 
 The course's own notebook counts, so a student's older copy needs no tags.
@@ -14,7 +14,7 @@ from itertools import takewhile
 from urllib.parse import quote
 
 from halab.core.errors import UsageError
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.course import chapters, exercises, notebook_file
 from halab.course.exercises import Exercise
 
@@ -76,15 +76,15 @@ class Step:
 
 @dataclass(frozen=True)
 class Outline:
-    """A chapter: its record, and those of the chapters that it builds on, the first one first."""
+    """A chapter: its manifest, and those of the chapters that it builds on, the first one first."""
 
-    record: Record
-    before: list[Record]
+    manifest: Manifest
+    before: list[Manifest]
 
     @property
     def name(self) -> str:
         """Such as `04-virtual-ip`."""
-        return self.record.name
+        return self.manifest.name
 
     @property
     def steps(self) -> tuple[Step, ...]:
@@ -115,8 +115,8 @@ class Outline:
 
 def read(chapter: str) -> Outline:
     """The chapter with this name or number. Raises UsageError if there is none."""
-    *before, record = chapters.way_to(chapter)
-    return Outline(record, before)
+    *before, manifest = chapters.way_to(chapter)
+    return Outline(manifest, before)
 
 
 @cache

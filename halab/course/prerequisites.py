@@ -1,6 +1,6 @@
 """What each chapter needs: the result of the chapters that it builds on (`halab.course.begin`).
 
-A chapter's record names its result, and the function `missing` in its code looks for it. Looking at
+A chapter's manifest names its result, and the function `missing` in its code looks for it. Looking at
 all of them takes a fraction of a second when nothing is missing.
 """
 
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from halab.core import manifests
 from halab.core.errors import HalabError
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.core.paths import NOTEBOOKS
 from halab.course import optional_packages
 
@@ -47,7 +47,7 @@ def reached(lab: Lab) -> int:
     return len(PREREQUISITES)
 
 
-def how_to_start(lab: Lab, own: Record | None = None) -> str:
+def how_to_start(lab: Lab, own: Manifest | None = None) -> str:
     """What to do if the cluster is down, as it may be after `halab stop`; else empty."""
     with suppress(HalabError):  # a cell that needs a silent node will say so
         if any(node.state != "running" for node in lab):
@@ -60,34 +60,38 @@ def how_to_start(lab: Lab, own: Record | None = None) -> str:
     return ""
 
 
-def _owner(lab: Lab) -> Record | None:
+def _owner(lab: Lab) -> Manifest | None:
     """The optional chapter that has put its own cluster in place of that of the others."""
     with suppress(HalabError):
-        for record in manifests.records().values():
-            begun = function_of(record, "begun") if record.optional else None
-            if begun(lab) if begun else record.rebuilds and optional_packages.begun(lab, record):
-                return record
+        for manifest in manifests.read_all().values():
+            begun = function_of(manifest, "begun") if manifest.optional else None
+            if (
+                begun(lab)
+                if begun
+                else manifest.rebuilds and optional_packages.begun(lab, manifest)
+            ):
+                return manifest
     return None
 
 
-def function_of(record: Record, name: str) -> Callable | None:
-    return getattr(manifests.code(record.code), name, None) if record.code.exists() else None
+def function_of(manifest: Manifest, name: str) -> Callable | None:
+    return getattr(manifests.code(manifest.code), name, None) if manifest.code.exists() else None
 
 
-def result_of(record: Record) -> Prerequisite:
-    return Prerequisite(record.result, partial(_missing, record))
+def result_of(manifest: Manifest) -> Prerequisite:
+    return Prerequisite(manifest.result, partial(_missing, manifest))
 
 
-def _is_observed(record: Record) -> bool:
+def _is_observed(manifest: Manifest) -> bool:
     """False if the chapter has no way to look for its result."""
-    return bool(function_of(record, "missing"))
+    return bool(function_of(manifest, "missing"))
 
 
-def _missing(record: Record, lab: Lab) -> dict:
-    return manifests.code(record.code).missing(lab) if _is_observed(record) else {}
+def _missing(manifest: Manifest, lab: Lab) -> dict:
+    return manifests.code(manifest.code).missing(lab) if _is_observed(manifest) else {}
 
 
 #: The results of the chapters that are not optional, from the first on.
 PREREQUISITES = tuple(
-    result_of(record) for record in manifests.read(NOTEBOOKS).values() if not record.optional
+    result_of(manifest) for manifest in manifests.read(NOTEBOOKS).values() if not manifest.optional
 )

@@ -155,9 +155,9 @@ class Standing:
 
     def can_begin(self) -> bool:
         """True if the nodes have what the chapter begins with."""
-        record = self.chapter.record
+        manifest = self.chapter.manifest
         with suppress(HalabError):
-            if record.rebuilds and optional_packages.begun(self.lab, record):
+            if manifest.rebuilds and optional_packages.begun(self.lab, manifest):
                 return True
             return not any(prerequisites._missing(one, self.lab) for one in self.chapter.before)
         return False
@@ -183,7 +183,7 @@ class Standing:
         """The chapter to which the cluster has moved on from this one, or UNKNOWN; else empty."""
         if self.bookmark.has_left(self.chapter.name):
             return self.bookmark.reached
-        if self.chapter.record.optional:
+        if self.chapter.manifest.optional:
             return ""
         reached = self.bookmark.reached or _on_the_disks(self.lab)
         return reached if reached == UNKNOWN or reached > self.chapter.name else ""
@@ -205,7 +205,7 @@ class Standing:
         if self.in_practice or not self.present:
             return False
         # Such a chapter has no cluster of its own, and a terminal's work leaves no bookmark.
-        is_visit = self.chapter.record.anytime and self.fit is Fit.START and self.present.chapter
+        is_visit = self.chapter.manifest.anytime and self.fit is Fit.START and self.present.chapter
         return self.fit is not Fit.OWN and not is_visit
 
 
@@ -246,13 +246,13 @@ def place(paths: LabPaths) -> Place:
 
 def fit(mark: Bookmark, chapter: Outline) -> Fit:
     """Where the cluster with this bookmark stands."""
-    record = chapter.record
+    manifest = chapter.manifest
     if mark.chapter == chapter.name:
         return Fit.OWN
-    if record.anytime and _still_has(mark, record.after or ""):
+    if manifest.anytime and _still_has(mark, manifest.after or ""):
         return Fit.OWN if chapter.name in mark.visits else Fit.START
     # A chapter that builds on none takes an empty lab, or bare nodes.
-    if mark.reached in ([record.after] if chapter.before else ["", chapters.names()[0]]):
+    if mark.reached in ([manifest.after] if chapter.before else ["", chapters.names()[0]]):
         return Fit.START
     if mark.reached == chapter.name or mark.has_left(chapter.name):
         return Fit.BEYOND
@@ -266,10 +266,10 @@ def offer(chapter: Outline, present: Bookmark, kept: list[Kept]) -> Offer | None
 
     `kept` are the student's own clusters, the oldest first.
     """
-    record, stands = chapter.record, fit(present, chapter)
+    manifest, stands = chapter.manifest, fit(present, chapter)
     if stands is Fit.OWN:
         return None
-    is_next_step = present.chapter and not record.optional
+    is_next_step = present.chapter and not manifest.optional
     if stands is Fit.START and (present.made_for == chapter.name or is_next_step):
         return None
     for about, mark in reversed(kept):
@@ -277,7 +277,7 @@ def offer(chapter: Outline, present: Bookmark, kept: list[Kept]) -> Offer | None
             return Offer(about.number, mark)
     if stands is Fit.START:
         # The work of a visiting chapter would end up in a cluster which no longer fits that one.
-        takes_over = record.optional and not record.anytime and present.visits
+        takes_over = manifest.optional and not manifest.anytime and present.visits
         return Offer(PRESENT, present, copies=True) if takes_over else None
     if stands is Fit.BEYOND and present.chapter and _still_has(present, chapter.name):
         return None  # the student looks back, and `halab.desk._guide` asks before each change
@@ -289,10 +289,10 @@ def offer(chapter: Outline, present: Bookmark, kept: list[Kept]) -> Offer | None
 
 def _still_has(mark: Bookmark, chapter: str) -> bool:
     """True if the cluster has reached this chapter, and no later one has replaced its result."""
-    for record in reversed(chapters.way_to(mark.reached) if mark.reached else []):
-        if record.name == chapter:
+    for manifest in reversed(chapters.way_to(mark.reached) if mark.reached else []):
+        if manifest.name == chapter:
             return True
-        if record.rebuilds:
+        if manifest.rebuilds:
             break
     return False
 
@@ -302,7 +302,7 @@ def _is_finished(about: saved_clusters.Replaced, mark: Bookmark) -> bool:
     if not mark.chapter:
         return False
     chapter = outlines.read(mark.chapter)
-    if chapter.record.optional or not about.chapters:  # halab has not counted these results
+    if chapter.manifest.optional or not about.chapters:  # halab has not counted these results
         return not mark.cell
     return mark.cell in ("", UNKNOWN) and about.chapters > len(chapter.before)
 
@@ -325,10 +325,10 @@ def _on_the_disks(lab: Lab) -> str:
             return UNKNOWN
         if owner := prerequisites._owner(lab):
             return owner.name
-        for record in reversed(chapters.all_records().values()):
-            if not record.optional and record.code.exists():
-                test = getattr(manifests.code(record.code), "HAS_WORK", "")
+        for manifest in reversed(chapters.all_manifests().values()):
+            if not manifest.optional and manifest.code.exists():
+                test = getattr(manifests.code(manifest.code), "HAS_WORK", "")
                 if test and nodes[0].run(test).ok:
-                    return record.name
+                    return manifest.name
         return ""
     return UNKNOWN

@@ -55,7 +55,7 @@ def what_is_down(lab: Lab, mark: Bookmark) -> str:
             "*Power on* in the live picture."
         )
     if all(node.state == "running" and node.placed for node in lab):
-        down = prerequisites.how_to_start(lab, chapters.all_records()[mark.chapter])
+        down = prerequisites.how_to_start(lab, chapters.all_manifests()[mark.chapter])
         return down and f"Your cluster is down. First {down}."
     return ""
 

@@ -104,7 +104,7 @@ class Guide:
         if standing.in_practice:
             return True
         mark = standing.bookmark
-        if chapter.record.anytime:  # the bookmark stays in the main chapter
+        if chapter.manifest.anytime:  # the bookmark stays in the main chapter
             if step.changes and not step.is_check and step.chapter not in mark.visits:
                 mark.visits.append(step.chapter)
                 bookmarks.write(paths, mark)
@@ -165,7 +165,7 @@ class Guide:
     def _may_enter(self, name: str) -> bool:
         """We look at the nodes again, because this kernel may be older than a reset."""
         chapter = outlines.read(name)
-        if self.refused or chapter.record.anytime:
+        if self.refused or chapter.manifest.anytime:
             return False
         return self.connected and Standing(self.lab, chapter).can_begin()
 
@@ -186,7 +186,7 @@ class Guide:
 
     def _resume(self, mark: Bookmark) -> None:
         _variables.restore(self.shell.user_ns, mark)
-        resumed = prerequisites.function_of(chapters.all_records()[mark.chapter], "resumed")
+        resumed = prerequisites.function_of(chapters.all_manifests()[mark.chapter], "resumed")
         if resumed and mark.cell and mark.boot != saved_clusters.last_boot(self.lab.settings.paths):
             with suppress(HalabError):  # a cell that needs the silent node will say so
                 resumed(self.lab)
@@ -277,7 +277,7 @@ def _running(source: str) -> Step | None:
 
 def _outlives(visit: str, chapter: str) -> bool:
     """True if the work of a visiting chapter stays when this chapter starts over."""
-    record = chapters.all_records().get(visit)
+    record = chapters.all_manifests().get(visit)
     return bool(record and (record.after or "") < chapter)
 
 

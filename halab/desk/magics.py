@@ -296,12 +296,12 @@ class LabMagics(Magics):
 
     def _leave_earlier_chapter(self, lab: Lab) -> None:
         """Before a further chapter changes the configuration, bring back one that is set aside."""
-        record = manifests.records().get(exercises.this_kernel.chapter)
-        if record and record.optional and record.name != self._chapter:
+        manifest = manifests.read_all().get(exercises.this_kernel.chapter)
+        if manifest and manifest.optional and manifest.name != self._chapter:
             from halab.experiments.undo import restore  # slow to import
 
             restore(lab)
-            self._chapter = record.name
+            self._chapter = manifest.name
 
     def _lab(self) -> Lab:
         """The notebook's own `lab`, so that its connections are shared; else the current lab."""

@@ -71,7 +71,7 @@ def fresh(
             undo()
         if undone:
             print(STAYS)
-        code = manifests.records()[exercise.chapter].code
+        code = manifests.read_all()[exercise.chapter].code
         if not keep and code.exists() and hasattr(manifests.code(code), "before_try"):
             manifests.code(code).before_try(lab, exercise.name)
         yield

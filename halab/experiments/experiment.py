@@ -53,10 +53,10 @@ class Experiment:
 
 def find(chapter: str, label: str) -> Experiment | None:
     """The experiment that a chapter has under this label."""
-    record = manifests.records().get(chapter)
-    if not record or not record.code.exists():
+    manifest = manifests.read_all().get(chapter)
+    if not manifest or not manifest.code.exists():
         return None
-    return getattr(manifests.code(record.code), "EXPERIMENTS", {}).get(label)
+    return getattr(manifests.code(manifest.code), "EXPERIMENTS", {}).get(label)
 
 
 def undo_of(chapter: str, label: str) -> Callable[[Lab], str] | None:

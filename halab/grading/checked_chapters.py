@@ -9,7 +9,7 @@ from halab.core.paths import CHECKS, NOTEBOOKS
 
 def breaks_cluster(name: str) -> bool:
     """True if the checks of this chapter, or of the chapter of this check, break the cluster."""
-    return any(one.breaks for one in manifests.records().values() if one.name[:2] == name[:2])
+    return any(one.breaks for one in manifests.read_all().values() if one.name[:2] == name[:2])
 
 
 def chapters(folder: Path | None = None) -> list[str]:

@@ -60,7 +60,7 @@ def _added_by_a_release(named: list[str], before: Collection[str], request: Requ
     The same range as last week must not raise the maximum, so they count only if the command
     names one of them, or if it is also the first to have a chapter next to them.
     """
-    records = chapters.all_records()
+    records = chapters.all_manifests()
     ours = [name for name in named if records[name].folder == NOTEBOOKS]
     added = [name for name in ours if name[:2] > "15" and name not in before]
     words = f"{request.first},{request.last},{request.listed},{request.only}"

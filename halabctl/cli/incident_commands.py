@@ -174,8 +174,8 @@ def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
     from halab.core import manifests
     from halab.course.incident_files import catalogue
 
-    records = manifests.records()
-    fit = [one for one in catalogue().values() if not records[one.after].optional]
+    chapter_manifests = manifests.read_all()
+    fit = [one for one in catalogue().values() if not chapter_manifests[one.after].optional]
     names = [one.name for one in fit if level in (None, one.level)]
     if seed is None:
         tried = [one.name for one in record.attempts(lab.settings.paths)]

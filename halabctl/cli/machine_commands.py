@@ -157,7 +157,7 @@ def image(
             build(golden)
         engine.prepare(golden, build)
         for name in names:
-            record = chapters.all_records()[name]
+            record = chapters.all_manifests()[name]
             chapter_packages.fetch(golden.folder, golden.settings, record, printer())
         if packages:
             chapter_packages.fetch_own(golden.folder, golden.settings, packages, printer())

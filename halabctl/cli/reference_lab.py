@@ -45,7 +45,7 @@ def fill_cache(host: Host, chapter: str) -> None:
 
 def fill_cache_to_end(host: Host, chapter: str) -> None:
     """The same for the end of a chapter, if another chapter starts there."""
-    following = [one.name for one in chapters.all_records().values() if one.after == chapter]
+    following = [one.name for one in chapters.all_manifests().values() if one.after == chapter]
     if following:
         fill_cache(host, following[0])
 

@@ -10,7 +10,7 @@ from nbformat.validator import iter_validate
 
 from halab.core import manifests
 from halab.core.errors import UsageError
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.core.paths import NOTEBOOKS
 from halab.course import chapters, exercises, notebook_file, solution_markers
 from halabctl.checker import runner
@@ -32,19 +32,19 @@ def placed(place: str, slips: Iterable[str]) -> Iterator[str]:
 
 def examine(names: list[str]) -> None:
     """Raise UsageError with the file and the cell of each slip in these chapters."""
-    records = [chapters.all_records()[name] for name in names]
-    for record in records:
-        if not re.fullmatch(manifests.NAME, record.name):
+    chapter_manifests = [chapters.all_manifests()[name] for name in names]
+    for manifest in chapter_manifests:
+        if not re.fullmatch(manifests.NAME, manifest.name):
             raise UsageError(
-                f"{record.notebook} has no valid name for a chapter",
+                f"{manifest.notebook} has no valid name for a chapter",
                 fix="after its number, use at most 60 of the characters a-z, A-Z, 0-9, - and _",
             )
     examine_checks(names)
     checks = maximum_points.checks(names)
     slips: list[str] = []
-    for record in records:
-        own = {key: mark for key, mark in checks.items() if key.startswith(f"{record.name}/")}
-        slips += in_chapter(record, own)
+    for manifest in chapter_manifests:
+        own = {key: mark for key, mark in checks.items() if key.startswith(f"{manifest.name}/")}
+        slips += in_chapter(manifest, own)
     if slips:
         fix = "correct this, and run the command again; see docs/chapters.md"
         raise UsageError("\n".join(slips), fix=fix)
@@ -79,42 +79,42 @@ def examine_checks(names: list[str], more: Path | None = None) -> None:
         raise UsageError("\n".join(slips), fix=FIX)
 
 
-def in_chapter(record: Record, checks: Checks) -> Iterator[str]:
+def in_chapter(manifest: Manifest, checks: Checks) -> Iterator[str]:
     """The slips in a chapter's notebook, each with its place."""
-    notebook, doubts = notebook_file.load(record.notebook)
+    notebook, doubts = notebook_file.load(manifest.notebook)
     for error in iter_validate(notebook):
-        yield f"{record.notebook} is no valid notebook: see {error.json_path}"
+        yield f"{manifest.notebook} is no valid notebook: see {error.json_path}"
         return
     names = [cell.metadata.get("halab", {}).get("exercise") for cell in notebook.cells]
     code = "\n".join(cell.source for cell in notebook.cells if cell.cell_type == "code")
     kinds = [cell.metadata.get("halab", {}).get("kind") for cell in notebook.cells]
     graded = [name for name, kind in zip(names, kinds, strict=True) if kind != "practice"]
-    if not checks and (any(graded) or ("check", record.name) in CALL.findall(code)):
-        file = record.code.with_name(runner.module_of(record.name).name)
+    if not checks and (any(graded) or ("check", manifest.name) in CALL.findall(code)):
+        file = manifest.code.with_name(runner.module_of(manifest.name).name)
         yield f"{file} {'has no checks' if file.exists() else 'is missing'}"
     for index, cell in enumerate(notebook.cells):
         slips = [doubts[index]] if index in doubts else []
         if not (slips or solution_markers.is_removed(cell)):
-            slips += in_cell(record, cell, names)
-            if record.folder != NOTEBOOKS:
-                slips += needed_files.slips(record, cell, code)
+            slips += in_cell(manifest, cell, names)
+            if manifest.folder != NOTEBOOKS:
+                slips += needed_files.slips(manifest, cell, code)
         if "exercise" in cell.metadata.get("halab", {}):
-            slips += in_exercise(record, notebook.cells[index:], checks)
+            slips += in_exercise(manifest, notebook.cells[index:], checks)
             if names[index] in names[:index]:
                 slips.append(f'an earlier exercise has the name "{names[index]}" too')
-        yield from placed(f"{record.notebook}, cell {index + 1} (id {cell.id})", slips)
+        yield from placed(f"{manifest.notebook}, cell {index + 1} (id {cell.id})", slips)
 
 
-def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iterator[str]:
+def in_cell(manifest: Manifest, cell: NotebookNode, names: list[str | None]) -> Iterator[str]:
     """The pictures, chapters and exercises that a cell names, and that do not exist."""
     if cell.cell_type == "markdown":
         for picture in picture_files.named(
             solution_markers.part(*solution_markers.KINDS).sub("", cell.source)
         ):
-            if slip := picture_files.slip(record.folder, picture):
+            if slip := picture_files.slip(manifest.folder, picture):
                 text = f"the picture {picture} {slip}"
                 # No edition takes it along, but students may have it at that place.
-                absent = picture.startswith("../") or not os.path.isfile(record.folder / picture)
+                absent = picture.startswith("../") or not os.path.isfile(manifest.folder / picture)
                 yield Harmless(text) if absent else text
     if cell.cell_type != "code":
         return
@@ -122,16 +122,16 @@ def in_cell(record: Record, cell: NotebookNode, names: list[str | None]) -> Iter
     for function, chapter in CALL.findall(cell.source):
         numbers = [name[:2] for name in known] if function in ("begin", "tools") else []
         if chapter not in known and chapter.zfill(2) not in numbers:
-            yield f'halab.{function} names "{chapter}", but this chapter is "{record.name}"'
+            yield f'halab.{function} names "{chapter}", but this chapter is "{manifest.name}"'
     if option := notebook_file.OPTION.match(cell.source):
-        given = record.renamed.get(option[1], option[1])
+        given = manifest.renamed.get(option[1], option[1])
         own = cell.metadata.get("halab", {}).get("exercise")
         continues = "--keep" in cell.source.lstrip().partition("\n")[0] and given in names
         if own and own not in (given, option[1]) and not continues:
             yield f'it has --exercise {option[1]}, but its metadata name the exercise "{own}"'
 
 
-def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> Iterator[str]:
+def in_exercise(manifest: Manifest, cells: list[NotebookNode], checks: Checks) -> Iterator[str]:
     """The slips in the description of the first of these cells; the others follow it."""
     about = cells[0].metadata.halab
     yield from map(Harmless, misspelt(about, exercises.Marker.model_fields))
@@ -151,7 +151,7 @@ def in_exercise(record: Record, cells: list[NotebookNode], checks: Checks) -> It
     if marker.after and marker.after not in [cell.id for cell in cells]:
         yield f'"after" is "{marker.after}", but no cell from this one on has that id'
     known = {*checks, *(check.partition("[")[0] for check in checks)}
-    ids = {check: exercises.check_id(check, record.name) for check in marker.checks}
+    ids = {check: exercises.check_id(check, manifest.name) for check in marker.checks}
     for check, full in ids.items():
         if checks and full not in known:
             names = ", ".join(one.partition("/")[2] for one in checks)

@@ -20,9 +20,9 @@ Checks = dict[str, dict[str, Any]]
 
 def points(name: str) -> float:
     """What a chapter is worth. If its checks do not load, warn, and take what its notebook says."""
-    record = chapters.all_records().get(name)
+    manifest = chapters.all_manifests().get(name)
     # Our own chapters state their points, which saves the start of pytest.
-    if record and not (record.folder == NOTEBOOKS and chapters.stated_points(name)):
+    if manifest and not (manifest.folder == NOTEBOOKS and chapters.stated_points(name)):
         try:
             return sum(mark.get("points", 1) for mark in checks([name]).values())
         except HalabError as error:  # the results of a class must still open

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from nbformat import NotebookNode
 
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.core.paths import NOTEBOOKS
 from halab.course import chapters, solution_markers
 from halabctl.checker.slips import Harmless
@@ -27,7 +27,7 @@ QUOTED, WORD = re.compile(r"""["']([^"'\n]+)["']"""), re.compile(r"[\w*./-]*[./]
 READS = re.compile(r"""\b(?:open|read_\w+)\(\s*["']([\w./ -]+)["']\s*(?:\)|,\s*(?:"r|'r|enc))""")
 
 
-def slips(record: Record, cell: NotebookNode, code: str) -> Iterator[Harmless]:
+def slips(manifest: Manifest, cell: NotebookNode, code: str) -> Iterator[Harmless]:
     """A warning for each file that this cell needs and students lack. `code`: of all cells."""
     if cell.cell_type == "markdown":
         for path in linked(solution_markers.part(*solution_markers.KINDS).sub("", cell.source)):
@@ -38,15 +38,15 @@ def slips(record: Record, cell: NotebookNode, code: str) -> Iterator[Harmless]:
                 )
     elif cell.cell_type == "code":
         for name in re.findall(r"(?m)^\s*(?:from|import) (\w+)", cell.source):
-            if (record.folder / f"{name}.py").is_file() and not cell.source.startswith("%%node"):
+            if (manifest.folder / f"{name}.py").is_file() and not cell.source.startswith("%%node"):
                 yield Harmless(
                     f"`import {name}` fails for students, because {name}.py is not beside their "
-                    f"notebook; import it in {record.code.name}, and use it through halab.tools"
+                    f"notebook; import it in {manifest.code.name}, and use it through halab.tools"
                 )
-        for path in opened(record, cell.source, code):
+        for path in opened(manifest, cell.source, code):
             yield Harmless(
                 f"neither an edition nor `halab grade` has {path} beside the notebook; let a cell "
-                f"write it, or let {record.code.name} read it from Path(__file__).parent"
+                f"write it, or let {manifest.code.name} read it from Path(__file__).parent"
             )
 
 
@@ -67,14 +67,14 @@ def linked(text: str) -> list[str]:
     return sorted(found - set(picture_files.named(text)))
 
 
-def opened(record: Record, source: str, code: str) -> list[str]:
+def opened(manifest: Manifest, source: str, code: str) -> list[str]:
     """The relative paths in a code cell that are in the teacher's folder, or that it only reads."""
     source = re.sub(r"(?m)^\s*#.*", "", source)
     found = {path for path in READS.findall(source) if code.count(path) == 1}
     for path in QUOTED.findall(source) + WORD.findall(source):
         with suppress(ValueError):  # no file has this name
             is_path = re.match(r"(\.\.?/)*\w", path) and not re.search(r"[\[?]", path)
-            if is_path and glob(path, root_dir=record.folder):
+            if is_path and glob(path, root_dir=manifest.folder):
                 found.add(path)
     paths = {os.path.normpath(path) for path in found if not path.startswith("/")}
     return sorted(paths - pages())

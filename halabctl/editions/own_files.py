@@ -1,4 +1,4 @@
-"""What a student needs to run a teacher's chapter: its record, checks and code, but no solution.
+"""What a student needs to run a teacher's chapter: its manifest, checks and code, but no solution.
 
 A teacher's folder may hold anything, so we take only the files that the chapter's code names.
 """
@@ -12,7 +12,7 @@ from pathlib import Path
 from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.core.unicode_files import encoding_of
 from halab.course import solution_markers
 from halabctl.checker import runner
@@ -43,17 +43,21 @@ RENAME = 'for file in own-chapters/*.ipynb.txt; do mv "$file" "${file%.txt}"; do
 TEXT_MARK = re.compile(r"^\W*\*\*SOLUTION:?\*\*")
 
 
-def of(record: Record, released: NotebookNode) -> dict[str, bytes]:
+def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
     """Path in the teacher's folder -> content. Raises UsageError if a file has a solution."""
     cells = "\n".join(cell.source for cell in released.cells if cell.cell_type == "code")
-    waiting = [record.notebook.with_suffix(".toml"), runner.module_of(record.name), record.code]
+    waiting = [
+        manifest.notebook.with_suffix(".toml"),
+        runner.module_of(manifest.name),
+        manifest.code,
+    ]
     own = set(waiting)  # these have the chapter's name, whatever that is
     for module in re.findall(r"(?m)^\s*(?:from|import) (\w+)", cells):
-        waiting.append(record.folder / f"{module}.py")
+        waiting.append(manifest.folder / f"{module}.py")
     found: dict[str, bytes] = {}
     while waiting:
         path = waiting.pop()
-        name = os.path.relpath(path, record.folder)
+        name = os.path.relpath(path, manifest.folder)
         if name in found or name.startswith(".") or not os.path.isfile(path):
             continue
         if path not in own and solution_markers.names_solution(name):
@@ -66,7 +70,7 @@ def of(record: Record, released: NotebookNode) -> dict[str, bytes]:
             try:
                 if path.name.startswith("chapter_"):
                     content = without_solutions(content, asked_of(path, cells))
-                waiting += named_files(ast.parse(content), record.folder)
+                waiting += named_files(ast.parse(content), manifest.folder)
             except (SyntaxError, ValueError) as error:
                 raise UsageError(
                     f"{path} cannot go into an edition: {error}", fix="correct it"

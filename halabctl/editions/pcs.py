@@ -1,6 +1,6 @@
 """The pcs commands that do the same as the `crm` commands of the chapters.
 
-The record of the chapter that first uses a form of a command has it. A word in capitals stands for
+The manifest of the chapter that first uses a form of a command has it. A word in capitals stands for
 any word, or for those in `pcs_names`; if it ends with …, it stands for several. The book shows the
 pcs commands of a cell in a tab. A student's notebook shows them in a fold below the cell: a section
 that opens with a click. The page "crm and pcs" lists all forms.
@@ -70,7 +70,7 @@ class Pair:
 @cache
 def pairs() -> list[Pair]:
     """Return all pairs, in the order of the chapters."""
-    forms = [form for record in manifests.records().values() for form in record.pcs]
+    forms = [form for manifest in manifests.read_all().values() for form in manifest.pcs]
     return [Pair(form.crm, form.pcs.strip(), form.note) for form in forms]
 
 
@@ -79,7 +79,7 @@ def find(command: str) -> Pair:
     for pair in sorted(pairs(), key=_vagueness):
         if _pattern(pair.crm).fullmatch(_plain(command)):
             return pair
-    raise LookupError(f"no chapter's record has a form for `{command}`")
+    raise LookupError(f"no chapter's manifest has a form for `{command}`")
 
 
 def _vagueness(pair: Pair) -> tuple[int, int]:
@@ -160,8 +160,8 @@ def _assignments(command: str, source: str) -> list[str]:
 def _names() -> dict[str, tuple[str, ...]]:
     """Placeholder -> the only names that it stands for."""
     found: dict[str, tuple[str, ...]] = {}
-    for record in manifests.records().values():
-        for place, names in record.pcs_names.items():
+    for manifest in manifests.read_all().values():
+        for place, names in manifest.pcs_names.items():
             found[place] = found.get(place, ()) + names
     return found
 

@@ -148,8 +148,8 @@ def write_course(folder: Path, only: list[str] | None = None) -> list[Path]:
 
 def _teachers(names: list[str]) -> list[str]:
     """A teacher's chapters among these, and among those that they build on."""
-    records = [record for name in names for record in chapters.way_to(name)]
-    return sorted({record.name for record in records if record.folder != NOTEBOOKS})
+    chapter_manifests = [manifest for name in names for manifest in chapters.way_to(name)]
+    return sorted({manifest.name for manifest in chapter_manifests if manifest.folder != NOTEBOOKS})
 
 
 def _own_steps(names: list[str], variant: Variant | None = None, first: str = "") -> str:
@@ -165,7 +165,7 @@ def _own_folder(names: list[str], suffix: str = ".ipynb") -> _Files:
         made = student_chapter(read(name), name)
         made.metadata["halab"] |= {"solutions": False, "points": maximum_points.points(name)}
         files[name + suffix] = made
-        files |= own_files.of(chapters.all_records()[name], made) | picture_files.of(made, name)
+        files |= own_files.of(chapters.all_manifests()[name], made) | picture_files.of(made, name)
     return {f"{own_files.FOLDER}/{path}": content for path, content in files.items()}
 
 
@@ -192,8 +192,8 @@ def read_solved(name: str, settings: Settings) -> nbformat.NotebookNode:
 
 def draw_solutions(name: str, settings: Settings) -> dict[str, str]:
     """Return exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
-    record = chapters.all_records().get(name)
-    code = manifests.code(record.code) if record and record.code.exists() else None
+    manifest = chapters.all_manifests().get(name)
+    code = manifests.code(manifest.code) if manifest and manifest.code.exists() else None
     return code.solutions(settings) if code and hasattr(code, "solutions") else {}
 
 

@@ -62,7 +62,7 @@ class Overview:
         # The lab's own report is of no use here: a reset grades our solutions into it.
         self.grades = (RUNS if IN_CHECKOUT else folder / RUNS.name) / "checks" / settings.name
         self.rows = {}
-        records = chapters.all_records()
+        records = chapters.all_manifests()
         for name in chapters.possible(list(records), settings):
             facts = chapters.facts(name, student_edition.read(name, settings.node_name))
             part = "two" if records[name].optional else "one"

@@ -32,7 +32,7 @@ def split(names: list[str], settings: Settings, accel: str = "") -> list[Branch]
         if found and found[-1].settings == other and chapters.goes_on(name, found[-1].names[-1]):
             found[-1].names.append(name)
             continue
-        before = {record.name for record in chapters.way_to(name)[:-1]}
+        before = {manifest.name for manifest in chapters.way_to(name)[:-1]}
         theirs = load(**other) if other else settings
         emulated = theirs.capabilities.boots_kernel and "kvm" not in (accel, theirs.accel)
         found.append(Branch([name], other, before.intersection(names), emulated))
@@ -55,7 +55,7 @@ class Schedule:
         self._last = [branch for branch in branches if not branch.settings][-1:]
         self._only_here = list(self._last)
         first = branches[0]
-        if not first.settings and not chapters.all_records()[first.names[0]].fresh:
+        if not first.settings and not chapters.all_manifests()[first.names[0]].fresh:
             self._only_here.append(first)
 
     @property

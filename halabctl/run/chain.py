@@ -127,7 +127,7 @@ class Run:
 
     def _record(self, name: str) -> None:
         """Note how far halab's cluster is, for the student who opens a chapter on it."""
-        paths, record = self.lab.settings.paths, chapters.all_records().get(name)
+        paths, record = self.lab.settings.paths, chapters.all_manifests().get(name)
         if record and saved_clusters.maker(paths):
             built = record.after if record.anytime else name
             solved = bookmarks.read(paths).ours if self.notebooks else name

@@ -110,8 +110,10 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     lab.each(lambda node: node.define())
     work_steps.say("booting the nodes")
     lab.up(line)
-    records = chapters.way_to(done[-1].stem)
-    code = manifests.code(records[-1].code) if records[-1].code.exists() else None
+    chapter_manifests = chapters.way_to(done[-1].stem)
+    code = (
+        manifests.code(chapter_manifests[-1].code) if chapter_manifests[-1].code.exists() else None
+    )
     if key := _renew(lab, fencing.KEY):
         work_steps.say("starting the fence device and the cluster")
         FenceDevice(lab).start(key)
@@ -128,7 +130,7 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
         what=f"the lab is at the end of {done[-1].stem} again",
     )
     getattr(code, "restored", lambda lab: None)(lab)  # a boot may start more than the chapter had
-    daemons = {daemon for record in records for daemon in record.daemons}
+    daemons = {daemon for manifest in chapter_manifests for daemon in manifest.daemons}
     if "pacemaker" in daemons:  # before that, its first election would only cost time
         booting.until_settled(lab)
     if "corosync" in daemons and not key and _renew(lab, corosync.key_file(lab.nodes[0])):

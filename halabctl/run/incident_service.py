@@ -66,7 +66,7 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
     broken = outcome().setup(lab)
     with record.changing(lab.settings.paths) as found:
         found[:] = [one for one in found if one.name != incident.name]
-        watched = not manifests.records()[incident.after].optional
+        watched = not manifests.read_all()[incident.after].optional
         found.append(Attempt(name=incident.name, seed=seed, started=started, watched=watched))
         found[-1].broken = broken
     return ticket(lab, incident, found[-1])

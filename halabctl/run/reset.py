@@ -46,7 +46,7 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
         clusters.make_room(lab, f"halab reset {name}", line)
         to_end_of(lab, chapter_choice.up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
-    built = chapters.all_records()[name].after or ""
+    built = chapters.all_manifests()[name].after or ""
     bookmarks.write(lab.settings.paths, bookmarks.Bookmark(built=built, made_for=name))
     write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
 

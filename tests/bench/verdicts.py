@@ -39,7 +39,7 @@ def measure(chapter: str) -> Run:
 
 def download(chapter: str) -> int:
     """The bytes of the packages that were downloaded for a chapter."""
-    name = chapter_packages.name_of(chapters.all_records()[chapter])
+    name = chapter_packages.name_of(chapters.all_manifests()[chapter])
     return sum(file.stat().st_size for file in (Image(load()).folder / "repo" / name).glob("*.deb"))
 
 

@@ -52,7 +52,7 @@ from tests.journeys.routes import Choice, Route
 from tests.sampling import ON_CONTAINERS
 
 #: The incidents and the exam bring clusters of their own.
-CHAPTERS = [name for name in manifests.records() if name[:2] not in ("08", "09")]
+CHAPTERS = [name for name in manifests.read_all() if name[:2] not in ("08", "09")]
 #: How a cell says that it has removed the work of another exercise.
 BRINGS_BACK = re.compile(r'run the cell of the exercise "([\w-]+)"')
 #: Begins the line with which a journey asks `lead` for a stop.
@@ -247,14 +247,14 @@ def boot(lab: Lab, name: str) -> None:
 def plan_for(journey: str, chapter: str, asked: argparse.Namespace) -> Plan:
     """The interruptions that the command line names, or else those that the seed draws."""
     plan = dict(one.split("=") for one in asked.interrupt)
-    if not plan and journey.isdecimal() and not manifests.records()[chapter].optional:
+    if not plan and journey.isdecimal() and not manifests.read_all()[chapter].optional:
         plan = interruptions.drawn(int(journey), chapter)
     return {cell: KERNEL if kind == STOP and not asked.led else kind for cell, kind in plan.items()}
 
 
 def travel(journey: str, route: Route, chapters: list[str], asked: argparse.Namespace) -> list[str]:
     """Run these chapters, and return their faults. Raises Stop."""
-    lab, records = current(), manifests.records()
+    lab, records = current(), manifests.read_all()
     faults, passed, last = [], [], ""
     for chapter in chapters:
         before = records[chapter].after or ""

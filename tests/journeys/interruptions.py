@@ -16,7 +16,7 @@ def drawn(seed: int, chapter: str) -> Plan:
     steps = outlines.steps(chapter)
     begun = next(step.number for step in steps if step.changes)
     chance, plan = random.Random(f"{seed} {chapter}"), Plan()
-    for kind in KINDS if chapters.all_records()[chapter].after else (KERNEL, STOP):
+    for kind in KINDS if chapters.all_manifests()[chapter].after else (KERNEL, STOP):
         free = [step for step in steps[begun + 1 : -1] if step.cell not in plan]
         delicate = [step for step in free if step.needs_previous]
         plan[chance.choice(delicate if delicate and chance.random() < 0.5 else free).cell] = kind

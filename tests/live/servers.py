@@ -27,7 +27,7 @@ START = "set -eu; exec < /dev/null 2>&1\n"
 STATE = "crm_mon -1 --inactive; systemctl --failed; journalctl --priority warning --lines 30"
 
 
-def offer(live: Live, record: manifests.Record) -> None:
+def offer(live: Live, record: manifests.Manifest) -> None:
     """Let apt on the nodes know the packages of a record, as a mirror of Debian would."""
     chapter_packages.fetch(Image(live.settings).folder, live.settings, record)
     live.within(lambda: optional_packages.offer(live.lab, record))
@@ -49,11 +49,11 @@ class Servers:
         }
         self.run("every node", "rm /usr/sbin/policy-rc.d")
         own = {"name": "real-servers", "packages": PACKAGES, "optional": True}
-        offer(live, manifests.records()["01-environment"].model_copy(update=own))
+        offer(live, manifests.read_all()["01-environment"].model_copy(update=own))
 
     def follow(self, section: Section, before: Mapping[str, Callable[[], object]] = {}) -> None:
         """Type all steps of a section. `before` has what happens before a cell, by its id."""
-        offer(self.live, manifests.records()[section.name])
+        offer(self.live, manifests.read_all()[section.name])
         waiting = dict(before)
         for step in section.steps():
             waiting.pop(step.cell, lambda: None)()

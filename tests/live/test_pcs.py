@@ -143,7 +143,7 @@ def live() -> Iterator[Live]:
     """A lab after chapter 05, with the packages of chapter 13."""
     with labs() as make:
         one = make().after("05")
-        offer(one, manifests.records()["13-membership"])
+        offer(one, manifests.read_all()["13-membership"])
         yield one
 
 

@@ -98,7 +98,7 @@ def test_the_first_page_and_the_menu_keep_parts_and_readers_apart(site):
     menu = {}
     for caption, entries in re.findall(r'(?s)"caption-text">(.*?)<(.*?)</ul>', text):
         menu[caption] = re.findall(r'([\w-]+)\.html"', entries)
-    records = chapters.all_records().values()
+    records = chapters.all_manifests().values()
     for title, optional in (("Part one", False), ("Part two", True)):
         names = [record.name for record in records if record.optional == optional]
         names = names if optional else ["tour", *names]

@@ -90,7 +90,7 @@ def test_a_lab_that_cannot_run_a_chapter_is_told_why_and_leaves_it_out():
 
 
 def test_a_chapter_that_rebuilds_has_packages_which_mark_its_begin():
-    rebuilding = [one for one in manifests.records().values() if one.rebuilds]
+    rebuilding = [one for one in manifests.read_all().values() if one.rebuilds]
     assert [one.name for one in rebuilding if one.packages and one.optional] == FURTHER
 
 

@@ -16,7 +16,7 @@ from tests import listing
 
 lasting = manifests.code(CHECKS / "incidents/lasting.py")
 CIB = etree.parse(Path(__file__).parent / "captured/trixie/cib.xml").getroot()
-WAY = list(manifests.records())[:7]
+WAY = list(manifests.read_all())[:7]
 
 
 class Lab:
@@ -59,7 +59,7 @@ def lab(monkeypatch):
 @pytest.mark.parametrize("name", [*lasting.OF_SETUP, *lasting.OF_RECOVERY])
 def test_each_check_must_pass_after_the_crashes_anyway(name):
     chapter, _, word = name.partition("/")
-    module, quiet = vars(listing.modules()[chapter]), manifests.records()[chapter].incident.checks
+    module, quiet = vars(listing.modules()[chapter]), manifests.read_all()[chapter].incident.checks
     assert f"test_{word}" in module
     if quiet != "all":
         marks = [module[f"test_{one}"].pytestmark[0].kwargs for one in quiet]

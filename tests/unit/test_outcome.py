@@ -264,13 +264,13 @@ def test_a_failed_check_prevents_solved_and_is_named_only_in_the_details(lab, af
 
 @pytest.mark.parametrize(("failed", "solved"), [("backup", True), ("alerts", False)])
 def test_a_repair_may_make_the_backup_older_than_the_configuration(lab, failed, solved):
-    lab.resources |= dict.fromkeys(manifests.records()["10-operations"].resources, "ocf")
+    lab.resources |= dict.fromkeys(manifests.read_all()["10-operations"].resources, "ocf")
     lab.verdicts = {"healthy": "passed", failed: "failed"}
     assert lab.judge("10-operations")[0] is solved
 
 
 def test_ignored_checks_come_last_so_that_they_end_no_run_early():
-    for name, record in manifests.records().items():
+    for name, record in manifests.read_all().items():
         ignored = [f"test_{word}" for word in record.incident.ignored]
         checks = [word for word in vars(listing.modules()[name]) if word.startswith("test_")]
         assert set(checks[len(checks) - len(ignored) :]) == set(ignored)

@@ -125,9 +125,9 @@ def _version() -> str:
     for package in PACKAGES:
         for path in sorted(package.rglob("*.py")):
             digest.update(path.read_bytes())
-    for record in manifests.records().values():
-        digest.update(record.notebook.read_bytes())
-        digest.update(record.model_dump_json(exclude={"folder"}).encode())
+    for manifest in manifests.read_all().values():
+        digest.update(manifest.notebook.read_bytes())
+        digest.update(manifest.model_dump_json(exclude={"folder"}).encode())
     return digest.hexdigest()
 
 

@@ -88,7 +88,7 @@ def fetch_packages(lab: Commands, chapter: str) -> None:
 
     Raises LabError.
     """
-    record = chapters.all_records()[chapter]
+    record = chapters.all_manifests()[chapter]
     if chapter_packages.wanted(record):
         image = Path(lab.host.record.image)
         chapter_packages.fetch(image, lab.host.settings, record, lambda text: None)
@@ -96,7 +96,7 @@ def fetch_packages(lab: Commands, chapter: str) -> None:
 
 def get_notebook_limit(chapter: str) -> float:
     """Return the seconds that all cells of a chapter may take together."""
-    return 60 * chapters.all_records()[chapter].minutes or NOTEBOOK
+    return 60 * chapters.all_manifests()[chapter].minutes or NOTEBOOK
 
 
 def run_notebook(lab: Commands, chapter: str, notebook: str, into: Path) -> None:
@@ -224,7 +224,9 @@ class Commands:
 
         They are for the teacher to read; no verdict depends on them.
         """
-        paths = [path[1:] for record in chapters.all_records().values() for path in record.evidence]
+        paths = [
+            path[1:] for record in chapters.all_manifests().values() for path in record.evidence
+        ]
         for node in nodes:
             ssh = python("halab", "ssh", node, " ".join([FILES, *paths]))
             packed = self._output(self.host.command_inside(*ssh, as_root=False))

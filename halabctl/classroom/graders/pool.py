@@ -120,9 +120,11 @@ def grade(job: Job, began: Began) -> Graded:
 
 
 def _deadline(names: list[str]) -> float:
-    """Seconds for one student. The time that a record gives its notebook comes on top."""
-    records = manifests.records()
-    further = sum(60 * records[name].minutes for name in names if name in records)
+    """Seconds for one student. The time that a manifest gives its notebook comes on top."""
+    chapter_manifests = manifests.read_all()
+    further = sum(
+        60 * chapter_manifests[name].minutes for name in names if name in chapter_manifests
+    )
     return seconds(DEADLINE * max(1, len(names)) + further)
 
 

@@ -145,7 +145,7 @@ def edition() -> dict[Path, bytes]:
     Raises UsageError where `halab student` would, because a file has a solution.
     """
     files = {}
-    for name, record in manifests.records().items():
+    for name, record in manifests.read_all().items():
         released = student_edition.student_chapter(student_edition.read(name), name)
         files[record.notebook] = nbformat.writes(released).encode()
         if record.folder != NOTEBOOKS:

@@ -285,7 +285,7 @@ def _left_out(data: bytes) -> tuple[str, ...]:
 def _shortcuts(code: list[NotebookNode], chapter: str, untouched: set[str]) -> tuple[str, ...]:
     """The helpers in lines that we did not write. The first editions asked for some of them."""
     older = not any(re.search(r"halab\.tools\(|--exercise ", cell.source) for cell in code)
-    names = SHORTCUTS if older else (*SHORTCUTS, *chapters.all_records()[chapter].shortcuts)
+    names = SHORTCUTS if older else (*SHORTCUTS, *chapters.all_manifests()[chapter].shortcuts)
     lines = set()
     for cell in code:
         if cell.source not in untouched and any(name in cell.source for name in names):

@@ -137,7 +137,7 @@ def in_todays_chapter(handed_in: NotebookNode, chapter: str, variant: Variant) -
 
 
 def _is_ours(chapter: str) -> bool:
-    return chapters.all_records()[chapter].folder == NOTEBOOKS
+    return chapters.all_manifests()[chapter].folder == NOTEBOOKS
 
 
 @cache

@@ -42,7 +42,7 @@ def notes(folder: Path, notebooks: dict[str, Path]) -> list[str]:
 
 def _given(chapter: str) -> str:
     """The text and the code of a chapter. They name the files that it provides."""
-    code = chapters.all_records()[chapter].code
+    code = chapters.all_manifests()[chapter].code
     texts = [text for text, _ in cell_matching.marks_of(chapter)]
     return "\n".join([*texts, code.read_text() if code.exists() else ""])
 

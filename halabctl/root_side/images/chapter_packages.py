@@ -11,7 +11,7 @@ from pathlib import Path
 from halab.core.command import run_here
 from halab.core.errors import DeadlinePassed, ImageError, UsageError
 from halab.core.files import write_text
-from halab.core.manifests import Record
+from halab.core.manifests import Manifest
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.course.optional_packages import name_of, wanted
@@ -51,26 +51,26 @@ LONGEST = 3600
 
 
 def fetch(
-    image: Path, settings: Settings, record: Record, line: Callable[[str], None] = print
+    image: Path, settings: Settings, manifest: Manifest, line: Callable[[str], None] = print
 ) -> None:
     """Download a chapter's packages for the image in this folder, unless they are there.
 
     Several labs may do so at once: they take turns. Needs root, and the machine's own network.
     Raises ImageError.
     """
-    target = image / "repo" / name_of(record)
-    if not wanted(record) or target.exists():
+    target = image / "repo" / name_of(manifest)
+    if not wanted(manifest) or target.exists():
         return
 
     def download(work: Path, held: int) -> None:
-        line(f"downloading the packages of {record.name}: {', '.join(record.packages)}")
+        line(f"downloading the packages of {manifest.name}: {', '.join(manifest.packages)}")
         _configure(work, image, settings)
         try:
-            _download(work, record.packages)
+            _download(work, manifest.packages)
         except ImageError as error:
             raise ImageError(
-                f"could not download the packages of {record.name}: {error}",
-                fix=f"repair the network, then run `halab image --chapter {record.name[:2]}`",
+                f"could not download the packages of {manifest.name}: {error}",
+                fix=f"repair the network, then run `halab image --chapter {manifest.name[:2]}`",
             ) from None
         (work / "archives").rename(target)
 

@@ -50,14 +50,14 @@ def serve(host: Host) -> None:
 
 
 def _answer(host: Host, request: Path) -> None:
-    """A request only names a chapter. The packages come from root's record of that chapter."""
+    """A request only names a chapter. The packages come from root's manifest of that chapter."""
     if not request.is_file():
         return
     try:
-        record = manifests.records().get(request.stem)
-        if record is None:
+        manifest = manifests.read_all().get(request.stem)
+        if manifest is None:
             raise MachineLacks(f"the command that opened this lab knows no chapter {request.stem}")
-        chapter_packages.fetch(Path(host.record.image), host.settings, record)
+        chapter_packages.fetch(Path(host.record.image), host.settings, manifest)
     except Exception as error:  # whatever it is, a notebook waits for it, and we have no terminal
         reason = error.one_line if isinstance(error, HalabError) else repr(error)
         write_text(request.with_suffix(FAILED), reason)

@@ -37,9 +37,9 @@ BASE = (
 #: What the chapters install on the nodes. Optional chapters have repositories of their own.
 HEADS = [
     name
-    for record in manifests.read(NOTEBOOKS).values()
-    if not record.optional
-    for name in record.packages
+    for manifest in manifests.read(NOTEBOOKS).values()
+    if not manifest.optional
+    for name in manifest.packages
 ]
 #: Packages that no chapter installs, but that the package repository has, by release: what the
 #: cluster tests of crmsh and pacemaker need. Debian 12 has no pacemaker-cts.

@@ -50,7 +50,7 @@ def test_its_record_reaches_every_table(add, settings):
         "05-apache/page"
     )
     assert Image(load()).script == plain
-    assert chapter_packages.wanted(chapters.all_records()["50-toy"])
+    assert chapter_packages.wanted(chapters.all_manifests()["50-toy"])
     with pytest.raises(UsageError, match="at least 5 nodes"):
         chapter_choice.require_nodes(["50-toy"], 3)
     with pytest.raises(UsageError, match="has_screen"):
@@ -92,13 +92,13 @@ def test_root_runs_no_checks_from_a_folder_that_others_can_change(tmp_path, monk
 
 
 def test_every_chapter_of_ours_has_its_record_and_knows_its_result():
-    for record in manifests.records().values():
+    for record in manifests.read_all().values():
         assert record.notebook.with_suffix(".toml").exists()
         assert record.optional or callable(manifests.code(record.code).missing)
 
 
 def test_halab_names_no_resource_of_the_course():
-    names = [name for record in manifests.records().values() for name in record.resources]
+    names = [name for record in manifests.read_all().values() for name in record.resources]
     quoted = re.compile(rf"[\"' ]({'|'.join(names)})[\"']")
     assert [path.name for path in MODULES if quoted.search(path.read_text())] == []
 
@@ -110,4 +110,4 @@ def test_a_teachers_chapter_hides_ours_of_its_number(add, own, ours):
     add("", own)
     add("", "18-next")
     assert own in chapters.names() and ours not in [*chapters.names(), *runner.chapters()]
-    assert manifests.records()["18-next"].after == own
+    assert manifests.read_all()["18-next"].after == own

@@ -15,8 +15,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: Chapters 01 and 15 make their nodes, and each incident of chapter 08 builds its cluster.
-CHAPTERS = [name for name in manifests.records() if name[:2] not in ("01", "08", "15")]
-PART_TWO = [one.name for one in manifests.records().values() if one.rebuilds]
+CHAPTERS = [name for name in manifests.read_all() if name[:2] not in ("01", "08", "15")]
+PART_TWO = [one.name for one in manifests.read_all().values() if one.rebuilds]
 #: The chapters that go on with the site of chapter 05, and that the exam's cluster does not fit.
 ON_THE_SITE = [one for one in CHAPTERS if one > "05" and one[:2] not in ("09", "14")]
 CIB = "var/lib/pacemaker/cib/cib.xml"
@@ -108,7 +108,7 @@ def test_chapter_14_refuses_the_nodes_of_another_cluster(disk, settings, conf, b
         disk("var/lib/halab-two-nodes")
     expectation = pytest.raises(StudentError, match="reset") if refused else nullcontext()
     with expectation:
-        manifests.code(manifests.records()["14-two-nodes"].code).require_empty_nodes(Lab(settings))
+        manifests.code(manifests.read_all()["14-two-nodes"].code).require_empty_nodes(Lab(settings))
 
 
 def test_a_student_who_has_skipped_a_chapter_is_sent_back(disk, capsys):

@@ -65,7 +65,7 @@ def test_it_is_neither_missing_nor_an_answer_in_a_hand_in(one, notebook, cell):
 
 
 def test_the_examination_accepts_it_only_without_checks(one, cell):
-    record = chapters.all_records()[one.chapter]
+    record = chapters.all_manifests()[one.chapter]
     assert not list(examination.in_exercise(record, [cell], {}))
     cell.metadata.halab.checks = ["page"]
     assert "a practice has no checks" in next(examination.in_exercise(record, [cell], {}))

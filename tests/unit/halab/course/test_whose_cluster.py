@@ -33,7 +33,7 @@ def after(number, **more):
 
 
 def built_for(number):
-    return Bookmark(built=chapters.all_records()[NAMES[number]].after, made_for=NAMES[number])
+    return Bookmark(built=chapters.all_manifests()[NAMES[number]].after, made_for=NAMES[number])
 
 
 def kept(*marks, results=7):

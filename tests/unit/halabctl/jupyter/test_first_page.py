@@ -65,7 +65,7 @@ def test_a_new_student_sees_the_parts_with_their_times_and_points(overview):
     assert "**Begin with [1. The environment](01-environment.ipynb)**" in overview.text()
     assert "**0 of 409 points**. Solved incidents: none yet." in overview.text()
     for title, optional, points in (("Part one", False, 180), ("Part two", True, 229)):
-        records = [chapters.all_records()[name] for name in chapters.names() if name[:2] != "15"]
+        records = [chapters.all_manifests()[name] for name in chapters.names() if name[:2] != "15"]
         hours = sum(one.hours for one in records if one.optional == optional)
         assert line(overview, title).endswith(f"| {hours:g}&nbsp;h | 0 of {points} points |")
     assert line(overview, "| [3. ").endswith("| 45&nbsp;min | – of 14 |")

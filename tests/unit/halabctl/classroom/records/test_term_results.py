@@ -967,12 +967,12 @@ def test_a_notebook_with_any_outputs_gets_a_page(outputs):
 
 def test_the_plan_of_a_term_is_that_of_the_records():
     assert term_plan.TABLE.findall(term_plan.PAGE.read_text()) == [term_plan.table()]
-    assert all(record.hours for record in chapters.all_records().values())
+    assert all(record.hours for record in chapters.all_manifests().values())
 
 
 def test_the_exam_takes_as_long_as_its_record_says():
     first = nbformat.read(chapters.path("09-exam"), as_version=4).cells[1].source
-    hours, minutes = divmod(round(60 * chapters.all_records()["09-exam"].hours), 60)
+    hours, minutes = divmod(round(60 * chapters.all_manifests()["09-exam"].hours), 60)
     assert f"About {hours} hours {minutes} minutes." in first
 
 

@@ -14,7 +14,7 @@ from halabctl.root_side.images import chapter_packages
 from halabctl.root_side.images.root_file_system import HEADS, Image
 from tests.unit.mirror import PASSWORD, behind_a_proxy, configure_apt, package, publish
 
-RECORD = manifests.records()["11-load-balancing"].model_copy(update={"packages": ("haproxy",)})
+RECORD = manifests.read_all()["11-load-balancing"].model_copy(update={"packages": ("haproxy",)})
 #: What the image offers, as (name, version, depends). Its root file system has libssl.
 OFFERED = [*((name, "1") for name in HEADS), ("libssl", "1"), ("pcs", "1", "libssl (= 1)")]
 

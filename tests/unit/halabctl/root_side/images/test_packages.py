@@ -16,7 +16,7 @@ from halabctl.classroom.graders import grade_one, grading_lab
 from halabctl.root_side.images import chapter_packages
 from halabctl.root_side.images.root_file_system import Image
 
-RECORD = manifests.records()["11-load-balancing"]
+RECORD = manifests.read_all()["11-load-balancing"]
 #: Stands for apt-get, and downloads haproxy.
 APT = """#!/bin/sh
 cd "${APT_CONFIG%/*}"
@@ -48,7 +48,7 @@ def image(tmp_path, monkeypatch):
 
 def test_the_image_has_no_package_of_an_optional_chapter(settings):
     words = set(Image(settings).script.split())
-    optional = [one for one in manifests.records().values() if one.optional]
+    optional = [one for one in manifests.read_all().values() if one.optional]
     assert [name for one in optional for name in one.packages if name in words] == []
 
 

@@ -27,7 +27,7 @@ def test_the_limits_follow_engine_nodes_and_memory(settings, memory, processes):
 
 
 def test_chapter_15_has_room_for_full_emulated_machines_and_the_notebooks():
-    settings = load(**manifests.records()["15-storage"].settings)
+    settings = load(**manifests.read_all()["15-storage"].settings)
     machines = settings.nodes * (settings.memory + OVERHEAD + TRANSLATED) * 2**20
     assert settings.capabilities.boots_kernel
     assert compute_limits(settings).memory >= machines + 2 * GIB
