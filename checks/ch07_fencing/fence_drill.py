@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from halab.lab.lab import Lab
     from halab.lab.node import Node
 
-#: Seconds between two snapshots of the machines.
+#: Seconds between two samples of the machines.
 EVERY = 0.1
 #: How long each step may take.
 STEP = "fencing"
@@ -96,7 +96,7 @@ class Drill:
         return f"{found} ({self.attempts[-1]})" if self.attempts else found
 
 
-class Snapshot(NamedTuple):
+class Sample(NamedTuple):
     """The state of all machines at one time.
 
     `at`: when (s). `runs`: node name -> the number that libvirt gave to this run of its domain,
@@ -108,15 +108,15 @@ class Snapshot(NamedTuple):
 
 
 class Machines:
-    """Take a snapshot of the machines every `EVERY` seconds while the `with` block runs.
+    """Take a sample of the machines every `EVERY` seconds while the `with` block runs.
 
-    `zero` is the monotonic time at which the snapshots' clock starts."""
+    `zero` is the monotonic time at which the samples' clock starts."""
 
     def __init__(self, lab: Lab, victim: Node, zero: float) -> None:
         self.lab = lab
         self.victim = victim
         self.zero = zero
-        self.snapshots: list[Snapshot] = []
+        self.samples: list[Sample] = []
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch, daemon=True)
 
@@ -131,37 +131,37 @@ class Machines:
     def _watch(self) -> None:
         hypervisor = Hypervisor(self.lab.hypervisor.uri)
         while not self._stop.is_set():
-            with suppress(HalabError):  # libvirt was busy: the next snapshot shows the change
+            with suppress(HalabError):  # libvirt was busy: the next sample shows the change
                 at = time.monotonic() - self.zero
                 runs = {node.name: hypervisor.pid(node.name) for node in self.lab}
-                self.snapshots.append(Snapshot(at, runs, self._corosync_is_back(runs)))
+                self.samples.append(Sample(at, runs, self._corosync_is_back(runs)))
             self._stop.wait(EVERY)
 
     def _corosync_is_back(self, runs: dict[str, int | None]) -> bool:
         """We look only while the victim boots, because each look reads the list of processes."""
         name = self.victim.name
-        if not self.snapshots or runs[name] in (None, self.snapshots[0].runs[name]):
+        if not self.samples or runs[name] in (None, self.samples[0].runs[name]):
             return False
-        if self.snapshots[-1].corosync:
+        if self.samples[-1].corosync:
             return True
         return self.lab.engine.runs(self.victim.identity, "corosync") is True
 
 
-def restarted(snapshots: Sequence[Snapshot]) -> dict[str, float]:
-    """node name -> when its machine was first off, or in another run than in the first snapshot."""
+def restarted(samples: Sequence[Sample]) -> dict[str, float]:
+    """node name -> when its machine was first off, or in another run than in the first sample."""
     found: dict[str, float] = {}
-    for at, runs, _ in snapshots:
+    for at, runs, _ in samples:
         for name, number in runs.items():
-            if number != snapshots[0].runs[name]:
+            if number != samples[0].runs[name]:
                 found.setdefault(name, at)
     return found
 
 
-def late(snapshots: Sequence[Snapshot], victim: str) -> float | None:
+def late(samples: Sequence[Sample], victim: str) -> float | None:
     """Seconds from the start of the victim's next run until corosync runs there; None if never."""
     again = None
-    for at, runs, corosync in snapshots:
-        first_run = snapshots[0].runs[victim]
+    for at, runs, corosync in samples:
+        first_run = samples[0].runs[victim]
         if runs[victim] in (None, first_run):
             continue
         if again is None:
@@ -271,7 +271,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
             lab.each(_forget_requests, survivors)
     clock.check()
     observations = observer.observations
-    off = restarted(machines.snapshots)
+    off = restarted(machines.samples)
     share = unseen(observations, name, off.get(name))
     if share > BLIND:
         raise LabError(
@@ -286,7 +286,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         restarted=off,
         moved=when_moved(observations, name),
         doubles=tuple(doubles(observations)),
-        late=late(machines.snapshots, name),
+        late=late(machines.samples, name),
         missing=missing,
         attempts=attempts,
     )
@@ -327,7 +327,7 @@ def _cut_off(
     with lab.network.dropping(([name], others), (others, [name])):
         if missing := _missing(f"{name} is fenced", was_fenced) or _missing(
             f"the machine of {name} is off or restarted",
-            lambda: name in restarted(machines.snapshots),
+            lambda: name in restarted(machines.samples),
             within="daemon",
         ):
             return missing

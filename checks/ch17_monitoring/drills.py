@@ -13,7 +13,7 @@ from ..common import stonith
 from ..common.crash_test import happens
 from ..common.drill_steps import all_back, dropped, forget_failures
 from .replay import BRIEF
-from .trial import Miss, Snapshot, Trial
+from .trial import Miss, Sample, Trial
 
 type Drill = Callable[[Trial, Node], None]
 #: A set of our own, which outranks the student's and leaves no trace (Pacemaker Explained, rules).
@@ -108,7 +108,7 @@ def kill_apache(trial: Trial, node: Node) -> None:
         trial.pages(f"Apache died on {node.name}, and pacemaker restarted it", trial.settles())
 
 
-def _silenced(trial: Trial, node: Node, state: Snapshot) -> None:
+def _silenced(trial: Trial, node: Node, state: Sample) -> None:
     trial.is_silent(
         f"the standby of {node.name} has the silence `node={node.name}`",
         state,
@@ -128,7 +128,7 @@ def work_as_planned(trial: Trial, node: Node) -> None:
     with faults.moved(node):
         state = trial.settles()
     gap = {name: "0" for name in state.series if name.startswith("probe_success")}
-    trial.forgives(MOVE, Snapshot(state.at, state.series | gap))
+    trial.forgives(MOVE, Sample(state.at, state.series | gap))
     with faults.standby(node):
         _silenced(trial, node, trial.settles())
 

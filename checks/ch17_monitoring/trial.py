@@ -45,7 +45,7 @@ class Miss(Exception):
 
 
 @dataclass(frozen=True)
-class Snapshot:
+class Sample:
     """The series at one time of the watcher's clock."""
 
     at: float
@@ -64,7 +64,7 @@ class Trial:
 
     def settles(
         self, *, dead: Collection[Node] = (), stopped: Collection[Node] = (), site: bool = True
-    ) -> Snapshot:
+    ) -> Sample:
         """Wait until the cluster is idle, and every target has been scraped since.
 
         A scrape can fail only because the machine is busy. So all must succeed, except on the nodes
@@ -74,7 +74,7 @@ class Trial:
         happens(lambda: pacemaker.idle(watcher), "election", every=0.2)
         lab.each(lambda node: node.run(FORGET), tuple(node for node in lab if node not in dead))
         since = monitoring.now(watcher)
-        found: list[Snapshot] = []
+        found: list[Sample] = []
         wrong: list[str] = []
 
         def is_on(nodes: Collection[Node], labels: Labels) -> bool:
@@ -94,7 +94,7 @@ class Trial:
                     wrong.append(f"{written(labels)} is {value}")
                 elif name in SCRAPES and value == "0" and not excused:
                     wrong.append(f"{written(labels)} is 0")
-            found.append(Snapshot(at, {written(labels): value for labels, value in series}))
+            found.append(Sample(at, {written(labels): value for labels, value in series}))
             return not wrong
 
         if happens(is_complete, PATIENCE, patience=seconds(PATIENCE), every=0.3):
@@ -105,7 +105,7 @@ class Trial:
         sentence = "The monitoring reports a fault that the check has not caused."
         raise Miss(sentence, "repair what these series show, or remove their target", wrong[:3])
 
-    def pages(self, fault: str, state: Snapshot, *, lasting: bool = False) -> None:
+    def pages(self, fault: str, state: Sample, *, lasting: bool = False) -> None:
         """The rules page for this fault in time, and end the page after its repair.
 
         `lasting`: the alert must also fire for as long as the fault lasts.
@@ -134,7 +134,7 @@ class Trial:
                 _lines(seen.in_time),
             )
 
-    def is_silent(self, situation: str, state: Snapshot, hint: str, **silence: str) -> None:
+    def is_silent(self, situation: str, state: Sample, hint: str, **silence: str) -> None:
         """However long this state lasts, only alerts with the labels of the silence fire."""
         seen = self._replay(state)
         loud = []
@@ -144,13 +144,13 @@ class Trial:
         if loud:
             raise Miss(f"Your alert {_name(loud)} pages, although {situation}.", hint, _lines(loud))
 
-    def forgives(self, situation: str, state: Snapshot) -> None:
+    def forgives(self, situation: str, state: Sample) -> None:
         """No alert fires if this state is only brief, however the scrapes fall."""
         if loud := self._replay(state).brief:
             sentence = f"Your alert {_name(loud)} can page, although {situation}."
             raise Miss(sentence, f"with `for`, let it wait for at least {BRIEF} s", _lines(loud))
 
-    def _replay(self, state: Snapshot) -> Replay:
+    def _replay(self, state: Sample) -> Replay:
         rules = self.recordings + self.alerts
         seen = replay.run(self.watcher, rules, self.healthy.series, state.series)
         if seen.before:
@@ -175,7 +175,7 @@ class Trial:
                 return True
         return False
 
-    def _unpaged(self, fault: str, state: Snapshot, seen: Replay) -> Miss:
+    def _unpaged(self, fault: str, state: Sample, seen: Replay) -> Miss:
         sentence = f"Nobody was paged within {DEADLINE} s after {fault}"
         if seen.lasting:
             late = f"{sentence}, because {_name(seen.lasting)} waits too long."

@@ -104,7 +104,7 @@ class LabPaths:
         return self.folder / "lower"
 
     @property
-    def checkpoints(self) -> Path:
+    def snapshots(self) -> Path:
         """Copies of the nodes' disks from the end of a chapter."""
         return self.folder / "checkpoints"
 

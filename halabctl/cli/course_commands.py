@@ -26,7 +26,7 @@ from halab.grading import checked_chapters
 from halab.host import saved_clusters, student_side
 from halab.lab.lab import current
 from halabctl import chapter_choice
-from halabctl.cli import own_folders, reference_lab
+from halabctl.cli import own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
     _run_and_publish,
     as_owner,
@@ -357,7 +357,7 @@ def reset(chapter: str) -> int:
     if not lab.host.inside:
         host = started_host()
         clusters.ask_at_limit(lab)
-        reference_lab.fill_cache(host, name)
+        snapshot_lab.fill_cache(host, name)
         return _run_and_publish(host)
     from halabctl.run.reset import reset_to
 

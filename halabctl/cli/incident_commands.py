@@ -19,7 +19,7 @@ from halab.host.broker import Client, read_answer
 from halab.lab import incident_record as record
 from halab.lab.lab import Lab, current
 from halabctl import chapter_choice
-from halabctl.cli import reference_lab
+from halabctl.cli import snapshot_lab
 from halabctl.cli.lab_host_entry import (
     _run_and_publish,
     only_run,
@@ -131,7 +131,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     """
     from halab.course import chapters
     from halab.course.incident_files import find
-    from halabctl.run import checkpoints, reset
+    from halabctl.run import reset, snapshots
 
     lab, line = current(), printer()
     if name and level:
@@ -145,17 +145,17 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     way = chapter_choice.up_to(after)
     if not lab.host.inside:
         host = started_host()
-        reference_lab.fill_cache_to_end(host, after)
+        snapshot_lab.fill_cache_to_end(host, after)
         return _run_and_publish(host)
     with _alone(lab):
         _resume_practice(lab)
         if attempt := record.current(lab.settings.paths):
             fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
-        if confined and checkpoints.newest(lab, way) < len(way):
-            checkpoints.keep(lab, way, line)  # a hand-in cannot run our chapters
+        if confined and snapshots.newest(lab, way) < len(way):
+            snapshots.keep(lab, way, line)  # a hand-in cannot run our chapters
         clusters.begin_practice(lab, line)
-        quick = checkpoints.newest(lab, way) == len(way)
+        quick = snapshots.newest(lab, way) == len(way)
         line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
         try:
             reset.to_end_of(lab, way, (lambda text: None) if quick else line)

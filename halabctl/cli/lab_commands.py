@@ -20,7 +20,7 @@ from halab.host import saved_clusters, student_side
 from halab.host.broker import Client
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
-from halabctl.cli import own_folders, reference_lab
+from halabctl.cli import own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
     _started_host,
     as_root,
@@ -242,7 +242,7 @@ def stop() -> int:
     desk = jupyterlab_open(lab)
     with suppress(HalabError):  # it is stopped already, or its broker is gone
         Client(host.paths.broker).ask("save_cluster")
-    reference_lab.remove(host)
+    snapshot_lab.remove(host)
     ending.end(host)  # This also ends a command that runs in it and holds the lock.
     with host.locked(waiting):
         labs.migrate(host)
@@ -290,7 +290,7 @@ def down(agreed: bool = False) -> int:
             screen.print("nothing was removed")
             return 0
     desk = jupyterlab_open(lab)
-    reference_lab.remove(lab.host)
+    snapshot_lab.remove(lab.host)
     end(lab.host)
     batch_reports.remove(lab.settings.name)
     screen.print(f"lab {lab.settings.name} has ended")

@@ -160,14 +160,14 @@ def _outside(lab: Lab, request: Request, names: list[str]) -> int:
 
 def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
     """Run a branch in a new lab. If the run was killed, nobody else would remove that lab."""
-    from halabctl.run import checkpoints
+    from halabctl.run import snapshots
 
     code, run = INTERRUPTED, os.getppid()
     try:
         host, options = _started(request)
         if before := chapter_choice.up_to(request.asked[0])[:-1]:
             users = Host(lab.settings.model_copy(update={"name": beside}))
-            reference.borrow(host, users, checkpoints.name_of(before))
+            reference.borrow(host, users, snapshots.name_of(before))
         code = _run_and_publish(host, *options)
     finally:
         if code == INTERRUPTED or os.getppid() != run:  # a broken pipe may come first

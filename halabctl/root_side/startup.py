@@ -158,8 +158,8 @@ def _make_folders(host: Host, owner: pwd.struct_passwd) -> None:
     for folder in (paths.records, paths.logs):
         folder.mkdir(parents=True, exist_ok=True)
     # Kept disks have the modes that the nodes chose, and root copies them back.
-    paths.checkpoints.mkdir(exist_ok=True)
-    paths.checkpoints.chmod(0o700)
+    paths.snapshots.mkdir(exist_ok=True)
+    paths.snapshots.chmod(0o700)
     for folder in (paths.keys, paths.progress, paths.locks, paths.desk):
         folder.mkdir(mode=0o700, exist_ok=True)
         os.chown(folder, user, group, follow_symlinks=False)

@@ -32,7 +32,7 @@ from halab.grading.report import Report, lab_facts
 from halab.host import saved_clusters, student_side
 from halabctl import chapter_choice
 from halabctl.editions import lessons, student_edition
-from halabctl.run import checkpoints, folders, health, papermill_engine
+from halabctl.run import folders, health, papermill_engine, snapshots
 from halabctl.run.outcomes import OUT_OF_TIME
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ class Run:
                 self._record(name)
                 # `halab reset` promises what the course's own chapters do.
                 if self.keeps_disks and not self.notebooks:
-                    checkpoints.keep(self.lab, chapter_choice.up_to(name), line)
+                    snapshots.keep(self.lab, chapter_choice.up_to(name), line)
                 kernels.end(k)
         return 0
 

@@ -14,7 +14,7 @@ from halab.core.files import write_text
 from halab.course import bookmarks, chapters, clusters
 from halab.host.lab_host import RESTART
 from halabctl import chapter_choice
-from halabctl.run import chain, checkpoints
+from halabctl.run import chain, snapshots
 
 if TYPE_CHECKING:
     from halab.lab.lab import Lab
@@ -73,7 +73,7 @@ def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
     lab.settings.paths.attempts.unlink(missing_ok=True)  # attempts are counted anew
     folder = lab.settings.paths.reset
     shutil.rmtree(folder, ignore_errors=True)
-    done = checkpoints.newest(lab, chapter_choice.up_to(before[-1])) if before else 0
+    done = snapshots.newest(lab, chapter_choice.up_to(before[-1])) if before else 0
     if done and not _restore(lab, before[done - 1], line):
         done = 0
     if not done and before and lab.settings.capabilities.outlives_host:
@@ -101,7 +101,7 @@ def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
     # On a busy machine one boot may go wrong. A second one costs far less than the chapters.
     for _ in range(2):
         try:
-            checkpoints.restore(lab, chapter_choice.up_to(chapter), line)
+            snapshots.restore(lab, chapter_choice.up_to(chapter), line)
             return True
         except HalabError as error:
             reason = error.one_line

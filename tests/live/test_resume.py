@@ -120,7 +120,7 @@ def test_disks_that_a_student_could_change_never_reach_the_cache(new_lab):
     before = set(cache.glob("01-*"))
     ok(live, "exec", "--", "true")
     ok(live, "run", "--to", "01")
-    assert list(live.settings.paths.checkpoints.iterdir())
+    assert list(live.settings.paths.snapshots.iterdir())
     assert set(cache.glob("01-*")) <= before
 
 

@@ -75,5 +75,5 @@ def test_the_selectors_of_a_rule(expression, selectors):
 def test_only_a_page_for_this_fault_counts(monkeypatch, record, routed, arrived):
     monkeypatch.setattr(monitoring, "record", lambda node: record)
     monkeypatch.setattr(monitoring, "passed_on", lambda node: routed)
-    judged = SimpleNamespace(watcher=None, healthy=trial.Snapshot(10, {}))
+    judged = SimpleNamespace(watcher=None, healthy=trial.Sample(10, {}))
     assert trial.Trial._has_arrived(judged, [ALERT]) == arrived

@@ -30,7 +30,7 @@ from halabctl.classroom.job import Job
 from halabctl.editions import demonstrations, student_edition
 from halabctl.editions.cell_matching import released_copy
 from halabctl.root_side.broker import reference
-from halabctl.run import checkpoints
+from halabctl.run import snapshots
 
 #: In the folder of a job: the files of the second pass, which are no evidence.
 FOLDER = "second-pass"
@@ -61,10 +61,10 @@ class SecondPass:
         """
         self.passed, host = passed, self.first.host
         if self.required and host.settings.capabilities.shares_kernel:
-            name = checkpoints.name_of(chapter_choice.up_to(self.chapter)[:-1])
+            name = snapshots.name_of(chapter_choice.up_to(self.chapter)[:-1])
             with suppress(HalabError):
                 Client(host.paths.broker).ask("keep_disks", name=name)
-                self.snapshot = host.paths.checkpoints / name
+                self.snapshot = host.paths.snapshots / name
 
     def carry_forward(self, verdicts: Chapter) -> str:
         """Add the exercises' verdicts, and the credit if there is any, to those of the first pass.

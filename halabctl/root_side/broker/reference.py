@@ -1,7 +1,7 @@
 """The reference states: disks from the ends of the chapters, for all labs with the same settings.
 
 They lie in the cache, in `FOLDER/NAME.KEY`, where only root reads them. NAME is that of kept
-disks (`halabctl.run.checkpoints`), and KEY stands for the settings and the image. They come only
+disks (`halabctl.run.snapshots`), and KEY stands for the settings and the image. They come only
 from labs that nobody has entered (`halab.host.saved_clusters.untouched`). All functions need root.
 """
 
@@ -46,7 +46,7 @@ def borrow(host: Host, lender: Host, name: str) -> None:
 
     A person may have changed these disks. So this lab gives nothing to the cache either.
     """
-    kept = lender.paths.checkpoints / name
+    kept = lender.paths.snapshots / name
     if kept.exists() and _key(lender) == _key(host) and name not in names(host):
         saved_clusters.untouched(host.paths).unlink(missing_ok=True)
         _borrowed(host).mkdir(exist_ok=True)
@@ -109,7 +109,7 @@ def _made_by_present_code(host: Host) -> list[Path]:
     code = [path for package in PACKAGES for path in course_digest.files(package)]
     if any(started < path.stat().st_mtime <= time.time() for path in code):
         return []
-    kept = sorted(host.paths.checkpoints.glob("*"))
+    kept = sorted(host.paths.snapshots.glob("*"))
     return [path for path in kept if not path.suffix and path.stat().st_ctime >= started]
 
 

@@ -55,7 +55,7 @@ PrivateKey = Annotated[
     ),
 ]
 PublicKey = Annotated[str, Field(max_length=100, pattern=r"^ssh-ed25519 [A-Za-z0-9+/=]+$")]
-#: A chapter and a digest, as `halabctl.run.checkpoints` names kept disks.
+#: A chapter and a digest, as `halabctl.run.snapshots` names kept disks.
 KeptName = Annotated[str, Field(pattern=rf"^{manifests.NAME}-[0-9a-f]{{12}}$")]
 #: A chapter, and a check's id, as reports name them.
 ChapterName = Annotated[str, Field(pattern=rf"^{manifests.NAME}$")]
@@ -156,7 +156,7 @@ class Verbs:
         """Keep copies of all nodes' disks. Raises LabError if the machine's disk could get full."""
         with self._disks:
             # This chapter's copies from before an update would use up the limit.
-            for old in self._settings.paths.checkpoints.glob(f"{name[:-12]}*"):
+            for old in self._settings.paths.snapshots.glob(f"{name[:-12]}*"):
                 if old.name != name:
                     remove_tree(old)
             others = set(self._engine.kept_disks()) - {name}

@@ -253,7 +253,7 @@ class Lxc(ContainerDomains, Engine):
 
     @property
     def _kept(self) -> PurePosixPath:
-        return PurePosixPath(self.host.settings.paths.checkpoints)
+        return PurePosixPath(self.host.settings.paths.snapshots)
 
     def _names(self, node: Identity) -> list[str]:
         """Lines of a script that give the parts of a node's disk their names."""

@@ -188,7 +188,7 @@ class Vm(MachineDomains, Engine):
 
     @property
     def _kept(self) -> PurePosixPath:
-        return PurePosixPath(self.host.settings.paths.checkpoints)
+        return PurePosixPath(self.host.settings.paths.snapshots)
 
     # -- power ----------------------------------------------------------------------------------
 

@@ -4,15 +4,15 @@ from halab.access.addresses import Sight
 from halab.cluster.fencing import Event
 from halab.lab.observations import Observation
 from halab.our_checks.ch07_fencing import fence_drill
-from halab.our_checks.ch07_fencing.fence_drill import Drill, Snapshot
+from halab.our_checks.ch07_fencing.fence_drill import Drill, Sample
 
 SNAPSHOTS = [
-    Snapshot(0.0, {"n1": 10, "n2": 20}, True),
-    Snapshot(1.0, {"n1": 10, "n2": 20}, True),
-    Snapshot(2.0, {"n1": None, "n2": 20}, False),
-    Snapshot(3.0, {"n1": 11, "n2": 20}, False),
-    Snapshot(8.0, {"n1": 11, "n2": 20}, True),
-    Snapshot(9.0, {"n1": 11, "n2": 20}, True),
+    Sample(0.0, {"n1": 10, "n2": 20}, True),
+    Sample(1.0, {"n1": 10, "n2": 20}, True),
+    Sample(2.0, {"n1": None, "n2": 20}, False),
+    Sample(3.0, {"n1": 11, "n2": 20}, False),
+    Sample(8.0, {"n1": 11, "n2": 20}, True),
+    Sample(9.0, {"n1": 11, "n2": 20}, True),
 ]
 
 

@@ -31,7 +31,7 @@ from halabctl.cli import course_commands, incident_commands
 from halabctl.migrations import labs
 from halabctl.root_side.broker import cluster_keeper, verbs
 from halabctl.root_side.broker.listener import Broker
-from halabctl.run import booting, chain, checkpoints, page, reset
+from halabctl.run import booting, chain, page, reset, snapshots
 from tests.lengthy import lengthy_except
 from tests.unit.halabctl.cli.invoke import halab
 from tests.unit.halabctl.root_side.broker import test_cluster_keeper
@@ -100,9 +100,9 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (booting, "_booted", lambda node, line: True),
         (booting, "_short_election", nullcontext),
         (booting, "until_settled", lambda lab: None),
-        (checkpoints, "keep", lambda *_: None),
-        (checkpoints, "newest", lambda lab, before: len(before)),
-        (checkpoints, "restore", lambda *_: build(engine, "ours")),
+        (snapshots, "keep", lambda *_: None),
+        (snapshots, "newest", lambda lab, before: len(before)),
+        (snapshots, "restore", lambda *_: build(engine, "ours")),
         (chain, "RUNS", tmp_path / "runs"),
         (chain, "start_kernel", lambda *_, **__: None),
         (chain.Run, "_chapter", chapter),
@@ -319,7 +319,7 @@ def test_an_empty_lab_gets_no_cluster_of_an_earlier_incident_back(engine):
 
 
 def test_the_first_incident_runs_the_chapters_and_stays_an_incident(engine, monkeypatch):
-    monkeypatch.setattr(checkpoints, "newest", lambda lab, before: 0)
+    monkeypatch.setattr(snapshots, "newest", lambda lab, before: 0)
     ok("incident", "start", "aarhus")
     assert (disks(engine), kept(engine)) == (["ours"] * 3, ["mine"])
 
@@ -398,7 +398,7 @@ def test_kept_disks_boot_a_second_time_before_the_chapters_run(monkeypatch, fail
         if len(boots) <= failures:
             raise LabError("a node is late")
 
-    monkeypatch.setattr(checkpoints, "restore", boot)
+    monkeypatch.setattr(snapshots, "restore", boot)
     lab = SimpleNamespace(down=lambda: ended.append(True))
     with work_steps.listening(heard.append):
         assert reset._restore(lab, "07-fencing", lambda text: None) == restored
@@ -482,7 +482,7 @@ def test_an_interrupt_discards_half_a_cluster(engine, monkeypatch, command):
         build(engine, "half", count=1)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(checkpoints, "restore", interrupted)
+    monkeypatch.setattr(snapshots, "restore", interrupted)
     assert halab(*command.split()).exit_code == 130
     assert (disks(engine), kept(engine)) == ([], ["mine"])
 

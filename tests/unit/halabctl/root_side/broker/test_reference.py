@@ -23,8 +23,8 @@ def host(settings, about):
 
 
 def keep(host, name):
-    (host.paths.checkpoints / name).mkdir(parents=True)
-    (host.paths.checkpoints / name / "disk").write_bytes(os.urandom(100_000))
+    (host.paths.snapshots / name).mkdir(parents=True)
+    (host.paths.snapshots / name / "disk").write_bytes(os.urandom(100_000))
     reference.publish(host)
 
 
@@ -119,7 +119,7 @@ def test_a_lab_host_from_before_an_update_gives_none_even_after_a_restart(host):
     os.utime(host.paths.host_record, (0, 0))  # all of halab's files are newer
     keep(host, ONE)
     assert reference.names(host) == []
-    restarted = (host.paths.checkpoints / ONE).stat().st_ctime + 1
+    restarted = (host.paths.snapshots / ONE).stat().st_ctime + 1
     os.utime(host.paths.host_record, (restarted, restarted))
     reference.publish(host)
     assert reference.names(host) == []

@@ -170,7 +170,7 @@ def test_a_notebook_cannot_fill_the_disk_with_copies(
 
 
 def test_updates_do_not_use_up_the_limit_of_copies(lab, engine, monkeypatch):
-    folder = lab.settings.paths.checkpoints
+    folder = lab.settings.paths.snapshots
     names = [f"05-apache-{number:012x}" for number in range(verbs.MOST_KEPT + 2)]
     (folder / f"04-virtual-ip-{0:012x}").mkdir(parents=True)
     monkeypatch.setattr(verbs, "ROOM", 0)

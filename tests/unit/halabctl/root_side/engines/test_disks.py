@@ -105,7 +105,7 @@ def test_a_copy_follows_no_link_that_was_a_folder_a_moment_ago(host, upper, prec
     with pytest.raises(LabError, match="could not keep the disks"):
         Lxc(host).keep_disks(NAME)
     assert precious.read_text() == "precious"
-    assert not list(host.settings.paths.checkpoints.iterdir())
+    assert not list(host.settings.paths.snapshots.iterdir())
 
 
 def test_a_copy_has_the_links_themselves(host, upper, precious):
@@ -113,7 +113,7 @@ def test_a_copy_has_the_links_themselves(host, upper, precious):
     (upper / "etc" / "file").write_text("mine")
     os.chown(upper / "etc" / "file", 4711, 4711)
     Lxc(host).keep_disks(NAME)
-    copy = host.settings.paths.checkpoints / NAME / "pacemaker01" / "upper" / "etc"
+    copy = host.settings.paths.snapshots / NAME / "pacemaker01" / "upper" / "etc"
     assert (copy / "link").readlink() == precious
     assert ((copy / "file").read_text(), (copy / "file").stat().st_uid) == ("mine", 4711)
 

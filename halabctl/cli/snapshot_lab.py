@@ -18,20 +18,16 @@ def fill_cache(host: Host, chapter: str) -> None:
 
     If the second lab fails, for example for lack of memory, the first one runs the chapters.
     """
-    from halabctl.run import checkpoints  # slow to import
+    from halabctl.run import snapshots  # slow to import
 
     before = chapter_choice.up_to(chapter)[:-1]
     if not before or not host.settings.capabilities.private_host:
         return
-    name = checkpoints.name_of(before)
-    if name in reference.names(host) or (host.paths.checkpoints / name).exists():
+    name = snapshots.name_of(before)
+    if name in reference.names(host) or (host.paths.snapshots / name).exists():
         return
     older_image = host.record.image != str(Image(host.settings).folder)
-    if (
-        saved_clusters.untouched(host.paths).exists()
-        or older_image
-        or not checkpoints.has_room(host)
-    ):
+    if saved_clusters.untouched(host.paths).exists() or older_image or not snapshots.has_room(host):
         return
     screen.print("a second lab runs the earlier chapters once; later resets use its disks")
     with host.locked(waiting):

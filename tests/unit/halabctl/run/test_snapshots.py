@@ -15,7 +15,7 @@ from halab.core.errors import DeadlinePassed
 from halab.core.settings import Settings, load
 from halabctl import chapter_choice
 from halabctl.root_side.engines.vm import Vm
-from halabctl.run import checkpoints
+from halabctl.run import snapshots
 
 CHAPTERS = ("01-environment", "02-corosync", "03-pacemaker")
 
@@ -83,11 +83,11 @@ def lacks_only_chapter_03(record, lab):
 
 @pytest.fixture(autouse=True)
 def reached(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(checkpoints.health.prerequisites, "_missing", lacks_only_chapter_03)
-    monkeypatch.setattr(checkpoints.booting, "until_settled", lambda lab: None)
-    monkeypatch.setattr(checkpoints, "_in_cache", lambda lab: [])
-    monkeypatch.setattr(checkpoints, "_renew", lambda lab, path: b"")
-    monkeypatch.setattr(checkpoints.corosync, "key_file", lambda node: "authkey")
+    monkeypatch.setattr(snapshots.health.prerequisites, "_missing", lacks_only_chapter_03)
+    monkeypatch.setattr(snapshots.booting, "until_settled", lambda lab: None)
+    monkeypatch.setattr(snapshots, "_in_cache", lambda lab: [])
+    monkeypatch.setattr(snapshots, "_renew", lambda lab, path: b"")
+    monkeypatch.setattr(snapshots.corosync, "key_file", lambda node: "authkey")
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.001")
 
 
@@ -95,17 +95,17 @@ def test_kept_disks_are_restored_and_the_newest_are_found(
     lab: Any, done: list[Path], said: list[str]
 ) -> None:
     disk = lab.settings.paths.nodes / "disk"
-    assert checkpoints.newest(lab, done) == 0
-    checkpoints.keep(lab, done[:1], said.append)
+    assert snapshots.newest(lab, done) == 0
+    snapshots.keep(lab, done[:1], said.append)
     disk.write_text("of 02")
-    checkpoints.keep(lab, done[:2], said.append)
+    snapshots.keep(lab, done[:2], said.append)
     disk.write_text("of a student")
-    assert (checkpoints.newest(lab, done), checkpoints.newest(lab, done[:1])) == (2, 1)
-    checkpoints.restore(lab, done[:2], said.append)
+    assert (snapshots.newest(lab, done), snapshots.newest(lab, done[:1])) == (2, 1)
+    snapshots.restore(lab, done[:2], said.append)
     assert disk.read_text() == "of 02"
     assert lab.diary[-5:-2] == ["define one", "define two", "up"]
     assert "stop pacemaker" in lab.diary[-1]  # the boot started it, and chapter 02 does not
-    checkpoints.restore(lab, done[:1], said.append)
+    snapshots.restore(lab, done[:1], said.append)
     assert disk.read_text() == "of 01"
 
 
@@ -113,10 +113,10 @@ def test_disks_from_before_an_edit_are_not_used(
     lab: Any, done: list[Path], said: list[str]
 ) -> None:
     for n in (1, 2, 3):
-        checkpoints.keep(lab, done[:n], said.append)
-    assert checkpoints.newest(lab, done) == 3
+        snapshots.keep(lab, done[:n], said.append)
+    assert snapshots.newest(lab, done) == 3
     done[1].write_text("better")
-    assert checkpoints.newest(lab, done) == 1
+    assert snapshots.newest(lab, done) == 1
 
 
 def test_without_room_a_line_says_so_the_nodes_go_on_and_no_part_is_left(
@@ -124,22 +124,22 @@ def test_without_room_a_line_says_so_the_nodes_go_on_and_no_part_is_left(
 ) -> None:
     (lab.settings.paths.nodes / "disk").unlink()
     lab.settings.paths.nodes.rmdir()  # cp fails
-    checkpoints.keep(lab, done[:1], said.append)
+    snapshots.keep(lab, done[:1], said.append)
     assert "resume two" in lab.diary and "will replay" in said[0]
-    assert not list(lab.settings.paths.checkpoints.iterdir())
+    assert not list(lab.settings.paths.snapshots.iterdir())
 
 
 def test_a_lab_that_does_not_come_back_raises(lab: Any, done: list[Path], said: list[str]) -> None:
-    checkpoints.keep(lab, done, said.append)
+    snapshots.keep(lab, done, said.append)
     with pytest.raises(DeadlinePassed, match="at the end of 03-pacemaker again"):
-        checkpoints.restore(lab, done, said.append)
+        snapshots.restore(lab, done, said.append)
 
 
 def test_no_disks_of_machines_that_exist_are_kept(done: list[Path], said: list[str]) -> None:
     lab: Any = FakeLab(load())
     lab.settings = SimpleNamespace(capabilities=SSH)
-    checkpoints.keep(lab, done, said.append)
-    assert checkpoints.newest(lab, done) == 0
+    snapshots.keep(lab, done, said.append)
+    assert snapshots.newest(lab, done) == 0
     assert not lab.diary
 
 
@@ -150,7 +150,7 @@ def test_only_code_changes_the_name_of_kept_disks(done):
             {"cell_type": "code", "source": code, "metadata": {}, "outputs": outputs},
         ]
         done[-1].write_text(json.dumps({"cells": cells}))
-        return checkpoints.name_of(done)
+        return snapshots.name_of(done)
 
     assert name("a", "x", []) == name("b", "x", ["output"]) != name("a", "y", [])
 
@@ -158,11 +158,11 @@ def test_only_code_changes_the_name_of_kept_disks(done):
 def test_a_cluster_with_fencing_gets_its_new_key_before_it_starts(monkeypatch):
     """A reload with a new key can split the cluster, and then a node is fenced."""
     lab, way = MagicMock(), chapter_choice.up_to("07-fencing")
-    monkeypatch.setattr(checkpoints, "_renew", lambda lab, path: lab.renew(path))
-    monkeypatch.setattr(checkpoints, "_start_at_once", lambda lab: lab.started())
+    monkeypatch.setattr(snapshots, "_renew", lambda lab, path: lab.renew(path))
+    monkeypatch.setattr(snapshots, "_start_at_once", lambda lab: lab.started())
     for name in ("_take_from_cache", "FenceDevice", "eventually", "booting"):
-        monkeypatch.setattr(checkpoints, name, MagicMock())
-    checkpoints.restore(lab, way, print)
+        monkeypatch.setattr(snapshots, name, MagicMock())
+    snapshots.restore(lab, way, print)
     calls = lab.mock_calls
     assert calls.index(call.renew("/etc/corosync/authkey")) < calls.index(call.started())
     assert "corosync-cfgtool" not in str(calls)
