@@ -20,7 +20,7 @@ from ..common.experiments import Look, has_power, serve_on
 from ..common.facts import service_state
 from . import monitoring
 from .monitoring import UNITS
-from .replay import BRIEF, DEADLINE, INTERVAL
+from .rule_test import BRIEF, DEADLINE, INTERVAL
 
 #: Seconds between two samples in the picture.
 STEP = 0.5

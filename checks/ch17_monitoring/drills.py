@@ -12,7 +12,7 @@ from halab.lab.node import Node
 from ..common import stonith
 from ..common.crash_test import happens
 from ..common.drill_steps import all_back, dropped, forget_failures
-from .replay import BRIEF
+from .rule_test import BRIEF
 from .trial import Miss, Sample, Trial
 
 type Drill = Callable[[Trial, Node], None]

@@ -16,9 +16,9 @@ from halab.core.timeouts import seconds
 from halab.lab.node import Node
 
 from ..common.crash_test import happens
-from . import monitoring, replay
+from . import monitoring, rule_test
 from .monitoring import RECORD, Labels, Rule, query, written
-from .replay import BRIEF, DEADLINE, Replay, State
+from .rule_test import BRIEF, DEADLINE, RuleTest, State
 
 #: Seconds that a busy machine may need for a scrape, or for a page that the replay has promised.
 PATIENCE = 60
@@ -111,7 +111,7 @@ class Trial:
         `lasting`: the alert must also fire for as long as the fault lasts.
         """
         work_steps.say(f"{fault}; waiting for the page")
-        seen = self._replay(state)
+        seen = self._test_rules(state)
         if not seen.in_time:
             raise self._unpaged(fault, state, seen)
         if lasting and not seen.lasting:
@@ -136,7 +136,7 @@ class Trial:
 
     def is_silent(self, situation: str, state: Sample, hint: str, **silence: str) -> None:
         """However long this state lasts, only alerts with the labels of the silence fire."""
-        seen = self._replay(state)
+        seen = self._test_rules(state)
         loud = []
         for alert in seen.fired + seen.lasting:
             if not (silence and silence.items() <= alert.items()):
@@ -146,13 +146,13 @@ class Trial:
 
     def forgives(self, situation: str, state: Sample) -> None:
         """No alert fires if this state is only brief, however the scrapes fall."""
-        if loud := self._replay(state).brief:
+        if loud := self._test_rules(state).brief:
             sentence = f"Your alert {_name(loud)} can page, although {situation}."
             raise Miss(sentence, f"with `for`, let it wait for at least {BRIEF} s", _lines(loud))
 
-    def _replay(self, state: Sample) -> Replay:
+    def _test_rules(self, state: Sample) -> RuleTest:
         rules = self.recordings + self.alerts
-        seen = replay.run(self.watcher, rules, self.healthy.series, state.series)
+        seen = rule_test.run(self.watcher, rules, self.healthy.series, state.series)
         if seen.before:
             raise Miss(
                 f"Your alert {_name(seen.before)} is active even before the check has broken "
@@ -175,7 +175,7 @@ class Trial:
                 return True
         return False
 
-    def _unpaged(self, fault: str, state: Sample, seen: Replay) -> Miss:
+    def _unpaged(self, fault: str, state: Sample, seen: RuleTest) -> Miss:
         sentence = f"Nobody was paged within {DEADLINE} s after {fault}"
         if seen.lasting:
             late = f"{sentence}, because {_name(seen.lasting)} waits too long."

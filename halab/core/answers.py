@@ -1,7 +1,7 @@
 """Keep what the checks asked a lab, and answer the same questions again without the lab.
 
 A question is a command on a node or in the lab host, or a request to the lab's broker. Each of them
-passes through `ask`. Without `keep` and `replay`, `ask` does nothing but ask.
+passes through `ask`. Without `keep` and `play_back`, `ask` does nothing but ask.
 """
 
 import hashlib
@@ -47,7 +47,7 @@ class Recording:
         self._writing = threading.Lock()
 
     @property
-    def replays(self) -> bool:
+    def is_playing_back(self) -> bool:
         """Do kept answers stand for the lab?"""
         return self._known is not None
 
@@ -68,7 +68,7 @@ class Recording:
         finally:
             self._file = file
 
-    def replay(self, path: Path) -> None:
+    def play_back(self, path: Path) -> None:
         """Answer from the file at `path` from now on, without the lab."""
         self._known = defaultdict(list)
         # Not as text: its lines would also end at U+2028, which can be in an answer.

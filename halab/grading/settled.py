@@ -183,7 +183,7 @@ def let_transition_end(node: Node) -> None:
 
     During a transition, the CIB and what the nodes run belong to different moments.
     """
-    if answers.recording.replays:
+    if answers.recording.is_playing_back:
         return
     with answers.recording.paused(), suppress(HalabError):
         eventually(
@@ -199,4 +199,4 @@ watched: Lab | None = None
 
 def judge() -> Settled | None:
     """A judge for one wait; None outside of checks, and when kept answers stand for the lab."""
-    return Settled(watched) if watched and not answers.recording.replays else None
+    return Settled(watched) if watched and not answers.recording.is_playing_back else None

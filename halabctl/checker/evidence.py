@@ -37,7 +37,7 @@ def pytest_configure(config: pytest.Config) -> None:
     if kept := config.getoption("--halab-keep"):
         answers.recording.keep(kept)
     if again := config.getoption("--halab-again"):
-        answers.recording.replay(again)
+        answers.recording.play_back(again)
 
 
 @pytest.hookimpl(trylast=True)

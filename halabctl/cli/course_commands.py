@@ -341,7 +341,7 @@ def _refuse_output(path: Path, taken: dict[Path, Callable]) -> None:
 def reset(chapter: str) -> int:
     """Bring the lab to the start of a chapter.
 
-    halab uses disks that an earlier run saved, or it replays the chapters before it. It keeps your
+    halab uses disks that an earlier run saved, or it runs the chapters before it. It keeps your
     own cluster, and `halab restore` brings that back.
 
     Example: halab reset 03-pacemaker

@@ -81,7 +81,7 @@ def _copy(lab: Lab, name: str, line: Callable[[str], None]) -> None:
     try:
         lab.engine.keep_disks(name)
     except LabError as error:
-        line(f"a reset will replay this chapter: {error.one_line}")
+        line(f"a reset will run this chapter again: {error.one_line}")
 
 
 def newest(lab: Lab, before: list[Path]) -> int:

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from halab.our_checks.ch17_monitoring import monitoring, replay, trial
+from halab.our_checks.ch17_monitoring import monitoring, rule_test, trial
 from halab.our_checks.ch17_monitoring.monitoring import Page
 
 CAPTURED = Path(__file__).parent / "captured" / "trixie"
@@ -25,7 +25,7 @@ def test_the_record_has_one_page_for_each_alert():
 
 
 def test_promtool_says_which_alerts_it_got_for_each_question():
-    seen = replay.parse((CAPTURED / "promtool-test.txt").read_text())
+    seen = rule_test.parse((CAPTURED / "promtool-test.txt").read_text())
     alert = {"alertname": "Mine", "job": "site"}
     assert (seen.before, seen.in_time, seen.after) == ([], [alert], [])
     assert seen.brief == [alert, alert]  # in both phases
@@ -36,16 +36,16 @@ def test_promtool_says_which_alerts_it_got_for_each_question():
 def test_any_labels_survive_both_formats(labels):
     written = monitoring.written(labels)
     output = f'expr: "ALERTS # before", time: 59s,\n  exp: nil\n  got: {written} 1E+00\n'
-    assert replay.parse(output).before == [labels]
+    assert rule_test.parse(output).before == [labels]
     line = f"2027-01-07T21:00:00.000+00:00 firing {json.dumps(labels)}"
     assert monitoring.pages(line)[0].labels == labels
 
 
 @pytest.mark.parametrize("phase", [0, 1])
 def test_three_scrapes_see_a_brief_fault(phase):
-    places = replay.values("1", None, replay.BRIEF, phase).split()
+    places = rule_test.values("1", None, rule_test.BRIEF, phase).split()
     gone = [second for second, value in enumerate(places) if value == "stale"]
-    assert gone == [replay.FAULT + phase + k for k in (0, 2, 4)]
+    assert gone == [rule_test.FAULT + phase + k for k in (0, 2, 4)]
 
 
 @pytest.mark.parametrize(

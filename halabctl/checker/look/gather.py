@@ -34,7 +34,7 @@ def evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidence]:
     """
     found: list[Evidence] = []
     with suppress(Exception), answers.recording.paused():
-        if answers.recording.replays or incident_record.current(lab.settings.paths):
+        if answers.recording.is_playing_back or incident_record.current(lab.settings.paths):
             return []
         surveys, rules = _ask(lab, services)
         if not riddles.marked(surveys.get(lab.nodes[0], Survey())["marks"]):

@@ -35,7 +35,7 @@ def kept(tmp_path: Path) -> Recording:
         first.ask(silent, Result, "2", "hostname")
     first.begin("02/two")
     first.ask(lambda: Result("a", "b", 1, "later", ""), Result, "1", "hostname")
-    again.replay(tmp_path / "answers")
+    again.play_back(tmp_path / "answers")
     return again
 
 
@@ -99,5 +99,5 @@ def test_any_output_comes_back_as_it_was(
     first, again = Recording(), Recording()
     first.keep(path)
     first.ask(lambda: text + "\u2028", str, "1")
-    again.replay(path)
+    again.play_back(path)
     assert again.ask(str, str, "1") == text + "\u2028"

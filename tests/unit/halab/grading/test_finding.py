@@ -45,7 +45,7 @@ def test_a_failing_explanation_leaves_the_verdict():
 def test_old_evidence_need_not_answer_the_questions_of_an_explanation(monkeypatch, tmp_path):
     (tmp_path / "answers").touch()
     monkeypatch.setattr(answers, "recording", answers.Recording())
-    answers.recording.replay(tmp_path / "answers")
+    answers.recording.play_back(tmp_path / "answers")
     answers.recording.begin("01-environment/hosts")
     assert str(failure(lambda: answers.recording.ask(lambda: "Asked.", str, "new"))).startswith(
         "expected"

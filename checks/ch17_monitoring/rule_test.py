@@ -28,7 +28,7 @@ FAULT, REPAIR, END = 60, 90, 110
 #: The label that keeps two rules of the same name apart.
 OWN = "halab_rule"
 FIRING = 'ALERTS{alertstate="firing"}'
-#: A field of `Replay` -> its query, the second at which it asks, and the length of the fault.
+#: A field of `RuleTest` -> its query, the second at which it asks, and the length of the fault.
 QUESTIONS = {
     "before": ("ALERTS", FAULT - 1, REPAIR - FAULT),
     "in_time": (f"last_over_time({FIRING}[{IN_TIME + 1}s])", FAULT + IN_TIME, REPAIR - FAULT),
@@ -46,7 +46,7 @@ LABEL = r'(\w+)=("(?:\\.|[^"\\])*")'
 
 
 @dataclass(frozen=True)
-class Replay:
+class RuleTest:
     """The alerts in a healthy cluster that gets a fault, and is then repaired."""
 
     #: Those that are active before the fault.
@@ -63,7 +63,7 @@ class Replay:
     brief: list[Labels]
 
 
-def run(node: Node, rules: list[Rule], healthy: State, faulty: State) -> Replay:
+def run(node: Node, rules: list[Rule], healthy: State, faulty: State) -> RuleTest:
     """Raises StudentError if a rule cannot be evaluated on these series."""
     tests = []
     # An evaluation may come with a scrape, or between two. A brief fault must bear both.
@@ -97,7 +97,7 @@ def values(healthy: str | None, faulty: str | None, length: int, phase: int) -> 
     return " ".join(found)
 
 
-def parse(output: str) -> Replay:
+def parse(output: str) -> RuleTest:
     """Read what promtool got for each question."""
     found: dict[str, list[Labels]] = {name: [] for name in QUESTIONS}
     for name, got in re.findall(r'# (\w+)", time: .*\n.*exp: .*\n *got: (.*)', output):
@@ -106,7 +106,7 @@ def parse(output: str) -> Replay:
             for key in ("__name__", "alertstate", OWN):
                 labels.pop(key, None)
             found[name].append(labels)
-    return Replay(**found)
+    return RuleTest(**found)
 
 
 def _in_a_file(rule: Rule, number: int) -> dict[str, object]:
