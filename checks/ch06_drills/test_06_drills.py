@@ -537,7 +537,7 @@ def test_predicted(lab: Lab) -> None:
     if "move" in done:  # the name of the first drill in older editions
         done.add("ban")
     drills: tuple[str, ...] = DRILLS
-    if saved_clusters.confined(lab.settings.paths).exists():
+    if saved_clusters.is_grading_lab(lab.settings.paths):
         drills = GRADED_DRILLS
         if not _predicted_before_a_power_cut(lab):  # its row has the guess of a skipped drill
             done.discard("power cut")

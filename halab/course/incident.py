@@ -46,7 +46,7 @@ def check(*, explain: bool = False) -> None:
         _run(*words)
         return
     # An error would end a hand-in's notebook, and cost the points of its other incidents, too.
-    hand_in = saved_clusters.confined(load().paths).exists()
+    hand_in = saved_clusters.is_grading_lab(load().paths)
     with suppress(StudentError, *([LabError] if hand_in else [])):
         try:
             _run(*words)

@@ -29,7 +29,7 @@ def explained(output: str) -> Iterator[None]:
         yield
     except CommandFailed as error:
         is_refusal = REFUSAL.search("\n".join(output[-LONGEST:].splitlines()[-5:]))
-        if is_refusal and not saved_clusters.confined(load().paths).exists():  # a grading runs once
+        if is_refusal and not saved_clusters.is_grading_lab(load().paths):  # a grading runs once
             error.fix = error.fix or SENTENCE
         raise
 

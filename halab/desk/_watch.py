@@ -101,7 +101,7 @@ def _show(watch: Watch, one: Experiment, label: str) -> None:
         split_brain = bool(watch.probe and watch.history.watched and watch.history.doubles)
         display(summary, metadata=_as_metadata(label, *seen, split_brain) if seen else None)
     draws = watch.probe and one.draws
-    if not (draws or one.picture) or saved_clusters.confined(watch.lab.settings.paths).exists():
+    if not (draws or one.picture) or saved_clusters.is_grading_lab(watch.lab.settings.paths):
         return  # a grade needs no picture
     if draws:
         from halab.desk import figures  # matplotlib is slow to import

@@ -231,7 +231,7 @@ class LabMagics(Magics):
                 shells.append(node if by_ssh else stack.enter_context(node.console()))
             with self._try(lab, args, lambda undo: [shell.run(undo) for shell in shells]):
                 if args.exercise and self.last_exercise and self.last_exercise.edits_file:
-                    graded = saved_clusters.confined(lab.settings.paths).exists()
+                    graded = saved_clusters.is_grading_lab(lab.settings.paths)
                     text = _file_cells.for_this_cluster(shells[0], args.file, text, graded)
                 for shell in shells:
                     print(_file_cells.write(shell, args.file, text))
@@ -249,7 +249,7 @@ class LabMagics(Magics):
             raise UsageError("`--target` only says what to watch", fix="add `--watch LABEL`")
         attempt = self._try(lab, args, undo)
         is_practice = args.exercise and self.last_exercise and self.last_exercise.kind == "practice"
-        if is_practice and saved_clusters.confined(lab.settings.paths).exists():
+        if is_practice and saved_clusters.is_grading_lab(lab.settings.paths):
             print("This exercise gives no points and must cost none, so grading leaves it out.")
             return
         try:

@@ -102,9 +102,14 @@ def untouched(paths: LabPaths) -> Path:
     return paths.records / "untouched"
 
 
-def confined(paths: LabPaths) -> Path:
+def grading_lab_mark(paths: LabPaths) -> Path:
     """The mark of a lab that grades a hand-in, which must not get our solutions."""
     return paths.records / "confined"
+
+
+def is_grading_lab(paths: LabPaths) -> bool:
+    """Whether this lab grades a hand-in."""
+    return grading_lab_mark(paths).exists()
 
 
 def practice(paths: LabPaths) -> Path:
@@ -174,7 +179,7 @@ def given_up(paths: LabPaths, number: int) -> Path:
 
 def pushed_out(paths: LabPaths, by: str = "", spare: int = 0) -> list[Replaced]:
     """The clusters that a student must still give up before `by` can set the present one aside."""
-    if maker(paths) or untouched(paths).exists() or confined(paths).exists():
+    if maker(paths) or untouched(paths).exists() or is_grading_lab(paths):
         return []
     if by == INCIDENT and not practice(paths).exists():  # it only waits, and comes back
         return []

@@ -349,7 +349,7 @@ def reset(chapter: str) -> int:
 
     (name,) = chapter_choice.pick(chapter, chapter)
     lab = current()
-    if lab.host.inside and saved_clusters.confined(lab.settings.paths).exists():
+    if lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths):
         # A hand-in cannot run our solutions, so a reset would leave it without a cluster.
         screen.print("halab resets nothing while it grades a hand-in")
         return 0

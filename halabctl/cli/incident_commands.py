@@ -138,7 +138,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         raise UsageError("an incident has its level", fix="give either NAME or --level")
     name = name or _draw(lab, level, seed)
     seed = random.randrange(10_000) if seed is None else seed
-    confined = lab.host.inside and saved_clusters.confined(lab.settings.paths).exists()
+    confined = lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths)
     after = _ask(lab, "after", name) if confined else find(name).after
     chapter_choice.require_nodes(chapters.possible([after], lab.settings), lab.settings.nodes)
     chapter_choice.refuse_strangers_folder()

@@ -281,7 +281,7 @@ def _execute_and_report(run: Run | SideBySide, host: Host, *, as_json: bool) -> 
 
 def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> None:
     """Write the page in the lab host, so that root opens nothing that a notebook has left."""
-    if saved_clusters.confined(host.paths).exists():  # `halab grade` writes pages of its own
+    if saved_clusters.is_grading_lab(host.paths):  # `halab grade` writes pages of its own
         return
     line = printer()
     with working("writing the page of results"):

@@ -32,7 +32,7 @@ def tour(end: bool) -> int:
     chapter_choice.refuse_strangers_folder()
     if not lab.host.inside:
         return _run_and_publish(started_host())
-    if saved_clusters.confined(lab.settings.paths).exists():
+    if saved_clusters.is_grading_lab(lab.settings.paths):
         click.echo("halab takes no tour while it grades a hand-in")
         return 0
     if end and not clusters.on_tour(lab):

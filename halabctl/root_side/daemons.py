@@ -163,7 +163,11 @@ class Daemons:
 
         Returns when the server listens. Raises DeadlinePassed.
         """
-        options = str(address), f"{image}/repo", str(saved_clusters.confined(self.settings.paths))
+        options = (
+            str(address),
+            f"{image}/repo",
+            str(saved_clusters.grading_lab_mark(self.settings.paths)),
+        )
         self.spawn("packages", *python("halabctl.root_side.package_server", *options))
         self._until_listening("packages", f"{address}:80")
 

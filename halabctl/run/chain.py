@@ -105,7 +105,7 @@ class Run:
         folders.point_latest(self.folder, RUNS)
         self._forget_earlier_results()
         with send_verdicts_to(self.path), clusters.one_command(), ExitStack() as stack:
-            is_graded = saved_clusters.confined(self.lab.settings.paths).exists()
+            is_graded = saved_clusters.is_grading_lab(self.lab.settings.paths)
             imports = FOR_A_RESET if self.skips_lessons or is_graded else _FOR_A_RUN
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
             for k, name in enumerate(self.names):
@@ -212,7 +212,7 @@ class Run:
         end = EarlyEnd(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
         kind = end.error
         # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.
-        confined = saved_clusters.confined(self.lab.settings.paths).exists()
+        confined = saved_clusters.is_grading_lab(self.lab.settings.paths)
         if not (confined or self.skips_lessons or self.report.chapter(name).checks):
             kind = end.judge(self.path)
         late = error.ename == "KeyboardInterrupt"

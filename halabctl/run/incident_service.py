@@ -95,7 +95,7 @@ def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = Fal
     """
     result, parts = attempt.result, [f"the incident {incident.name} is not solved yet"]
     # A hand-in cannot ask again, and a repair may escape the quick look.
-    may_reuse = explain and not saved_clusters.confined(lab.settings.paths).exists()
+    may_reuse = explain and not saved_clusters.is_grading_lab(lab.settings.paths)
     if not (may_reuse and result and result.state == outcome().state(lab, incident.after)):
         solved, verdicts, details = _judge(lab, incident, attempt)
         if solved:
@@ -153,9 +153,9 @@ def _details(lab: Lab, incident: Incident, result: Result) -> str:
 
 def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     """End the attempt, and return the debriefing."""
-    if saved_clusters.confined(
+    if saved_clusters.is_grading_lab(
         lab.settings.paths
-    ).exists():  # it could run the repair that it was shown
+    ):  # it could run the repair that it was shown
         record.abandon(lab.settings.paths)
         return f"{incident.name} is not solved."
     return _close(lab, incident, solved=False)

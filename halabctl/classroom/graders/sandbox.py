@@ -51,7 +51,7 @@ def confine(host: Host) -> None:
     LabError.
     """
     mounts = host.student_mounts
-    saved_clusters.confined(host.paths).touch()
+    saved_clusters.grading_lab_mark(host.paths).touch()
     for folder in (host.paths.keys, host.paths.progress, host.paths.locks):
         _move_to_memory(host, folder)
     if IN_CHECKOUT:

@@ -205,7 +205,7 @@ class Keeper:
     def bring_copy(self, number: int, chapters: int = 0) -> list[str]:
         """The same with a copy, so that the cluster stays kept. 0 stands for the present one."""
         with self.lock:
-            if saved_clusters.confined(self._paths).exists():
+            if saved_clusters.is_grading_lab(self._paths):
                 raise UsageError("halab copies no cluster while it grades a hand-in")
             known = [one.number for one in saved_clusters.replaced(self._paths)]
             if number not in known and (number or not saved_clusters.has_disks(self._paths)):
@@ -313,7 +313,7 @@ class Keeper:
         while top.exists() and saved_clusters.size(top) > LARGEST:
             if ours:
                 remove_tree(top / str(ours.pop(0).number))
-            elif saved_clusters.confined(self._paths).exists() and not spare:
+            elif saved_clusters.is_grading_lab(self._paths) and not spare:
                 limit = f"{LARGEST // 10**9} GB"
                 raise LabError(f"the replaced clusters of this lab take more than {limit}")
             else:
@@ -356,7 +356,7 @@ class Keeper:
         unused = saved_clusters.untouched(
             self._paths
         ).exists()  # our notebooks can repeat all of them
-        may_go = new.maker or saved_clusters.confined(self._paths).exists()
+        may_go = new.maker or saved_clusters.is_grading_lab(self._paths)
         lines = []
         for one in saved_clusters.oldest(kind, keep=1 if unused else most, spare=spare):
             if not (may_go or saved_clusters.given_up(self._paths, one.number).exists()):

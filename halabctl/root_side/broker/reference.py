@@ -35,7 +35,7 @@ IRRELEVANT = ("name", "state", "cache", "mirror", "course")
 
 def names(host: Host) -> list[str]:
     """Return the names of the states that fit this lab. A hand-in gets none."""
-    if saved_clusters.confined(host.paths).exists():
+    if saved_clusters.is_grading_lab(host.paths):
         return []
     found = [*_folder(host).glob(f"*.{_key(host)}"), *_borrowed(host).glob("*")]
     return sorted(path.stem for path in found)

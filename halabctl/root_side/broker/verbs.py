@@ -326,7 +326,7 @@ class Verbs:
     def replay(self) -> Program:
         """Read a hand-in, grade it in a second lab, and print the outcome."""
         path = self._host.folder / replays.SOCKET
-        if saved_clusters.confined(self._host.paths).exists() or not path.exists():
+        if saved_clusters.is_grading_lab(self._host.paths) or not path.exists():
             fix = "run `halab submit` in a terminal of your machine"
             raise UsageError("this lab cannot start a second one", fix=fix)
         return Program(python(replays.__name__, str(path)))

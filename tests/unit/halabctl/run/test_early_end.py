@@ -95,7 +95,7 @@ def test_a_run_names_the_cell_what_it_saw_the_check_and_the_points(world):
 
 
 def test_no_check_touches_the_cluster_of_a_hand_in(world, settings):
-    saved_clusters.confined(settings.paths).touch()
+    saved_clusters.grading_lab_mark(settings.paths).touch()
     end(world)
     assert not world.asked
 

@@ -238,7 +238,7 @@ def test_a_student_who_gives_up_sees_the_repair(opened, settings):
 
 
 def test_a_hand_in_that_gives_up_finds_the_repair_nowhere(opened, settings):
-    saved_clusters.confined(settings.paths).touch()
+    saved_clusters.grading_lab_mark(settings.paths).touch()
     assert service.answer("give-up", "", "0") == "odesa is not solved."
     (attempt,) = record.attempts(settings.paths)
     assert (attempt.state, attempt.debriefing) == ("abandoned", "")
@@ -358,7 +358,7 @@ def test_explain_tests_a_repair_that_came_after_the_last_check(course, settings,
     if why == "changed":
         course.now = "repaired"
     else:
-        saved_clusters.confined(settings.paths).touch()
+        saved_clusters.grading_lab_mark(settings.paths).touch()
     assert "odesa is solved" in service.answer("explain", "", "0")
 
 
@@ -423,7 +423,7 @@ def test_a_batch_run_asks_again_for_a_missing_verdict(
     monkeypatch.setattr(incident, "run_halab", lambda *words: left.pop(0))
     monkeypatch.setattr(incident.questions, "is_interactive", lambda: person)
     if hand_in:
-        saved_clusters.confined(settings.paths).touch()
+        saved_clusters.grading_lab_mark(settings.paths).touch()
     with pytest.raises(error) if error else nullcontext():
         incident.check()
     assert not left

@@ -62,7 +62,7 @@ def test_a_fault_of_the_page_changes_no_exit_status(run, finish, capsys):
 
 
 def test_grading_a_hand_in_converts_nothing(run, finish, settings):
-    mark = saved_clusters.confined(settings.paths)
+    mark = saved_clusters.grading_lab_mark(settings.paths)
     mark.parent.mkdir(parents=True, exist_ok=True)
     mark.touch()
     assert finish() == 1 and not list(run.folder.glob("*.html"))

@@ -64,7 +64,7 @@ def test_what_the_course_suggests_gets_a_neutral_note(source, note):
 def test_a_reset_leaves_the_cluster_of_a_grading_alone(tmp_path, monkeypatch):
     paths = LabPaths(tmp_path)
     paths.records.mkdir()
-    saved_clusters.confined(paths).touch()
+    saved_clusters.grading_lab_mark(paths).touch()
     lab = SimpleNamespace(host=SimpleNamespace(inside=True), settings=SimpleNamespace(paths=paths))
     monkeypatch.setattr(course_commands, "current", lambda: lab)
     done = halab("reset", "02")

@@ -111,7 +111,7 @@ def test_a_cluster_that_cannot_be_kept_runs_on(keeper, engine, monkeypatch):
 
 @pytest.mark.parametrize(
     ("mark", "left"),
-    [(saved_clusters.confined, list(range(2, 12))), (saved_clusters.untouched, [11])],
+    [(saved_clusters.grading_lab_mark, list(range(2, 12))), (saved_clusters.untouched, [11])],
 )
 def test_the_oldest_clusters_go_where_no_student_works(keeper, engine, mark, left):
     mark(engine.host.paths).touch()
@@ -171,7 +171,7 @@ def crowded(keeper, engine, monkeypatch):
 @pytest.mark.parametrize("confined", [False, True])
 def test_an_incident_can_be_left_however_large_the_kept_clusters(keeper, engine, crowded, confined):
     if confined:
-        saved_clusters.confined(engine.host.paths).touch()
+        saved_clusters.grading_lab_mark(engine.host.paths).touch()
     keeper.bring_back(1, by="halab incident leave")
     assert disks(engine) == ["mine"] * 3
 
@@ -184,7 +184,7 @@ def test_large_clusters_of_a_student_stay_and_block_no_reset(keeper, engine, cro
 
 
 def test_a_hand_in_cannot_keep_clusters_beyond_the_limit(keeper, engine, crowded):
-    saved_clusters.confined(engine.host.paths).touch()
+    saved_clusters.grading_lab_mark(engine.host.paths).touch()
     with pytest.raises(LabError, match="take more than"):
         keeper.set_aside("chapter 01")
     assert disks(engine) == ["incident"] * 3
@@ -232,6 +232,6 @@ def test_the_present_cluster_can_be_copied_but_not_by_a_hand_in(keeper, engine):
     build(engine, "mine")
     keeper.bring_copy(0)
     assert (disks(engine), numbers(engine)) == (["mine"] * 3, [1])
-    saved_clusters.confined(engine.host.paths).touch()
+    saved_clusters.grading_lab_mark(engine.host.paths).touch()
     with pytest.raises(UsageError, match="hand-in"):
         keeper.bring_copy(1)

@@ -56,7 +56,7 @@ def test_they_serve_no_other_image(host, about):
 
 def test_they_serve_no_hand_in(host):
     keep(host, ONE)
-    saved_clusters.confined(host.paths).touch()
+    saved_clusters.grading_lab_mark(host.paths).touch()
     with pytest.raises(LabError), reference.using(host, ONE):
         pass
 

@@ -122,8 +122,8 @@ def test_a_replay_takes_no_argument_and_a_hand_in_gets_none(lab):
     (lab.host.folder / replays.SOCKET).touch()
     with pytest.raises(UsageError, match="refused a request"):
         broker.ask("replay", path="ada.zip")
-    saved_clusters.confined(lab.settings.paths).parent.mkdir(exist_ok=True)
-    saved_clusters.confined(lab.settings.paths).touch()
+    saved_clusters.grading_lab_mark(lab.settings.paths).parent.mkdir(exist_ok=True)
+    saved_clusters.grading_lab_mark(lab.settings.paths).touch()
     with pytest.raises(UsageError, match="cannot start a second one"):
         broker.ask("replay")
 
