@@ -7,7 +7,7 @@ from halab.core.settings import Settings
 from halab.course import clusters, incident
 from halab.course.incident_files import filled, find
 from halab.course.variant import Variant
-from halab.drills.turns import turn
+from halab.drills.lab_lock import lock_lab
 from halab.lab import incident_record as record
 from halab.lab.lab import Lab
 
@@ -34,7 +34,7 @@ def start(lab: Lab, exercise: str) -> None:
 
 def begin(lab: Lab, name: str, seed: int) -> None:
     """Start this incident in place of an open one."""
-    with turn(lab, "a cell of chapter 08"):
+    with lock_lab(lab, "a cell of chapter 08"):
         if attempt := record.current(lab.settings.paths):
             print(f"{attempt.name} ends unsolved")
             clusters.begin_practice(lab, notebook_wording.tell)

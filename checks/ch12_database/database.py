@@ -8,7 +8,7 @@ from halab.core import work_steps
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import WAITS, eventually
 from halab.drills import until
-from halab.drills.drill_notes import owed
+from halab.drills.drill_notes import record_undo
 from halab.experiments.experiment import announce
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -154,7 +154,7 @@ def copy_owed(node: Node) -> AbstractContextManager[None]:
     """If a drill is killed in the block, the primary that it has crashed still gets its copy."""
     serves = f"ip -oneline address | grep -qF ' {address(node.lab, PRIMARY)}/'"
     command = f"{serves} || pgrep -f '[w]alreceiver streaming' || {{ {COPY}; }}"
-    return owed(node, command, _login(node), "true", before_joining=True)
+    return record_undo(node, command, _login(node), "true", before_joining=True)
 
 
 def copy_primary(node: Node, *, keep_settings: bool) -> None:

@@ -15,7 +15,7 @@ from halab.cluster import fencing, pacemaker, scheduler
 from halab.core import work_steps
 from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually, seconds
-from halab.drills.drill_notes import owed
+from halab.drills.drill_notes import record_undo
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -179,7 +179,7 @@ def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders
     work_steps.say(f"placing orders on {server.name}")
     with ExitStack() as stack:
         if delay:
-            stack.enter_context(owed(server, NO_DELAY))
+            stack.enter_context(record_undo(server, NO_DELAY))
             stack.callback(_without_delay, server)
             server.check_output(DELAY, delay)
         for client in clients:

@@ -162,7 +162,7 @@ class LabPaths:
 
     @property
     def run_lock(self) -> Path:
-        """Held by the one command that may change the cluster (`halab.drills.turns`)."""
+        """Held by the one command that may change the cluster (`halab.drills.lab_lock`)."""
         return self.locks / "run.lock"
 
     @property

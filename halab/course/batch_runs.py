@@ -11,7 +11,7 @@ import psutil
 from halab.core.errors import DeadlinePassed, HalabError, UsageError
 from halab.core.timeouts import eventually
 from halab.course import clusters
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.host import saved_clusters
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def admit(lab: Lab) -> None:
     if not running():
         return
     if saved_clusters.in_a_run(lab.settings.paths):
-        refuse(turns.refusal(turns.holder(lab.settings.paths) or "`halab run`"))
+        refuse(lab_lock.refusal(lab_lock.holder(lab.settings.paths) or "`halab run`"))
     try:  # the kernel of the chapter before may still be ending
         eventually(lambda: not _other_kernel() or clusters.is_empty(lab), within=3)
     except DeadlinePassed:

@@ -29,7 +29,7 @@ from halab.course import (
     whose_cluster,
 )
 from halab.course.prerequisites import Prerequisite
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.host import saved_clusters
 from halab.lab import mutual_ssh
 from halab.lab.lab import Lab, current
@@ -78,7 +78,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     if own.optional:
         chapters.possible([own.name], lab.settings)
     batch_runs.admit(lab)
-    turns.catch_up(lab)
+    lab_lock.catch_up(lab)
     end_tour(lab)
     if own.optional and batch_runs.on_own_cluster(lab):
         raise batch_runs.WOULD_UNDO
@@ -217,7 +217,7 @@ def remove_nodes(lab: Lab) -> None:
             raise asking.Declined("your nodes are kept", fix="go on with the next cell")
     else:
         print("there are no nodes to remove")
-    with turns.turn(lab, "a cell of chapter 01"):
+    with lab_lock.lock_lab(lab, "a cell of chapter 01"):
         clusters.remove_nodes(lab, "chapter 01", notebook_wording.tell)
 
 

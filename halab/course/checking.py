@@ -24,7 +24,7 @@ from halab.course.exercises import Exercise
 from halab.course.outlines import Outline
 from halab.course.variant import renamed
 from halab.course.whose_cluster import Standing
-from halab.drills.turns import turn
+from halab.drills.lab_lock import lock_lab
 from halab.grading import checked_chapters, client
 from halab.grading.report import SIGNS, Chapter, Report
 from halab.lab.lab import current
@@ -256,7 +256,9 @@ def _other_cause(graded: Chapter, exercise: Exercise | None, standing: Standing)
 
 
 def _verdicts(chapter: str, path: Path, *, only: Iterable[str]) -> Report:
-    with turn(current(), "a notebook's check", looks=not checked_chapters.breaks_cluster(chapter)):
+    with lock_lab(
+        current(), "a notebook's check", shared=not checked_chapters.breaks_cluster(chapter)
+    ):
         return client.grade([chapter], path, only=only)
 
 

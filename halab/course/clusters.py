@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import read_text
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.host import saved_clusters
 from halab.host.broker import Client
 
@@ -72,7 +72,7 @@ def take_over(lab: Lab) -> None:
 
 def enter(lab: Lab) -> None:
     """Note that a person enters the lab. Watching a run or repairing an incident is no takeover."""
-    turns.catch_up(lab)
+    lab_lock.catch_up(lab)
     paths = lab.settings.paths
     if not saved_clusters.maker(paths) or in_command():
         return

@@ -11,8 +11,8 @@ from halab.core.template import render
 from halab.course import exercises
 from halab.desk._variables import Outages, made_for
 from halab.drills.history import History
+from halab.drills.lab_lock import lock_lab
 from halab.drills.prediction import Prediction
-from halab.drills.turns import turn
 from halab.experiments import life
 from halab.experiments.comparison import Row, headline
 from halab.experiments.experiment import Experiment
@@ -63,7 +63,7 @@ def watched(
     chapter = exercises.this_kernel.chapter
     one = life.experiment_for(chapter, label, target)
     watch = Watch(lab, guess=_guess(names, label, one), names=names)
-    with turn(lab, "a notebook's experiment"), life.running(watch, chapter, label, one):
+    with lock_lab(lab, "a notebook's experiment"), life.running(watch, chapter, label, one):
         yield watch
     if watch.probe:
         names.setdefault("outages", Outages())[label] = watch.history.longest

@@ -22,11 +22,11 @@ from halab.drills.faults.administration import preferred
 from halab.drills.faults.catalogue import FAULTS, OF_THE_COURSE, Entry, find
 from halab.drills.heal import heal, problems, quorate_node
 from halab.drills.history import History
+from halab.drills.lab_lock import lock_lab
 from halab.drills.measure import SERVICE, Measurement
 from halab.drills.probe import Probe
 from halab.drills.take_back import noted
 from halab.drills.target import Target, of_service
-from halab.drills.turns import turn
 from halab.lab.observations import pause
 
 if TYPE_CHECKING:
@@ -107,7 +107,7 @@ def run(
     cluster is not healthy, and if another command holds the lab. Raises LabError if the cluster
     cannot be healed."""
     find(name)
-    with turn(lab, "a drill"):
+    with lock_lab(lab, "a drill"):
         resources, watched = _service(lab, name, service, target)
         with noted(lab, "a drill"):
             return _run(lab, name, hold, resources, watched)
@@ -118,7 +118,7 @@ def on_each_node(
 ) -> dict[str, DrillResult | None]:
     """Node -> the drill of `run` with the service on that node; None if it does not go there."""
     results: dict[str, DrillResult | None] = {}
-    with turn(lab, "a drill"):
+    with lock_lab(lab, "a drill"):
         resources, watched = _service(lab, name, service, target)
         address = watched.address if watched else lab.virtual_ip
         for node in lab:

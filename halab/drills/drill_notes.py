@@ -29,7 +29,7 @@ REPAIR = ""
 _writing = Lock()
 
 
-class Note(BaseModel):
+class DrillNote(BaseModel):
     """What was well before the drill, and what the drill has to undo."""
 
     by: str = Field(pattern=r"^[\w ]+$")
@@ -44,15 +44,17 @@ class Note(BaseModel):
     before_joining: list[tuple[str, str]] = []
 
 
-def read(paths: LabPaths) -> Note | None:
+def read(paths: LabPaths) -> DrillNote | None:
     """The note about the lab's cluster. A damaged one counts as none."""
     with suppress(LabError):
-        return read_record(saved_clusters.drill_note(paths), Note, fix="")
+        return read_record(saved_clusters.drill_note(paths), DrillNote, fix="")
     return None
 
 
 @contextmanager
-def owed(node: Node, command: str, *args: object, before_joining: bool = False) -> Iterator[None]:
+def record_undo(
+    node: Node, command: str, *args: object, before_joining: bool = False
+) -> Iterator[None]:
     """Note the command that undoes the block, in case the block cannot do that itself."""
     if IN_DRILL not in os.environ:
         yield
@@ -68,7 +70,7 @@ def owed(node: Node, command: str, *args: object, before_joining: bool = False) 
 @contextmanager
 def undone_by(node: Node, command: str, *args: object) -> Iterator[None]:
     """Run this command after the block, even after a kill. It must be safe to repeat."""
-    with owed(node, command, *args):
+    with record_undo(node, command, *args):
         try:
             yield
         finally:

@@ -53,7 +53,7 @@ done"""
 @contextmanager
 def repair_after(node: Node) -> Iterator[None]:
     """Repair the node at the end of the block, whatever happened in it."""
-    with drill_notes.owed(node, drill_notes.REPAIR):
+    with drill_notes.record_undo(node, drill_notes.REPAIR):
         try:
             yield
         finally:

@@ -18,7 +18,7 @@ from halab.core.locks import only_one
 from halab.core.records import write_record
 from halab.core.timeouts import eventually, stays
 from halab.drills import drill_notes, heal, node_repair
-from halab.drills.drill_notes import IN_DRILL, REPAIR, Note
+from halab.drills.drill_notes import IN_DRILL, REPAIR, DrillNote
 from halab.host import packet_filter, saved_clusters
 
 if TYPE_CHECKING:
@@ -51,10 +51,10 @@ def noted(lab: Lab, by: str) -> Iterator[None]:
         path.unlink(missing_ok=True)
 
 
-def _before(lab: Lab, by: str) -> Note:
+def _before(lab: Lab, by: str) -> DrillNote:
     reachable = node_repair.reachable(lab)
     members = node_repair.healthy(lab, reachable)
-    note = Note(by=by, tables=packet_filter.tables(lab.host))
+    note = DrillNote(by=by, tables=packet_filter.tables(lab.host))
     note.reachable = [node.name for node in reachable]
     note.healthy = [node.name for node in members]
     for member in members[:1]:
@@ -100,7 +100,7 @@ def _until_done(node: Node, command: str) -> None:
     eventually(attempt, within="boot", every=1, what=what, retry=(HalabError,))
 
 
-def _repair_network(lab: Lab, note: Note, victims: set[str]) -> None:
+def _repair_network(lab: Lab, note: DrillNote, victims: set[str]) -> None:
     if not lab.settings.capabilities.owns_network:
         return
     if not note.tables:
@@ -108,7 +108,7 @@ def _repair_network(lab: Lab, note: Note, victims: set[str]) -> None:
     packet_filter.heal(lab.host, but=note.tables)
 
 
-def _await_members(member: Node, note: Note) -> None:
+def _await_members(member: Node, note: DrillNote) -> None:
     def is_whole() -> bool:
         node_repair.restart_if_down(member)
         status = pacemaker.status(member)
@@ -119,7 +119,7 @@ def _await_members(member: Node, note: Note) -> None:
     eventually(is_whole, within="election", every=0.5, what=what, retry=(HalabError,))
 
 
-def _tidy(member: Node, note: Note, broken: tuple[Node, ...]) -> None:
+def _tidy(member: Node, note: DrillNote, broken: tuple[Node, ...]) -> None:
     """Remove what the faults have caused: a damaged CIB file, failures and a second address."""
 
     def until_idle() -> None:

@@ -17,7 +17,7 @@ from halab.core.errors import HalabError, StudentError
 from halab.core.timeouts import eventually
 from halab.course import exercises
 from halab.drills import end_standby, node_repair
-from halab.drills.turns import turn
+from halab.drills.lab_lock import lock_lab
 from halab.experiments import notes
 from halab.experiments.experiment import announce, undo_of
 from halab.experiments.notes import Note
@@ -38,7 +38,7 @@ def end_experiments(lab: Lab) -> None:
 
     Raises DeadlinePassed if the cluster does not recover.
     """
-    with turn(lab, "the end of an experiment"):
+    with lock_lab(lab, "the end of an experiment"):
         undo(lab, any_chapter=True)
     print("No experiment is left in your cluster.")
 

@@ -34,7 +34,7 @@ from halab.core.errors import HalabError, LabError, StudentError, UsageError, un
 from halab.core.paths import CHECKS, MARK
 from halab.core.settings import PREFIX, load
 from halab.core.timeouts import CHECK_WAITS, seconds
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.drills.drill_notes import IN_DRILL
 from halab.grading.checked_chapters import breaks_cluster, chapters
 from halab.grading.report import Report
@@ -250,7 +250,7 @@ def _environment() -> dict[str, str]:
         settings[name] = os.environ[name]
     return settings | {
         # Whoever asks for the checks holds the lab, even a notebook that asks through the broker.
-        turns.TURN: str(turns.name_file(load().paths)),
+        lab_lock.TURN: str(lab_lock.name_file(load().paths)),
         "HALAB_TIMEOUT_SCALE": str(seconds(CHECK_WAITS)),
         "PATH": PATH,
         "LC_ALL": "C.UTF-8",

@@ -21,7 +21,7 @@ from halab.core.errors import HalabError, UsageError
 from halab.core.files import write_text
 from halab.course import clusters, text_layout
 from halab.desk.narration import narrated
-from halab.drills.turns import turn
+from halab.drills.lab_lock import lock_lab
 from halab.grading import checked_chapters
 from halab.host import saved_clusters, student_side
 from halab.lab.lab import current
@@ -270,7 +270,7 @@ def check(
         return rerun_inside(machine=lab.settings.capabilities.private_host)
     clusters.refuse_tour(lab)
     with (
-        turn(lab, "`halab check`", looks=not any(map(checked_chapters.breaks_cluster, names))),
+        lock_lab(lab, "`halab check`", shared=not any(map(checked_chapters.breaks_cluster, names))),
         narrated("checking"),
         runner.temporary_folder() as folder,
     ):

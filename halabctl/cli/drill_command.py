@@ -13,7 +13,7 @@ from halab.core import manifests
 from halab.core.errors import UsageError
 from halab.core.plain_values import listed
 from halab.desk.narration import narrated
-from halab.drills.turns import turn
+from halab.drills.lab_lock import lock_lab
 from halab.lab.lab import Lab, current
 from halabctl import chapter_choice
 from halabctl.cli.lab_host_entry import rerun_inside, screen
@@ -69,7 +69,7 @@ def drill(
             "fencing is off: stonith-enabled is false",
             fix="do chapter 07, or run the drill without --fencing",
         )
-    with turn(lab, "`halab drill`"), closing(lab):
+    with lock_lab(lab, "`halab drill`"), closing(lab):
         if not (service or target):
             _require_the_page(lab)
         if each_node:

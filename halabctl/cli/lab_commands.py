@@ -15,7 +15,7 @@ from halab.core.errors import HalabError, UsageError
 from halab.core.settings import CONSOLE_PASSWORD, load
 from halab.course import clusters
 from halab.desk.narration import narrated
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.host import saved_clusters, student_side
 from halab.host.broker import Client
 from halab.host.lab_host import Host
@@ -76,7 +76,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
             own_folders.lend(host, course_folders(), [lent_folders.resolved(work)] if work else [])
             return _resume_inside(host) if empty else run_inside(host, "up")
     whole = False
-    with turns.turn(lab, "`halab up`"):
+    with lab_lock.lock_lab(lab, "`halab up`"):
         if saved_clusters.stopped(lab.settings.paths).exists():
             from halabctl.run import booting  # slow to import
 
@@ -90,7 +90,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 
 def _resume_inside(host: Host) -> int:
     """Boot the nodes of a stopped lab, and take back a drill's faults. Returns the exit code."""
-    is_due = saved_clusters.stopped(host.paths).exists() or turns.leftover(host.paths)
+    is_due = saved_clusters.stopped(host.paths).exists() or lab_lock.leftover(host.paths)
     return run_inside(host, "up", "--empty") if is_due else 0
 
 
@@ -111,8 +111,8 @@ def status(as_json: bool) -> int:
             return run_inside(lab.host, *sys.argv[1:])
     seen = lab.status()
     seen["run"] = seen["running"] and saved_clusters.in_a_run(lab.settings.paths)
-    seen["command"] = (turns.holder(lab.settings.paths) or "a command") if seen["run"] else ""
-    seen["faults_of"] = turns.leftover(lab.settings.paths)
+    seen["command"] = (lab_lock.holder(lab.settings.paths) or "a command") if seen["run"] else ""
+    seen["faults_of"] = lab_lock.leftover(lab.settings.paths)
     seen |= _on_disk(lab, running=seen["running"])
     if as_json:
         click.echo(json.dumps(seen, indent=1))

@@ -25,7 +25,7 @@ from halab.core.files import caller
 from halab.core.paths import IN_CHECKOUT, RUNS, WRITABLE, LabPaths
 from halab.core.settings import PREFIX, Settings, load, require_course
 from halab.course import clusters
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.host import saved_clusters, student_side
 from halab.host.lab_host import Host, readable
 from halab.lab.lab import Lab, current
@@ -86,7 +86,7 @@ def _interrupt(number: int, frame: object) -> NoReturn:
         streams.register(stream, 0)
     for stream, _ in streams.poll(0):  # it has hung up, and a failed write would end a repair
         os.dup2(os.open(os.devnull, os.O_WRONLY), stream)
-    turns.ending()
+    lab_lock.ending()
     raise KeyboardInterrupt
 
 
@@ -455,11 +455,11 @@ def jupyterlab_open(lab: Lab) -> bool:
 @contextmanager
 def only_run(lab: Lab, who: str = "`halab run`", *, nests: bool = False) -> Iterator[None]:
     """Hold the lab, and mark it as busy. Raises UsageError if another command holds it."""
-    with turns.turn(lab, who, nests=nests), at_work(lab.settings.paths):
+    with lab_lock.lock_lab(lab, who, reentrant=nests), at_work(lab.settings.paths):
         yield
 
 
 def _refuse_run(paths: LabPaths) -> None:
     """Raise UsageError while a command holds the lab, even a run that is busy elsewhere."""
     if saved_clusters.in_a_run(paths):
-        raise turns.refusal(turns.holder(paths) or "`halab run`")
+        raise lab_lock.refusal(lab_lock.holder(paths) or "`halab run`")

@@ -20,7 +20,7 @@ from halab.core.locks import only_one
 from halab.core.paths import RUNS
 from halab.core.timeouts import seconds
 from halab.course import chapters, clusters
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.grading.report import Report, summary
 from halab.host import saved_clusters
 from halab.host.lab_host import Host
@@ -222,7 +222,7 @@ def _inside(lab: Lab, request: Request, names: list[str]) -> int:
 
     part, line = request.part, printer()
     _name_left_out(lab, request.asked, names)
-    alone = turns.turn(lab, turns.BRANCH, nests=False) if part else only_run(lab)
+    alone = lab_lock.lock_lab(lab, lab_lock.BRANCH, reentrant=False) if part else only_run(lab)
     with alone, clusters.one_command(part.command if part else ""):
         first = request.asked[0]
         anew = first == chapters.names()[0] and lab.settings.capabilities.makes_nodes

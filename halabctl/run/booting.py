@@ -10,7 +10,7 @@ from halab.cluster import fencing, pacemaker
 from halab.core import work_steps
 from halab.core.errors import HalabError
 from halab.core.timeouts import eventually, stays
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.drills.drill_notes import undone_by
 from halab.grading import settled
 from halab.host import saved_clusters
@@ -55,7 +55,7 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
     if not done.recorded:
         with suppress(FileNotFoundError):
             FenceDevice(lab).start(lab.nodes[0].get(fencing.KEY))
-    turns.catch_up(lab)
+    lab_lock.catch_up(lab)
     work_steps.tell(work_steps.Step("now", "waiting for pacemaker to start the resources"))
     try:
         with _short_election(lab):

@@ -18,7 +18,7 @@ from nbclient import NotebookClient
 from nbformat.v4 import new_code_cell, new_notebook
 
 from halab.course import clusters
-from halab.drills import turns
+from halab.drills import lab_lock
 from halab.lab.lab import current
 from halabctl.run import chain
 from halabctl.run.outcomes import CELL_FAILED, CELL_SUCCEEDED
@@ -26,7 +26,7 @@ from halabctl.run.outcomes import CELL_FAILED, CELL_SUCCEEDED
 
 def start_client(stack: ExitStack) -> NotebookClient:
     """Start a kernel as `halab run` does for a hand-in. It ends when `stack` is closed."""
-    stack.enter_context(turns.turn(current(), "a second pass", nests=False))
+    stack.enter_context(lab_lock.lock_lab(current(), "a second pass", reentrant=False))
     stack.enter_context(clusters.one_command())
     folder = stack.enter_context(TemporaryDirectory())
     stack.enter_context(chain.send_verdicts_to(Path(folder, "report.json")))

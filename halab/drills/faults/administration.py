@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from halab.drills.drill_notes import owed
+from halab.drills.drill_notes import record_undo
 from halab.drills.heal import run_with_quorum
 from halab.drills.measure import SERVICE
 from halab.drills.node_repair import repair_after
@@ -65,7 +65,7 @@ def preferred(node: Node, resource: str) -> Iterator[None]:
 @contextmanager
 def _undone_by(node: Node, command: str, *args: object) -> Iterator[None]:
     """As `halab.drills.drill_notes.undone_by`, but the block may have cost the node its quorum."""
-    with owed(node, command, *args):
+    with record_undo(node, command, *args):
         try:
             yield
         finally:

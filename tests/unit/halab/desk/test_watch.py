@@ -68,4 +68,4 @@ def test_a_practice_that_misses_its_goal_is_not_measured(monkeypatch) -> None:
 @pytest.fixture(autouse=True)
 def free_lab(monkeypatch):
     """The labs of these tests have no folder for a lock."""
-    monkeypatch.setattr("halab.desk._watch.turn", lambda lab, who: nullcontext())
+    monkeypatch.setattr("halab.desk._watch.lock_lab", lambda lab, who: nullcontext())

@@ -13,9 +13,9 @@ from halab.core.command import quote
 from halab.core.errors import LabError, UsageError
 from halab.core.locks import only_one
 from halab.core.records import write_record
-from halab.drills import drill_notes, node_repair, take_back, turns
-from halab.drills.drill_notes import Note, undone_by
-from halab.drills.turns import turn
+from halab.drills import drill_notes, lab_lock, node_repair, take_back
+from halab.drills.drill_notes import DrillNote, undone_by
+from halab.drills.lab_lock import lock_lab
 from halab.host import packet_filter, saved_clusters
 from halab.lab import incident_record
 from halab.lab.lab import Lab
@@ -43,13 +43,13 @@ def done(lab, monkeypatch):
 
 
 def as_another_command():
-    del os.environ[turns.TURN]
+    del os.environ[lab_lock.TURN]
 
 
 def killed_drill(lab):
     if not (child := os.fork()):
         try:
-            with turn(lab, "a drill"), take_back.noted(lab, "a drill"):
+            with lock_lab(lab, "a drill"), take_back.noted(lab, "a drill"):
                 with undone_by(lab[1], "over already"):
                     pass
                 with node_repair.repair_after(lab[2]), undone_by(lab[1], "unban %s", "a b"):
@@ -60,28 +60,28 @@ def killed_drill(lab):
 
 
 def test_a_second_command_names_the_first(lab):
-    with turn(lab, "`halab drill`"):
+    with lock_lab(lab, "`halab drill`"):
         as_another_command()
-        with pytest.raises(UsageError, match="`halab drill` is already"), turn(lab, "a reset"):
+        with pytest.raises(UsageError, match="`halab drill` is already"), lock_lab(lab, "a reset"):
             pass
-    with turn(lab, "a reset"):
-        assert turns.holder(lab.settings.paths) == "a reset"
+    with lock_lab(lab, "a reset"):
+        assert lab_lock.holder(lab.settings.paths) == "a reset"
 
 
 def test_a_run_may_contain_a_check_but_no_run(lab):
-    with turn(lab, "a run", nests=False):
-        with turn(lab, "a check"):
+    with lock_lab(lab, "a run", reentrant=False):
+        with lock_lab(lab, "a check"):
             pass
-        with pytest.raises(UsageError, match="a run is"), turn(lab, "another", nests=False):
+        with pytest.raises(UsageError, match="a run is"), lock_lab(lab, "another", reentrant=False):
             pass
 
 
 def test_checks_that_only_look_admit_each_other_but_no_drill(lab):
-    with turn(lab, "a check", looks=True):
+    with lock_lab(lab, "a check", shared=True):
         as_another_command()
-        with pytest.raises(UsageError, match="a check is"), turn(lab, "a drill"):
+        with pytest.raises(UsageError, match="a check is"), lock_lab(lab, "a drill"):
             pass
-        with turn(lab, "another check", looks=True):
+        with lock_lab(lab, "another check", shared=True):
             pass
 
 
@@ -89,26 +89,26 @@ def test_a_command_waits_for_one_that_was_told_to_end(lab, capsys):
     first = only_one(lab.settings.paths.run_lock, "")  # as after `ending`, it has no name
     first.__enter__()
     threading.Timer(1.5, first.__exit__, (None, None, None)).start()
-    with turn(lab, "a check"):
+    with lock_lab(lab, "a check"):
         assert "waiting until" in capsys.readouterr().err
 
 
 def test_the_next_command_takes_back_only_what_a_killed_drill_owes(lab, done, monkeypatch, capsys):
     killed_drill(lab)
-    assert turns.leftover(lab.settings.paths) == "a drill"
+    assert lab_lock.leftover(lab.settings.paths) == "a drill"
     tables = ["halab_fault_partition", "halab_fault_1234"]
     monkeypatch.setattr(packet_filter, "tables", lambda host: tables)
-    turns.catch_up(lab)
+    lab_lock.catch_up(lab)
     assert done == ["nft delete table netdev halab_fault_1234", "repair pacemaker02", "unban 'a b'"]
     assert "a drill did not end in order" in capsys.readouterr().err
-    assert not turns.leftover(lab.settings.paths)
+    assert not lab_lock.leftover(lab.settings.paths)
 
 
 def test_a_drill_in_progress_keeps_its_fault(lab, done):
-    with turn(lab, "a drill"), take_back.noted(lab, "a drill"), undone_by(lab[1], "unban"):
-        turns.catch_up(lab)
+    with lock_lab(lab, "a drill"), take_back.noted(lab, "a drill"), undone_by(lab[1], "unban"):
+        lab_lock.catch_up(lab)
         as_another_command()
-        turns.catch_up(lab)
+        lab_lock.catch_up(lab)
         assert not done
     assert done == ["unban"] and not drill_notes.read(lab.settings.paths)
 
@@ -116,19 +116,19 @@ def test_a_drill_in_progress_keeps_its_fault(lab, done):
 def test_a_stopped_cluster_keeps_its_note(lab, done):
     killed_drill(lab)
     saved_clusters.stopped(lab.settings.paths).touch()
-    turns.catch_up(lab)
-    assert not done and turns.leftover(lab.settings.paths)
+    lab_lock.catch_up(lab)
+    assert not done and lab_lock.leftover(lab.settings.paths)
 
 
 def test_a_cluster_that_does_not_recover_blocks_no_command(lab, monkeypatch, capsys):
     def fail(lab):
         raise LabError("a node stays off")
 
-    write_record(saved_clusters.drill_note(lab.settings.paths), Note(by="a check"))
+    write_record(saved_clusters.drill_note(lab.settings.paths), DrillNote(by="a check"))
     monkeypatch.setattr(take_back, "take_back", fail)
-    with turn(lab, "a reset"):
+    with lock_lab(lab, "a reset"):
         assert "has not recovered: a node stays off" in capsys.readouterr().err
-    assert not turns.leftover(lab.settings.paths)
+    assert not lab_lock.leftover(lab.settings.paths)
 
 
 def test_a_repair_may_print_after_its_terminal_has_closed(tmp_path):
@@ -155,8 +155,8 @@ finally:
 
 def test_root_acts_only_on_the_names_of_nodes_in_a_note(lab, done):
     owed = [("eth0", drill_notes.REPAIR), ("pacemaker02", drill_notes.REPAIR)]
-    write_record(saved_clusters.drill_note(lab.settings.paths), Note(by="a check", owed=owed))
-    turns.catch_up(lab)
+    write_record(saved_clusters.drill_note(lab.settings.paths), DrillNote(by="a check", owed=owed))
+    lab_lock.catch_up(lab)
     assert [one for one in done if "tc " in one] == ["tc qdisc del dev pacemaker02 root netem"]
 
 
@@ -164,6 +164,6 @@ def test_a_command_waits_for_an_incidents_check_and_keeps_stdout_clean(lab, caps
     check = only_one(incident_record.at_work(lab.settings.paths), "")
     check.__enter__()
     threading.Timer(0.5, check.__exit__, (None, None, None)).start()
-    with turn(lab, "`halab drill`"):
+    with lock_lab(lab, "`halab drill`"):
         said = capsys.readouterr()
         assert not said.out and "waiting until" in said.err

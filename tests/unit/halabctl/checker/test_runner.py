@@ -22,7 +22,7 @@ from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.course import checking
 from halab.course.checking import FellShort
-from halab.drills import take_back, turns
+from halab.drills import lab_lock, take_back
 from halab.grading import checked_chapters
 from halab.grading.report import Check, Report
 from halab.lab.lab import current
@@ -627,7 +627,7 @@ def test_checks_repair_the_cluster_and_hold_the_lock_when_the_grader_is_killed(
 def no_cluster(settings: Settings, about: dict, monkeypatch: pytest.MonkeyPatch) -> None:
     settings.paths.locks.mkdir()
     settings.paths.progress.mkdir()
-    monkeypatch.setattr(take_back, "_before", lambda lab, by: take_back.Note(by=by))
+    monkeypatch.setattr(take_back, "_before", lambda lab, by: take_back.DrillNote(by=by))
 
 
 @forked
@@ -660,10 +660,10 @@ def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: 
 @forked
 @pytest.mark.usefixtures("no_cluster")
 def test_a_check_may_run_a_drill_while_its_notebook_holds_the_lab(write: Write, path: Path) -> None:
-    imports = "from halab.drills.turns import turn\nfrom halab.lab.lab import current\n"
+    imports = "from halab.drills.lab_lock import turn\nfrom halab.lab.lab import current\n"
     write(imports + "def test_it():\n    with turn(current(), 'a drill'): pass\n", "test_06_drills")
-    with turns.turn(current(), "a notebook's check"):
-        del os.environ[turns.TURN]  # the broker starts the checker
+    with lab_lock.lock_lab(current(), "a notebook's check"):
+        del os.environ[lab_lock.TURN]  # the broker starts the checker
         assert runner.run(["06-drills"], path).chapter("06-drills").exit_code == 0
 
 

@@ -33,22 +33,24 @@ _own: list[Path] = []
 
 
 @contextmanager
-def turn(lab: Lab, who: str, *, looks: bool = False, nests: bool = True) -> Iterator[None]:
+def lock_lab(
+    lab: Lab, command: str, *, shared: bool = False, reentrant: bool = True
+) -> Iterator[None]:
     """Hold the lab for the block. Raises UsageError, with its name, if another command holds it.
 
-    `who` names this command. Several may hold the lab if each only `looks`. A block that `nests`
+    `command` names this command. Several may hold the lab if each only `shared`. A block that `reentrant`
     may be a part of the command that holds the lab, as a check in a notebook of a run is.
     """
     paths = lab.settings.paths
     name = name_file(paths)
     with ExitStack() as stack:
-        is_part = nests and os.environ.get(TURN) == str(name)
+        is_part = reentrant and os.environ.get(TURN) == str(name)
         if not is_part and paths.locks.is_dir():  # without a lab, the block says what is wrong
-            if who != BRANCH and held(saved_clusters.branches_lock(paths)):
+            if command != BRANCH and held(saved_clusters.branches_lock(paths)):
                 raise refusal("`halab run`")
-            _wait_for_lock(stack, paths, looks)
+            _wait_for_lock(stack, paths, shared)
             with suppress(OSError):  # on a full disk, the others wait instead
-                write_text(name, who)
+                write_text(name, command)
             _own.append(name)
             stack.callback(ending)
             os.environ[TURN] = str(name)
@@ -61,7 +63,7 @@ def turn(lab: Lab, who: str, *, looks: bool = False, nests: bool = True) -> Iter
 def catch_up(lab: Lab) -> None:
     """Take back what a killed drill has left, before a person works on the cluster."""
     if saved_clusters.drill_note(lab.settings.paths).exists():
-        with suppress(UsageError), turn(lab, "a repair"):  # the drill may still be in progress
+        with suppress(UsageError), lock_lab(lab, "a repair"):  # the drill may still be in progress
             pass
 
 
