@@ -4,7 +4,7 @@ import re
 from itertools import zip_longest
 
 from halab.cluster import corosync
-from halab.grading import riddles, traffic
+from halab.grading import planted_faults, traffic
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import because
 from halab.grading.redaction import from_line
@@ -191,7 +191,7 @@ def _separated(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
     for one in (one for one in lab if views[one.name]):
         text = one.run("cat %s", corosync.file_read(one)).stdout
         for line in corosync.unloaded_options(text, corosync.cmap(one)):
-            if riddles.unsolved(lab):
+            if planted_faults.unsolved(lab):
                 break
             return Finding(
                 f"{symptom.rstrip('.')}, and on {one.name}, {line}.",

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from halab.access.addresses import Sight
 from halab.access.http import ask
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import DeadlinePassed, StudentError, as_lab_errors
 from halab.core.timeouts import eventually, full_waits
 from halab.drills import faults, measure, until
@@ -92,7 +92,7 @@ def moves(lab: Lab) -> list[Move]:
         home = lab.nodes.index(lab.node(until.held(lab)))
         try:
             for node in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
-                work_steps.say(f"moving the service to {node.name}")
+                progress_events.say(f"moving the service to {node.name}")
                 others = [other for other in lab if other is not node]
                 with _standby(node, others), Probe(lab, holders=True) as probe:
                     unserved = spares.why_unserved(probe, node, detection=0)
@@ -138,7 +138,7 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
         with suppress(DeadlinePassed):  # an operation that hangs was reported at the last cut
             settled = spares.SETTLES_WITHIN
             eventually(lambda: pacemaker.idle(successor), within=settled, retry=(StudentError,))
-        work_steps.say(f"cutting the power of {victim.name}")
+        progress_events.say(f"cutting the power of {victim.name}")
         cut, began = probe.mark("power cut"), time.monotonic()
         try:
             victim.power_off()
@@ -191,12 +191,12 @@ def apache_killed(lab: Lab) -> Injected:
         try:
             with Probe(lab, holders=True) as probe:
                 until.served(probe, by=victim)
-                work_steps.say(f"killing Apache on {victim.name}")
+                progress_events.say(f"killing Apache on {victim.name}")
                 probe.mark("apache killed")
                 with faults.killed(victim, "apache2"), suppress(DeadlinePassed):
                     until.silent(probe)
                     eventually(lambda: probe.now, within=LOST_AFTER)
-                    work_steps.say(f"the page is back after {probe.longest:.0f} s")
+                    progress_events.say(f"the page is back after {probe.longest:.0f} s")
                 until.idle(lab.nodes[0])
             return _measured(lab.nodes[0], probe.read_journals(victim, elsewhere=False))
         finally:

@@ -7,7 +7,7 @@ import pytest
 
 from halab.cluster import corosync, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.process import Process
 from halab.core.timeouts import full_waits
 from halab.drills import until
@@ -284,7 +284,7 @@ def test_pause_forgiven(lab: Lab) -> None:
     """corosync pauses for a second and a half on one node, and the node stays a member"""
     holder = until.held(lab)
     spare = next(node for node in reversed(lab.nodes) if node.name != holder)
-    work_steps.say(f"pausing corosync on {spare.name} for {PAUSE:g} s")
+    progress_events.say(f"pausing corosync on {spare.name} for {PAUSE:g} s")
     with full_waits():
         forgiven = token_timeout.forgiven(spare, PAUSE)
         until.all_ready(lab)

@@ -19,7 +19,7 @@ from halab.access.hypervisor import Hypervisor
 from halab.cluster import fencing, pacemaker
 from halab.cluster.clock import ClockWatch
 from halab.cluster.fencing import Event
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
 from halab.core.timeouts import eventually, seconds
 from halab.drills import units
@@ -250,7 +250,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         observer.start(machines.zero)
         at_end.callback(observer.stop)
         at_end.enter_context(machines)
-        work_steps.say(f"cutting off {name}, which hangs")
+        progress_events.say(f"cutting off {name}, which hangs")
         missing = _cut_off(lab, victim, survivors, machines, before)
         victim.close()
         missing = missing or _wait_for_return(lab, victim)
@@ -293,7 +293,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
 
 
 def _say(machines: Machines, text: str) -> None:
-    work_steps.say(f"{text} after {time.monotonic() - machines.zero:.0f} s")
+    progress_events.say(f"{text} after {time.monotonic() - machines.zero:.0f} s")
 
 
 def _ask_fencers(

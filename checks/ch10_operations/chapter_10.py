@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from halab.access.http import ask, fetch
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError
 from halab.core.timeouts import WAITS
 from halab.lab.lab import Lab
@@ -78,18 +78,18 @@ def tour(lab: Lab) -> dict[str, str]:
     before = lab.each(lambda node: node.run("cat %s", LOG).stdout)
     home = lab.node(lab.holder() or 1)
     served = _passed_on(lab, home)
-    work_steps.say(f"moving the site back to {home.name}")
+    progress_events.say(f"moving the site back to {home.name}")
     with steered(lab, home):
         if happens(lambda: _settled_on(lab) == home.name, "failover"):
             served.append(home.name)
-            work_steps.say(f"{home.name} serves")
+            progress_events.say(f"{home.name} serves")
     _tidy(lab)
 
     def alerts() -> dict[str, str]:
         now = {name: lab.node(name).run("cat %s", LOG).stdout for name in served}
         return {name: _added(before[name], text) for name, text in now.items()}
 
-    work_steps.say("reading the alerts of each node")
+    progress_events.say("reading the alerts of each node")
     happens(lambda: all(_starts(name, text) for name, text in alerts().items()), WAITS["fact"])
     return alerts()
 
@@ -103,7 +103,7 @@ def _passed_on(lab: Lab, home: Node) -> list[str]:
     left = {node.name: node for node in lab if node.name != home.name}
     with ExitStack() as stack:
         while left:
-            work_steps.say(f"moving the site to {' or '.join(left)}")
+            progress_events.say(f"moving the site to {' or '.join(left)}")
             stack.enter_context(steered(lab, *left.values()))
             if not happens(lambda: _settled_on(lab) in left, "failover"):
                 break
@@ -111,7 +111,7 @@ def _passed_on(lab: Lab, home: Node) -> list[str]:
             if name not in left:
                 break
             served.append(left.pop(name).name)
-            work_steps.say(f"{name} serves")
+            progress_events.say(f"{name} serves")
     return served
 
 
@@ -145,10 +145,12 @@ def _settled_on(lab: Lab) -> str | None:
 def lose_gateway(lab: Lab) -> bool:
     """Whether the site leaves a node whose pings get no answer."""
     home = lab.node(lab.holder() or 1)
-    work_steps.say(f"the gateway ignores the pings of {home.name}")
+    progress_events.say(f"the gateway ignores the pings of {home.name}")
     with no_pings(home):
         left = happens(lambda: server(lab) not in (None, home.name), LIMIT)
-    work_steps.say(f"the site has {'moved' if left else 'not moved'}; the gateway answers again")
+    progress_events.say(
+        f"the site has {'moved' if left else 'not moved'}; the gateway answers again"
+    )
     happens(lambda: pingd(home) not in ("", "0") and pacemaker.idle(home))
     return left
 
@@ -156,7 +158,7 @@ def lose_gateway(lab: Lab) -> bool:
 def kill_program(lab: Lab) -> bool:
     """Whether the files come back after the death of the program that listens at their port."""
     home = lab.node(lab.holder() or 1)
-    work_steps.say(f"killing the program at port 8000 on {home.name}")
+    progress_events.say(f"killing the program at port 8000 on {home.name}")
     killed = set(home.run("fuser --kill 8000/tcp").stdout.split())
     # The cluster may have started the next program already, or have fenced the node.
     happens(
@@ -164,7 +166,7 @@ def kill_program(lab: Lab) -> bool:
         "fact",
     )
     back = happens(lambda: has_files(lab), LIMIT)
-    work_steps.say("the files are back" if back else "the files are not back")
+    progress_events.say("the files are back" if back else "the files are not back")
     if not back:
         with suppress(HalabError):
             home.run("crm_resource --restart --resource Downloads --timeout %ss", LIMIT)
@@ -175,7 +177,7 @@ def kill_program(lab: Lab) -> bool:
 def _tidy(lab: Lab) -> None:
     """Clean up after a drill. If an action has failed in it, the cluster may have fenced a node."""
     if not all(lab.each(lambda node: node.answers).values()):
-        work_steps.say("waiting for a node that was fenced")
+        progress_events.say("waiting for a node that was fenced")
         lab.close()
         all_back(lab)
         happens(lambda: not {"", "0"} & set(lab.each(pingd).values()), "resource")

@@ -8,7 +8,7 @@ from threading import Event
 
 from halab.access.http import ask, listens
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import StudentError
 from halab.core.timeouts import eventually, seconds
 from halab.desk.colours import BAD
@@ -105,7 +105,7 @@ def restart_each(
     with Probe(lab, timeout=PATIENCE) as probe:
         probe.mark("first stop")
         for node in lab:
-            work_steps.say(f"{node.name} restarts Apache, while a client sends requests")
+            progress_events.say(f"{node.name} restarts Apache, while a client sends requests")
             with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
                 if not happens(partial(_is_closed, node), "resource", every=OFTEN):
                     expected = f"after a ban, the cluster stops Apache on {node.name}"
@@ -131,10 +131,10 @@ def crash_one(lab: Lab) -> Requests:
     victim = lab.nodes[-1]
     until_balanced(lab)
     with Probe(lab, timeout=PATIENCE) as probe:
-        work_steps.say(f"killing Apache on {victim.name} in the middle of its requests")
+        progress_events.say(f"killing Apache on {victim.name} in the middle of its requests")
         probe.mark("Apache hangs, then dies")
         victim.check_output("killall -STOP apache2; sleep 0.4; killall -KILL apache2")
-    work_steps.say("waiting for the cluster to restart that Apache")
+    progress_events.say("waiting for the cluster to restart that Apache")
     # A probe finds the death at once, and the monitor only after its interval.
     victim.run("crm_resource --refresh --resource WebClone --node %s", victim.name)
     happens(lambda: not missing(lab), every=OFTEN)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import Event
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.timeouts import eventually, stays
 from halab.desk.colours import BAD, PALE
 from halab.desk.picture import Picture
@@ -75,7 +75,7 @@ def watched(lab: Lab) -> Iterator[dict[str, Probe]]:
 def until_whole(lab: Lab) -> None:
     """Wait until every node is ready, and gets requests."""
     lab.close()
-    work_steps.say("waiting until all nodes are ready")
+    progress_events.say("waiting until all nodes are ready")
     if not all_back(lab):
         until.all_ready(lab)  # says what is missing
     until_everywhere(lab, "Proxy")

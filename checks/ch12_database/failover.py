@@ -8,7 +8,7 @@ from math import inf
 from statistics import median
 from threading import Event
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError, StudentError
 from halab.desk.colours import BAD, OFF, PALE
 from halab.desk.picture import Picture
@@ -101,30 +101,32 @@ def usual_latency(client: Writer) -> float:
 
 def await_heir(client: Writer, off: float) -> None:
     """Wait until a new primary takes rows. `off` is the time of the power cut."""
-    work_steps.tell(work_steps.Step("now", "waiting for the fencing, and for a promotion"))
+    progress_events.tell(
+        progress_events.Step("now", "waiting for the fencing, and for a promotion")
+    )
     if later := _acknowledged(client, 50, since=off, within="failover"):
-        work_steps.say(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
+        progress_events.say(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
 
 
 def _crash(victim: Node, patience: str | float) -> Rows:
     lab = victim.lab
     replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
-    work_steps.say(f"a client writes rows to {victim.name}")
+    progress_events.say(f"a client writes rows to {victim.name}")
     with Writer(address(lab, PRIMARY), patience) as client:
         latency = usual_latency(client)
         try:
-            work_steps.say("cutting the replication")
+            progress_events.say("cutting the replication")
             with dropped(victim, replication):
                 cut = time.monotonic()
                 Event().wait(BEHIND)
-                work_steps.say(f"cutting the power of {victim.name}")
+                progress_events.say(f"cutting the power of {victim.name}")
                 victim.power_off()
             off = time.monotonic()
             await_heir(client, off)
         finally:
             with suppress(HalabError):  # the fence device may start it at this moment
                 victim.start()
-    work_steps.say(f"waiting for the boot of {victim.name}")
+    progress_events.say(f"waiting for the boot of {victim.name}")
     victim.wait_for_ssh()
     return fates(client, cut, off, latency)
 

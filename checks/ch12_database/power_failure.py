@@ -4,7 +4,7 @@ from contextlib import suppress
 from math import inf
 
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError, StudentError
 from halab.drills import node_repair, until
 from halab.grading.expect import describe
@@ -48,7 +48,7 @@ def _in_blackout(lab: Lab) -> bool:
 
 
 def _power_cycle(lab: Lab) -> None:
-    work_steps.say("cutting the power of all nodes")
+    progress_events.say("cutting the power of all nodes")
     lab.each(lambda node: node.power_off())  # all at once: an interrupt must leave no survivor
     lab.close()
     for node in lab:
@@ -61,7 +61,7 @@ def _comes_up(lab: Lab) -> bool:
     """Wait for the database, if pacemaker runs on all nodes or is about to."""
     if not happens(lambda: all(map(in_cluster, lab)), "daemon", patience=inf):
         return False
-    work_steps.say("waiting for the election of a DC, and for the promotion")
+    progress_events.say("waiting for the election of a DC, and for the promotion")
     return happens(lambda: not missing(lab), "election", patience=inf)
 
 

@@ -2,7 +2,7 @@
 
 import secrets
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import StudentError
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -76,7 +76,7 @@ def ready_pair(lab: Lab) -> None:
         node.check_output("systemctl enable corosync pacemaker")
         node.check_output("systemctl restart corosync pacemaker")
 
-    work_steps.say("installing pacemaker, and starting the cluster")
+    progress_events.say("installing pacemaker, and starting the cluster")
     lab.each(make)
     until_ready(lab)
     lab[1].check_output("crm_attribute --type rsc_defaults --name resource-stickiness --update 100")

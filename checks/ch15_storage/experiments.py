@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import StudentError
 from halab.desk.colours import BAD
 from halab.desk.picture import Picture
@@ -56,7 +56,7 @@ def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | Non
     if happens(counts_as_off, shop.STEP, every=shop.EVERY):
         took = time.monotonic() - crashed
         story.after(crashed, f"{witness.name} counts {victim.name} as off")
-    work_steps.say(f"waiting for {victim.name}")
+    progress_events.say(f"waiting for {victim.name}")
     returned = happens(lambda: victim.answers and victim.check_output(BOOT) != boot, "boot")
     if not returned:
         victim.power_off()

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
 from halab.lab.node import Node
@@ -110,7 +110,7 @@ class Trial:
 
         `lasting`: the alert must also fire for as long as the fault lasts.
         """
-        work_steps.say(f"{fault}; waiting for the page")
+        progress_events.say(f"{fault}; waiting for the page")
         seen = self._test_rules(state)
         if not seen.in_time:
             raise self._unpaged(fault, state, seen)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import WAITS, eventually
 from halab.drills.drill_notes import undone_by
@@ -83,7 +83,7 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
     try:
         with steered(lab, victim, heir):
             happens(lambda: pacemaker.idle(heir), "resource", every=OFTEN)
-            work_steps.say(f"crashing {victim.name}")
+            progress_events.say(f"crashing {victim.name}")
             victim.check_output("killall -KILL corosync")
             crashed = time.monotonic()
             victim.close()
@@ -104,7 +104,7 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
 def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
     """Do what the fence device has not done, so that no half-dead node stays behind."""
     if not unless:
-        work_steps.say(f"restarting {victim.name}, which was not fenced")
+        progress_events.say(f"restarting {victim.name}, which was not fenced")
         victim.power_off()
         with suppress(HalabError):
             peer.run("stonith_admin --confirm %s", victim.name, timeout=WAITS["fact"])

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pydantic import TypeAdapter
 
 from halab.access import http
-from halab.core import answers, work_steps
+from halab.core import answers, progress_events
 from halab.core.errors import HalabError
 from halab.drills import probe
 from halab.drills.history import History, Sample
@@ -28,33 +28,33 @@ RESULT = re.compile(r" after \d+ s$")
 
 def after(since: float, text: str) -> None:
     """Say what has happened, and how long after a moment of the monotonic clock."""
-    work_steps.say(f"{text} after {time.monotonic() - since:.0f} s")
+    progress_events.say(f"{text} after {time.monotonic() - since:.0f} s")
 
 
 def tell(history: History) -> None:
     """Offer a timeline. Of those of one run, the student sees the one with the longest outage."""
-    if work_steps.listeners and history.samples:
-        work_steps.tell(
-            work_steps.Step("timeline", TypeAdapter(History).dump_json(history).decode())
+    if progress_events.listeners and history.samples:
+        progress_events.tell(
+            progress_events.Step("timeline", TypeAdapter(History).dump_json(history).decode())
         )
 
 
 @contextmanager
 def told() -> Iterator[None]:
     """Offer the timeline of each client that ends in this block, with the steps as its marks."""
-    if not work_steps.listeners:
+    if not progress_events.listeners:
         yield
         return
     done: list[tuple[float, str]] = []
     recorded: list[tuple[float, History]] = []
 
-    def note(step: work_steps.Step) -> None:
+    def note(step: progress_events.Step) -> None:
         if step.kind == "step" and not RESULT.search(step.text):
             done.append((time.monotonic(), step.text))
 
     probe.collectors.append(recorded)
     try:
-        with work_steps.listening(note):
+        with progress_events.listening(note):
             yield
     finally:
         probe.collectors.pop()
@@ -81,7 +81,7 @@ class _Onlooker(probe.Probe):
 def watched(lab: Lab) -> Iterator[None]:
     """Offer a timeline of a drill that has no probe of its own."""
     with told(), ExitStack() as stack:
-        if work_steps.listeners:
+        if progress_events.listeners:
             with suppress(HalabError, OSError), answers.recording.paused():
                 stack.callback(_end, _Onlooker(lab).__enter__())
         yield

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.errors import HalabError, LabError
 from halab.core.manifests import AfterIncident, Manifest
 from halab.core.timeouts import full_waits
@@ -147,7 +147,7 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
     settled.watched = lab
     if not _is_crashed(after):
         return _judge_by_checks(lab, after)
-    work_steps.say("looking at the service, and at what protects it")
+    progress_events.say("looking at the service, and at what protects it")
     sacrificed = _sacrificed(lab, after)
     # The chapters' advice is for a cluster that never had the safeguard, so a sacrifice gets none.
     down, remains, details = ("", None, "") if sacrificed else _test(lab, after, untouched)
@@ -188,7 +188,7 @@ def _test(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None, str |
     """
     # A teacher may have replaced a chapter's checks, and then ours say nothing.
     way = [one.name for one in chapters.way_to(after) if is_ours(runner.module_of(one.name))]
-    work_steps.say("looking for mistakes that no reboot would mend")
+    progress_events.say("looking for mistakes that no reboot would mend")
     if lasting.in_setup(lab, way):
         return "", STILL_WRONG, None
     if down := _down(lab, untouched=untouched):
@@ -217,12 +217,12 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
     """Such a chapter has another service, or none. Its own checks know how to test it."""
     sacrificed, remains, details = _sacrificed(lab, chapter), None, ""
     if not sacrificed:
-        work_steps.say(f"running the checks of {chapter}")
+        progress_events.say(f"running the checks of {chapter}")
         checks = _own_checks(chapter)
         doubtful = _with(checks, "failed", "skipped", "error")
         # No longer waits here: they would also relax the limits of the chapter's drills.
         if doubtful and (_overloaded() or not _with(checks, "failed")):
-            work_steps.say("running them again, to be sure")
+            progress_events.say("running them again, to be sure")
             checks = _own_checks(chapter)
         details = _failures(checks)
         remains = "one of them fails" if details else ""
@@ -356,7 +356,7 @@ def _findings(after: str) -> str:
     checks = {check.id: check for check in _quiet_checks(after)}
     for verdicts in (["failed"], ["skipped", "error"]):  # most skipped ones need a failed one
         if again := [check.id for check in _with(checks.values(), *verdicts)]:
-            work_steps.say("looking a second time, with more patience")
+            progress_events.say("looking a second time, with more patience")
             with full_waits():
                 checks |= {check.id: check for check in _run_only(again)}
         if _with(checks.values(), "failed"):
@@ -366,7 +366,7 @@ def _findings(after: str) -> str:
 
 def _quiet_checks(after: str) -> list[Check]:
     """Run the checks that change nothing, of all chapters that lead to this one."""
-    work_steps.say("running the earlier chapters' checks, without their drills")
+    progress_events.say("running the earlier chapters' checks, without their drills")
     whole, some = [], []
     for manifest in chapters.way_to(after):
         if manifest.incident.checks == "all":
@@ -383,15 +383,17 @@ def _counted() -> Iterator[None]:
     """Say how many checks are done. Their titles and verdicts could give the cause away."""
     done = count(1)
 
-    def tell(step: work_steps.Step) -> None:
+    def tell(step: progress_events.Step) -> None:
         if step.kind == "verdict":
-            work_steps.tell(work_steps.Step("now", f"running the checks: {next(done)} done"))
+            progress_events.tell(
+                progress_events.Step("now", f"running the checks: {next(done)} done")
+            )
 
     try:
-        with work_steps.listening(tell):
+        with progress_events.listening(tell):
             yield
     finally:
-        work_steps.tell(work_steps.Step("now", "working"))
+        progress_events.tell(progress_events.Step("now", "working"))
 
 
 def _run_only(ids: list[str]) -> list[Check]:

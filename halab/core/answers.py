@@ -14,8 +14,8 @@ from typing import IO, Any
 
 from pydantic import BaseModel, TypeAdapter
 
+from halab.core.error_data import ErrorData
 from halab.core.errors import HalabError, LabError
-from halab.core.problem import Problem
 
 
 class Kept(BaseModel):
@@ -24,7 +24,7 @@ class Kept(BaseModel):
     check: str
     question: list[str]
     result: Any = None
-    problem: Problem | None = None
+    problem: ErrorData | None = None
 
 
 class NotRecorded(LabError):
@@ -92,7 +92,7 @@ class Recording:
             answer.result = TypeAdapter(kind).dump_python(result, mode="json")
             return result
         except HalabError as error:
-            answer.problem = Problem.of(error)
+            answer.problem = ErrorData.of(error)
             raise
         finally:
             with self._writing:

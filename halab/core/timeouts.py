@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from threading import Event
 
 from halab.core import answers
+from halab.core.conditions import accepts
 from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.settings import load
-from halab.core.truth import accepts
 
 SCALE = "HALAB_TIMEOUT_SCALE"
 

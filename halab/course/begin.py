@@ -8,7 +8,7 @@ from contextlib import suppress
 from types import ModuleType
 
 from halab.access import network_guard
-from halab.core import manifests, notebook_wording, work_steps
+from halab.core import manifests, notebook_wording, progress_events
 from halab.core.capabilities import NodeState
 from halab.core.command import python
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
@@ -258,7 +258,7 @@ def run_halab(*words: str, quiet: bool = False) -> int:
     elif words == ("tour",) or words[:2] == ("incident", "start"):
         clusters.ask_at_limit(current(), saved_clusters.INCIDENT)
     with (
-        work_steps.from_child(os.environ | {text_layout.FOR_CELL: "1"}) as inherited,
+        progress_events.from_child(os.environ | {text_layout.FOR_CELL: "1"}) as inherited,
         subprocess.Popen(
             python("halab", *words),
             stdin=subprocess.DEVNULL,
@@ -276,7 +276,7 @@ def run_halab(*words: str, quiet: bool = False) -> int:
                     for image in text.images():
                         display(image, raw=True)
                 elif quiet and not line.startswith(("halab: ", "Traceback")):
-                    work_steps.say(line.strip())
+                    progress_events.say(line.strip())
                 else:
                     quiet = False
                     word = (

@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 from IPython import get_ipython
 from IPython.display import display
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import LabError, StudentError, UsageError, unknown
 from halab.core.paths import RUNS
 from halab.course import (
@@ -120,7 +120,7 @@ def name_cause(cell: str, last: Exercise | None) -> None:
     try:
         report = _verdicts(chapter, own_report(f"{chapter}-cause"), only=only)
     finally:
-        work_steps.tell(work_steps.Step("end"))  # the cell has ended before
+        progress_events.tell(progress_events.Step("end"))  # the cell has ended before
     graded = report.chapter(chapter)
     graded._scored = False
     if graded.exit_code == StudentError.exit_code:
@@ -186,7 +186,9 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     if chapter not in known:
         raise unknown("chapter", chapter, known)
     clusters.refuse_tour(current())
-    work_steps.tell(work_steps.Step("now", "starting the checks"))  # slow on a busy machine
+    progress_events.tell(
+        progress_events.Step("now", "starting the checks")
+    )  # slow on a busy machine
     if exercise:
         path = own_report(f"{chapter}-{exercise.name}")
     else:

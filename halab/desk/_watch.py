@@ -1,4 +1,4 @@
-"""`--watch LABEL` in a notebook: its variables, and its output. See `halab.experiments.life`."""
+"""`--watch LABEL` in a notebook: its variables, and its output. See `halab.experiments.run_experiment`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,7 @@ from halab.desk._variables import Outages, made_for
 from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
 from halab.drills.prediction import Prediction
-from halab.experiments import life
+from halab.experiments import run_experiment
 from halab.experiments.comparison import Row, headline
 from halab.experiments.experiment import Experiment
 from halab.experiments.watch import Watch
@@ -46,7 +46,7 @@ class Summary:
 
 def is_skipped(lab: Lab, label: str) -> bool:
     """Whether the cell of this label must not run now. If so, it says why."""
-    one = life.experiment_for(exercises.this_kernel.chapter, label)
+    one = run_experiment.experiment_for(exercises.this_kernel.chapter, label)
     if reason := one.skip and one.skip(lab):
         print(f"halab leaves this cell out, because {reason}.")
     return bool(reason)
@@ -61,9 +61,12 @@ def watched(
     It reads the prediction `guess` there, and sets `probe`, and `outages[label]` in seconds.
     """
     chapter = exercises.this_kernel.chapter
-    one = life.experiment_for(chapter, label, target)
+    one = run_experiment.experiment_for(chapter, label, target)
     watch = Watch(lab, guess=_guess(names, label, one), names=names)
-    with lock_lab(lab, "a notebook's experiment"), life.running(watch, chapter, label, one):
+    with (
+        lock_lab(lab, "a notebook's experiment"),
+        run_experiment.running(watch, chapter, label, one),
+    ):
         yield watch
     if watch.probe:
         names.setdefault("outages", Outages())[label] = watch.history.longest

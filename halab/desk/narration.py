@@ -1,4 +1,4 @@
-"""Show the steps of long work (`halab.core.work_steps`), in a terminal or under a cell."""
+"""Show the steps of long work (`halab.core.progress_events`), in a terminal or under a cell."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from threading import Event, RLock, Thread
 from typing import TYPE_CHECKING, Any
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.template import render
 from halab.course.batch_runs import RELAYED
 from halab.desk.cell_timer import _person_looks
@@ -36,7 +36,7 @@ class Narrator:
         self._now, self._ended = "", Event()
         self._timelines: list[str] = []
 
-    def __call__(self, step: work_steps.Step) -> None:
+    def __call__(self, step: progress_events.Step) -> None:
         with self._lock:
             if step.kind == "end":
                 self.end()
@@ -72,7 +72,7 @@ class Narrator:
             histories = map(TypeAdapter(History).validate_json, timelines)
             self._draw(max(histories, key=lambda one: (one.longest, one.end)))
 
-    def _show(self, at: str, step: work_steps.Step) -> None:
+    def _show(self, at: str, step: progress_events.Step) -> None:
         if step.kind != "now":
             self._still(at, step.text)
 
@@ -89,10 +89,10 @@ class CellNarrator(Narrator):
 
     def begin(self, *_: object) -> None:
         super().begin()
-        self._rows: list[tuple[str, work_steps.Step]] = []
+        self._rows: list[tuple[str, progress_events.Step]] = []
         self._output: Any = None
 
-    def _show(self, at: str, step: work_steps.Step) -> None:
+    def _show(self, at: str, step: progress_events.Step) -> None:
         if step.kind != "now":
             self._rows.append((at, step))
         self._still(at, f"{step.text} …" if step.kind == "now" else "")
@@ -125,7 +125,7 @@ def watch(shell: Any) -> None:
     if not _person_looks():
         return
     narrator = CellNarrator()
-    work_steps.listeners[:] = [narrator]  # the extension may be loaded again
+    progress_events.listeners[:] = [narrator]  # the extension may be loaded again
     shell.events.register("pre_run_cell", narrator.begin)
     shell.events.register("post_run_cell", narrator.end)
 
@@ -133,14 +133,14 @@ def watch(shell: Any) -> None:
 @contextmanager
 def narrated(now: str = "working") -> Iterator[None]:
     """Show the steps of a command: in the cell that started it, or else on stderr."""
-    listener = work_steps.to_parent()
+    listener = progress_events.to_parent()
     # A kernel has one of these variables. The outputs of a batch run have no steps.
     if not listener and {"JPY_PARENT_PID", RELAYED} & os.environ.keys() and not _person_looks():
         yield
         return
     narrator = Narrator()
-    with work_steps.listening(listener or narrator):
-        work_steps.tell(work_steps.Step("now", now))
+    with progress_events.listening(listener or narrator):
+        progress_events.tell(progress_events.Step("now", now))
         try:
             yield
         finally:

@@ -13,7 +13,7 @@ from threading import Event
 from typing import TYPE_CHECKING
 
 from halab.cluster import fencing, pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import DeadlinePassed, UsageError
 from halab.core.plain_values import listed
 from halab.core.timeouts import eventually, seconds
@@ -122,7 +122,7 @@ def on_each_node(
         resources, watched = _service(lab, name, service, target)
         address = watched.address if watched else lab.virtual_ip
         for node in lab:
-            work_steps.say(f"{name} with the service on {node.name}")
+            progress_events.say(f"{name} with the service on {node.name}")
             with noted(lab, "a drill"), preferred(node, resources[0]):
                 node.run("crm_resource --wait", timeout=120)
                 is_there = lab.holder(address) == node.name

@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from halab.cluster import pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError, StudentError
 from halab.core.locks import only_one
 from halab.core.records import write_record
@@ -43,7 +43,7 @@ def noted(lab: Lab, by: str) -> Iterator[None]:
             yield
         except BaseException:  # the interrupt may have hit the block's own repair
             with suppress(HalabError):  # the note stays, so the next command tries again
-                work_steps.say(f"taking back the faults of {by}")
+                progress_events.say(f"taking back the faults of {by}")
                 take_back(lab)
             raise
         finally:

@@ -33,11 +33,11 @@ from typing import TYPE_CHECKING
 from halab.access.addresses import Sight
 from halab.cluster.errors import Unobserved
 from halab.core.command import Result
+from halab.core.conditions import accepts, is_true
 from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
 from halab.core.plain_values import in_words
 from halab.core.plain_values import listed as listed
 from halab.core.timeouts import eventually, stays
-from halab.core.truth import accepts, is_true
 from halab.grading import finding, settled
 from halab.grading.finding import Finding
 from halab.grading.verdict_parts import Evidence, Row

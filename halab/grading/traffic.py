@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from halab.cluster import firewall_rules
 from halab.core.errors import HalabError
-from halab.grading import riddles
+from halab.grading import planted_faults
 from halab.grading.finding import Finding
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -60,7 +60,9 @@ def filtered(node: Node, flows: tuple[Flow, ...], sentence: str) -> Finding | No
     # While the fence device waits for one node, it answers no other.
     for one in blocked(lab, rules, flows, "" if flows == FENCING else node.name):
         if one.drop.certain:
-            if riddles.unsolved(lab):  # not None: the caller would go on to blame something else
+            if planted_faults.unsolved(
+                lab
+            ):  # not None: the caller would go on to blame something else
                 return Finding(f"{sentence.removesuffix('.')}.")
             tool = "iptables-save" if one.drop.rule.startswith("-") else "nft list ruleset"
             return Finding(

@@ -8,7 +8,7 @@ from html import escape
 from halab.core.notebook_wording import WORD
 from halab.core.plain_values import listed
 from halab.core.template import render
-from halab.grading._once import condensed
+from halab.grading._repetitions import condensed
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
 LABEL = re.compile(

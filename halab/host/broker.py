@@ -20,9 +20,9 @@ from typing import IO, Any
 
 from pydantic import BaseModel, ConfigDict, JsonValue, TypeAdapter, ValidationError
 
-from halab.core import answers, work_steps
+from halab.core import answers, progress_events
+from halab.core.error_data import ErrorData
 from halab.core.errors import DeadlinePassed, HostDown
-from halab.core.problem import Problem
 from halab.core.timeouts import seconds
 
 #: Seconds that a client waits for an answer, times HALAB_TIMEOUT_SCALE: longer than any verb takes.
@@ -47,7 +47,7 @@ class Answer(Message):
     """What a verb returned, or why it did not."""
 
     result: Any = None
-    problem: Problem | None = None
+    problem: ErrorData | None = None
 
 
 class Client:
@@ -120,11 +120,11 @@ def _exchange(
 def read_answer(answers: IO[bytes] | socket.SocketIO, verb: str) -> Any:
     """Read the answer to a request, and return its result. Raises as `Client.ask` does.
 
-    A program may send steps before its answer (`halab.core.work_steps`); they are told here.
+    A program may send steps before its answer (`halab.core.progress_events`); they are told here.
     """
     try:
-        while (line := answers.readline()).startswith(work_steps.BEGINNING.encode()):
-            work_steps.hear(line.decode())
+        while (line := answers.readline()).startswith(progress_events.BEGINNING.encode()):
+            progress_events.hear(line.decode())
     except TimeoutError:
         raise DeadlinePassed(f"the lab's broker did not answer `{verb}` in time") from None
     except ConnectionError:

@@ -1,4 +1,4 @@
-"""The pytest plugin that lets a teacher's `assert` judge like `require` (`halab.core.truth`).
+"""The pytest plugin that lets a teacher's `assert` judge like `require` (`halab.core.conditions`).
 
 To Python, `{"pacemaker01": False}` is true. So is `all()` of it, which looks only at the keys.
 """
@@ -16,7 +16,7 @@ import pytest
 from _pytest.assertion.rewrite import rewrite_asserts
 
 from halab import our_checks
-from halab.core.truth import SelectedDict, SelectedList, is_answer, is_true
+from halab.core.conditions import SelectedDict, SelectedList, is_answer, is_true
 
 #: The teacher's files that this process has imported.
 loaded: list[Path] = []

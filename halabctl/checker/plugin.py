@@ -47,7 +47,7 @@ import pytest
 from halab import our_checks
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.core import answers, manifests, work_steps
+from halab.core import answers, manifests, progress_events
 from halab.core.errors import HalabError, StudentError
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.settings import Settings
@@ -70,7 +70,7 @@ LIMIT = 400
 #: The report of this run. It is written after each verdict.
 REPORT = pytest.StashKey[Report]()
 #: Sends a step to whoever started this run; None if nobody listens there.
-_PARENT = pytest.StashKey[work_steps.Listener | None]()
+_PARENT = pytest.StashKey[progress_events.Listener | None]()
 #: The verdict of a needed check in plain words.
 ENDED = {
     "failed": "failed",
@@ -118,7 +118,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the marker of a check."""
-    config.stash[_PARENT] = work_steps.to_parent()
+    config.stash[_PARENT] = progress_events.to_parent()
     config.stash[_GUARDS] = {}  # a refused slip ends the collection before we see its checks
     config.addinivalue_line(
         "markers",
@@ -297,16 +297,16 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     read_only = getattr(getattr(item, "module", None), "READ_ONLY", False)
     # What a held-back check does to the cluster is in no report, so it is not told either.
     narrates = item.config.stash[_PARENT] and not _held_back(item)
-    _send(item, work_steps.Step("now", f"checking: {_title(item)}"))
+    _send(item, progress_events.Step("now", f"checking: {_title(item)}"))
     with (
         FACT_CACHE.shared(read_only),
         short_waits() if _cause(item) else nullcontext(),
-        work_steps.listening(partial(_send, item)) if narrates else nullcontext(),
+        progress_events.listening(partial(_send, item)) if narrates else nullcontext(),
     ):
         yield
 
 
-def _send(item: pytest.Item, step: work_steps.Step) -> None:
+def _send(item: pytest.Item, step: progress_events.Step) -> None:
     if parent := item.config.stash[_PARENT]:
         parent(step._replace(of_check=True))
 
@@ -369,7 +369,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
     elif word == "skipped":
         progress.causes[name] = _cause(item)
     progress.verdicts[name] = word
-    _send(item, work_steps.Step("verdict", f"{SIGNS[word]} {word}: {_title(item)}"))
+    _send(item, progress_events.Step("verdict", f"{SIGNS[word]} {word}: {_title(item)}"))
     only = item.config.getoption("--halab-only")
     asked = not only or name in only  # the others run only because these need them
     tries, failures = attempts.count(name, word if asked else "")

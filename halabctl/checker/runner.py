@@ -28,7 +28,7 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from halab import our_checks
-from halab.core import manifests, toml_files, work_steps
+from halab.core import manifests, progress_events, toml_files
 from halab.core.command import PATH
 from halab.core.errors import HalabError, LabError, StudentError, UsageError, unknown
 from halab.core.paths import CHECKS, MARK
@@ -214,7 +214,7 @@ def run_pytest(argv: list[str], limit: float, *, verbose: bool) -> tuple[int, st
     output = None if verbose else subprocess.PIPE
     held = [int(os.environ[IN_DRILL])] if IN_DRILL in os.environ else []
     with (
-        work_steps.from_child(_environment(), *held) as inherited,
+        progress_events.from_child(_environment(), *held) as inherited,
         subprocess.Popen(
             ["setpriv", "--pdeathsig", "INT", *argv],
             cwd="/",

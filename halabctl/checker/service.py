@@ -16,9 +16,9 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 
-from halab.core import work_steps
+from halab.core import progress_events
+from halab.core.error_data import ErrorData
 from halab.core.errors import HalabError, LabError
-from halab.core.problem import Problem
 from halab.host.broker import Answer
 from halab.lab.lab import current
 from halabctl.checker import runner
@@ -46,11 +46,11 @@ def answer_of(work: Callable[[], object]) -> Answer:
     try:
         return Answer(result=work())
     except HalabError as error:
-        return Answer(problem=Problem.of(error))
+        return Answer(problem=ErrorData.of(error))
     except Exception:
         traceback.print_exc()
         failed = LabError("the checker failed", fix="read logs/broker.log in the lab's folder")
-        return Answer(problem=Problem.of(failed))
+        return Answer(problem=ErrorData.of(failed))
 
 
 def _interrupt_without_client() -> None:
@@ -67,15 +67,15 @@ def main() -> None:
 
 def serve(answer: Callable[[], Answer], *, of_checks: bool = False) -> None:
     """Send the steps of some work, then its answer. `of_checks`: also the steps of checks."""
-    write = work_steps.writer(sys.stdout)
+    write = progress_events.writer(sys.stdout)
 
-    def relay(step: work_steps.Step) -> None:
+    def relay(step: progress_events.Step) -> None:
         if of_checks or not step.of_check:
             write(step)
 
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a caller may ignore it (nohup(1))
     threading.Thread(target=_interrupt_without_client, daemon=True).start()
-    with suppress(KeyboardInterrupt), work_steps.listening(relay):
+    with suppress(KeyboardInterrupt), progress_events.listening(relay):
         print(answer().model_dump_json(), flush=True)
 
 

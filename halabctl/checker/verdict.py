@@ -10,9 +10,9 @@ import pytest
 
 from halab import our_checks
 from halab.cluster.errors import Unobserved
+from halab.core.conditions import NoCondition
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
 from halab.core.plain_values import in_words
-from halab.core.truth import NoCondition
 from halab.grading.expect import Mismatch, describe
 from halab.grading.redaction import from_prose
 from halab.grading.report import CRASHED

@@ -10,7 +10,7 @@ from itertools import groupby
 
 import click
 
-from halab.core import notebook_wording, work_steps
+from halab.core import notebook_wording, progress_events
 from halab.core.errors import StudentError, UsageError
 from halab.course import clusters, text_layout
 from halab.desk.narration import narrated
@@ -207,11 +207,11 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
         attempt = record.current(lab.settings.paths)
         if attempt and attempt.result and explain:
             _tell(f"Your last check said:\n{attempt.result.verdicts}\n")
-            work_steps.say(
+            progress_events.say(
                 "getting the details; nodes crash only if halab sees a change since then"
             )
         elif attempt:
-            work_steps.say("checking; if all looks right, nodes crash, which takes minutes")
+            progress_events.say("checking; if all looks right, nodes crash, which takes minutes")
         found = record.attempts(lab.settings.paths)
         if found and found[-1].state == "solved" and clusters.in_practice(lab):
             _tell(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")

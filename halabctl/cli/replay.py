@@ -11,7 +11,7 @@ from textwrap import indent
 
 import click
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError, MachineLacks
 from halab.course import exercises
 from halab.grading.report import Chapter, Check
@@ -42,7 +42,7 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
     try:
         shown = {row.facts.name: row.grade for row in Overview(current().settings, folder).count()}
         with (
-            work_steps.listening(lambda step: click.echo(f"{step.text} …")),
+            progress_events.listening(lambda step: click.echo(f"{step.text} …")),
             _connected() as link,
             link.makefile("rb") as answers,
         ):

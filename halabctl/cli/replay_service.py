@@ -18,8 +18,8 @@ from pathlib import Path
 from halab.core.errors import UsageError
 from halab.core.files import write_text
 from halab.core.locks import lock
+from halab.core.progress_events import say
 from halab.core.settings import CONFIG, PREFIX, load
-from halab.core.work_steps import say
 from halab.course import chapters
 from halabctl.checker import service
 from halabctl.classroom import planning

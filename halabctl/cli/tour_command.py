@@ -2,7 +2,7 @@
 
 import click
 
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.errors import UsageError
 from halab.course import clusters
 from halab.host import saved_clusters
@@ -40,14 +40,14 @@ def tour(end: bool) -> int:
         return 0
     with _alone(lab, "`halab tour`"):
         if end:
-            exchange.end_practice(lab, work_steps.say)
+            exchange.end_practice(lab, progress_events.say)
             click.echo("The tour is over. If you had nodes of your own, they are back.")
             return 0
         if attempt := incident_record.current(lab.settings.paths):
             fix = "solve it first, or run `halab incident leave`"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
-        clusters.begin_tour(lab, work_steps.say)
-        reset.to_end_of(lab, chapter_choice.up_to(last), work_steps.say)
+        clusters.begin_tour(lab, progress_events.say)
+        reset.to_end_of(lab, chapter_choice.up_to(last), progress_events.say)
         clusters.open_tour(lab)
     click.echo("The cluster is ready.")
     return 0

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from halab.cluster import fencing, pacemaker
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError
 from halab.core.timeouts import eventually, stays
 from halab.drills import lab_lock
@@ -56,7 +56,9 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
         with suppress(FileNotFoundError):
             FenceDevice(lab).start(lab.nodes[0].get(fencing.KEY))
     lab_lock.catch_up(lab)
-    work_steps.tell(work_steps.Step("now", "waiting for pacemaker to start the resources"))
+    progress_events.tell(
+        progress_events.Step("now", "waiting for pacemaker to start the resources")
+    )
     try:
         with _short_election(lab):
             until_settled(lab)

@@ -207,7 +207,7 @@ class Run:
 
     def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
         """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
-        from halabctl.run.early_end import EarlyEnd  # slow to import
+        from halabctl.run.failure_cause import EarlyEnd  # slow to import
 
         end = EarlyEnd(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
         kind = end.error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import UsageError
 from halab.course.clusters import (
     Line,
@@ -28,7 +28,7 @@ def end_practice(lab: Lab, line: Line) -> None:
     if not in_practice(lab):
         line("the lab has your own cluster")
     elif own := saved_clusters.before_practice(lab.settings.paths):
-        work_steps.tell(work_steps.Step("now", "booting your own cluster"))
+        progress_events.tell(progress_events.Step("now", "booting your own cluster"))
         _exchange(lab, own, by, line)
         booting.resume(lab, lambda text: None)
         line("your own cluster is back")

@@ -13,7 +13,7 @@ import time
 from functools import partial
 from types import ModuleType
 
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.errors import LabError, StudentError, UsageError, as_lab_errors
 from halab.core.locks import lock
 from halab.core.paths import CHECKS
@@ -47,9 +47,9 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
     values = incident.drawn(seed, lab.settings)
     third = lab.node(values["THIRD"])
-    work_steps.say("the cluster is healthy")
+    progress_events.say("the cluster is healthy")
     outcome().prepare(lab, incident.after, lab.node(values["ACTIVE"]))
-    work_steps.say("something goes wrong")
+    progress_events.say("something goes wrong")
     started = time.time()
     done = third.run("bash", input=script(f"{incident.fault}\n{incident.trigger}", values))
     if not done.ok:
@@ -59,9 +59,9 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
         gone = not incident.outage or not outcome().has_page(lab)
         return gone and third.run("bash", input=script(incident.symptom, values)).ok
 
-    work_steps.say("waiting until somebody notices")
+    progress_events.say("waiting until somebody notices")
     eventually(shows, within="resource", every=0.3, what=f"the symptom of {incident.name} shows")
-    work_steps.say("your ticket is on its way")
+    progress_events.say("your ticket is on its way")
     settled.let_transition_end(third)
     broken = outcome().setup(lab)
     with record.changing(lab.settings.paths) as found:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import HalabError, LabError
 from halab.core.files import write_text
 from halab.course import bookmarks, chapters, clusters
@@ -88,11 +88,15 @@ def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
             fix=ANEW,
         )
     if run.names:
-        work_steps.tell(work_steps.Step("now", "working"))  # an incident's start goes on from here
+        progress_events.tell(
+            progress_events.Step("now", "working")
+        )  # an incident's start goes on from here
 
 
 def _note_cell(chapter: str, done: int, cells: int) -> None:
-    work_steps.tell(work_steps.Step("now", f"running {chapter}: cell {done + 1} of {cells}"))
+    progress_events.tell(
+        progress_events.Step("now", f"running {chapter}: cell {done + 1} of {cells}")
+    )
 
 
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
@@ -105,7 +109,9 @@ def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
             return True
         except HalabError as error:
             reason = error.one_line
-            work_steps.say(f"this boot failed: {reason}")  # an incident's start shows only steps
+            progress_events.say(
+                f"this boot failed: {reason}"
+            )  # an incident's start shows only steps
             lab.down()
     line(f"the kept disks failed twice, so the chapters run again: {reason}")
     return False

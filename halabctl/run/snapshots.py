@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halab.cluster import corosync, fencing, pacemaker
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.errors import HalabError, LabError
 from halab.core.timeouts import eventually
 from halab.course import chapters
@@ -102,27 +102,27 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     chapters back.
     """
     name = name_of(done)
-    work_steps.say("copying the nodes' disks")
+    progress_events.say("copying the nodes' disks")
     if name in lab.engine.kept_disks():
         lab.engine.restore_disks(name)
     else:
         _take_from_cache(lab, name)
     lab.each(lambda node: node.define())
-    work_steps.say("booting the nodes")
+    progress_events.say("booting the nodes")
     lab.up(line)
     chapter_manifests = chapters.way_to(done[-1].stem)
     code = (
         manifests.code(chapter_manifests[-1].code) if chapter_manifests[-1].code.exists() else None
     )
     if key := _renew(lab, fencing.KEY):
-        work_steps.say("starting the fence device and the cluster")
+        progress_events.say("starting the fence device and the cluster")
         FenceDevice(lab).start(key)
         # A new key can split a running cluster for a moment, and this one would then fence a node.
         # Its nodes wait after a boot, so corosync has seldom started yet.
         _renew(lab, _AUTHKEY)
         lab.each(lambda node: node.check_output(_IF_STARTED))
         getattr(code, "booted", _start_at_once)(lab)
-    work_steps.say(f"waiting until all is as at the end of {done[-1].stem}")
+    progress_events.say(f"waiting until all is as at the end of {done[-1].stem}")
     eventually(
         lambda: not health.missing_results(lab, done[-1].stem),
         within="election",

@@ -15,7 +15,7 @@ NEED_A_LAB = {
     "halab.desk._cell_scripts",
     "halab.drills.faults.node",
     "halab.drills.probe",
-    "halab.experiments.life",
+    "halab.experiments.run_experiment",
     "halab.lab.node",
 }
 MODULES = [

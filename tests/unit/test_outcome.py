@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from halab.cluster.pacemaker import Status
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.command import quote
 from halab.core.errors import HalabError, LabError
 from halab.core.paths import CHECKS
@@ -543,12 +543,12 @@ def test_a_long_line_keeps_its_start_and_the_match(lab):
 
 def test_the_quiet_checks_are_counted_but_not_named(monkeypatch):
     def run(names, only=()):
-        work_steps.tell(work_steps.Step("verdict", "failed: the cause", of_check=True))
+        progress_events.tell(progress_events.Step("verdict", "failed: the cause", of_check=True))
         return []
 
     monkeypatch.setattr(outcome, "_run", run)
     heard = []
-    with work_steps.listening(heard.append):
+    with progress_events.listening(heard.append):
         outcome._quiet_checks(BASIC)
     *counts, last = [step.text for step in heard if step.kind == "now"]
     assert sorted(counts) == ["running the checks: 1 done", "running the checks: 2 done"]

@@ -8,7 +8,7 @@ from pydantic import TypeAdapter
 
 from halab.access.addresses import Sight
 from halab.cluster.journal import Event
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.errors import LabError
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
@@ -25,11 +25,11 @@ LAB = SimpleNamespace(virtual_ip="127.0.0.1")
 def offered() -> Iterator[list[History]]:
     found = []
 
-    def keep(step: work_steps.Step) -> None:
+    def keep(step: progress_events.Step) -> None:
         if step.kind == "timeline":
             found.append(TypeAdapter(History).validate_json(step.text))
 
-    with work_steps.listening(keep):
+    with progress_events.listening(keep):
         yield found
 
 
@@ -60,8 +60,8 @@ def test_onlooker_marks_actions_and_never_fails_a_drill(broken, offered, monkeyp
         story.http, "fetch_once", lambda *_: asked.append(1) or ("pacemaker01", True)
     )
     with story.watched(LAB):
-        work_steps.say("crashing pacemaker01")
-        work_steps.say("pacemaker01 is fenced after 4 s")
+        progress_events.say("crashing pacemaker01")
+        progress_events.say("pacemaker01 is fenced after 4 s")
         before = len(asked)
         eventually(lambda: broken == "start" or len(asked) > before + 1, within=10)
     marks = [text for history in offered for _, text in history.marks]

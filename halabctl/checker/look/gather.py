@@ -9,14 +9,14 @@ from threading import Thread
 from halab.core import answers
 from halab.core.plain_values import listed
 from halab.core.timeouts import seconds
-from halab.grading import riddles, traffic
+from halab.grading import planted_faults, traffic
 from halab.grading.redaction import from_line
 from halab.grading.verdict_parts import Evidence, Parts
 from halab.lab import incident_record
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halabctl.checker.look import differences, hidden_causes, last_words, survey
-from halabctl.checker.look.last_words import PASSING, Failure
+from halabctl.checker.look import daemon_errors, differences, hidden_causes, survey
+from halabctl.checker.look.daemon_errors import PASSING, Failure
 from halabctl.checker.look.services import SERVICES
 from halabctl.checker.look.survey import Survey
 
@@ -37,7 +37,7 @@ def evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidence]:
         if answers.recording.is_playing_back or incident_record.current(lab.settings.paths):
             return []
         surveys, rules = _ask(lab, services)
-        if not riddles.marked(surveys.get(lab.nodes[0], Survey())["marks"]):
+        if not planted_faults.marked(surveys.get(lab.nodes[0], Survey())["marks"]):
             for one in findings(lab, services, surveys, rules, parts):
                 found.append(_printable(one))
             found[:0] = _hidden_causes(surveys, parts, found)
@@ -80,12 +80,12 @@ def findings(
     lab: Lab, services: list[str], surveys: dict[Node, Survey], rules: dict[str, str], parts: Parts
 ) -> Iterator[Evidence]:
     """Read the surveys. `parts` is what the check itself has to say."""
-    yield from _of_each(surveys, last_words.dead_units)
-    yield from _of_each(surveys, last_words.operations)
+    yield from _of_each(surveys, daemon_errors.dead_units)
+    yield from _of_each(surveys, daemon_errors.operations)
     yield from _filters(lab, services, rules, parts.sentence)
     yield from _of_each(surveys, _routes)
     yield from differences.relevant(surveys, parts)
-    yield from _of_each(surveys, last_words.complaints)
+    yield from _of_each(surveys, daemon_errors.complaints)
     yield from _of_each(surveys, differences.from_daemons)
 
 

@@ -9,7 +9,7 @@ from pydantic import BaseModel
 from halab.cluster.pacemaker import SAVED
 from halab.core.command import quote
 from halab.grading import traffic
-from halab.grading.riddles import MARKS
+from halab.grading.planted_faults import MARKS
 from halab.lab.node import Node
 from halabctl.checker.look.services import SERVICES
 

@@ -16,8 +16,8 @@ from typing import Any
 
 from pydantic import ValidationError, validate_call
 
+from halab.core.error_data import ErrorData
 from halab.core.errors import HalabError, LabError, UsageError, unknown
-from halab.core.problem import Problem
 from halab.core.validation import first_problem
 from halab.host.broker import Answer, Request
 from halab.host.user_ids import STUDENTS
@@ -116,11 +116,11 @@ class _Connection(socketserver.BaseRequestHandler):
             if not isinstance(result, Program):
                 answer = Answer(result=result)
         except HalabError as error:
-            answer = Answer(problem=Problem.of(error))
+            answer = Answer(problem=ErrorData.of(error))
         except Exception:
             traceback.print_exc()
             failed = LabError("the broker failed", fix="read logs/broker.log in the lab's folder")
-            answer = Answer(problem=Problem.of(failed))
+            answer = Answer(problem=ErrorData.of(failed))
         with suppress(OSError):
             self.request.settimeout(PATIENCE)
             self.request.sendall(answer.model_dump_json().encode() + b"\n")

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import LabError
 from halab.course import checking, exercises
 from halab.course.checking import FellShort
@@ -117,11 +117,11 @@ def test_a_check_speaks_at_once_and_asks_for_another_try_if_the_lab_fails(monkey
     steps = []
 
     def grade(*_, only):
-        assert steps == [work_steps.Step("now", "starting the checks")]
+        assert steps == [progress_events.Step("now", "starting the checks")]
         return Report(schema=1, lab=LAB, chapters=[Chapter(name=ONE, checks=[blind])])
 
     monkeypatch.setattr(checking.client, "grade", grade)
-    with work_steps.listening(steps.append), pytest.raises(LabError) as caught:
+    with progress_events.listening(steps.append), pytest.raises(LabError) as caught:
         GRADE(ONE)
     assert caught.value.fix.startswith("run this cell again")
 

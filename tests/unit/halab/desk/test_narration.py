@@ -3,7 +3,7 @@
 import pytest
 from pydantic import TypeAdapter
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.desk.narration import as_text, narrated
 from halab.drills.history import History, Sample
 
@@ -22,15 +22,15 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_steps_go_to_stderr_and_end_with_the_worst_outage(capsys: pytest.CaptureFixture) -> None:
     with narrated():
-        work_steps.say("crashing pacemaker01")
+        progress_events.say("crashing pacemaker01")
         assert capsys.readouterr() == ("", "   0 s  crashing pacemaker01\n")
         for gap in (2, 6, 3):
             text = TypeAdapter(History).dump_json(failover(gap)).decode()
-            work_steps.tell(work_steps.Step("timeline", text))
+            progress_events.tell(progress_events.Step("timeline", text))
     out, err = capsys.readouterr()
     assert not out
     assert err.endswith("The longest time without a page was 7.0 s.\n")
-    assert not work_steps.listeners
+    assert not progress_events.listeners
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_command_of_a_kernel_shows_steps_only_to_a_person(
     for name in ["JPY_PARENT_PID", *variables]:
         monkeypatch.setenv(name, "1")
     with narrated():
-        work_steps.say("booting the nodes")
+        progress_events.say("booting the nodes")
     assert ("booting" in capsys.readouterr().err) is shown
 
 

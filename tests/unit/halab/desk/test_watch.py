@@ -8,7 +8,7 @@ import pytest
 
 from halab.desk import _watch
 from halab.drills.prediction import Prediction
-from halab.experiments import life, undo
+from halab.experiments import run_experiment, undo
 from halab.experiments.comparison import Fact, Row
 from halab.experiments.experiment import Experiment
 
@@ -24,9 +24,9 @@ def marks(guess: object, *labels: str) -> list[str]:
     shown: list[_watch.Summary] = []
     lab: Any = []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(life, "find", lambda chapter, label: EXPERIMENTS[label])
+        patch.setattr(run_experiment, "find", lambda chapter, label: EXPERIMENTS[label])
         patch.setattr(undo, "undo", lambda lab: None)
-        patch.setattr(life, "Settled", lambda lab: None)
+        patch.setattr(run_experiment, "Settled", lambda lab: None)
         patch.setattr(_watch, "display", lambda summary, metadata: shown.append(summary))
         for label in labels:
             with _watch.watched(lab, label, {"guess": guess}):

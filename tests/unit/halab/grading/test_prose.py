@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from lxml.html import fromstring
 
 from halab.grading import verdict_prose
-from halab.grading._once import BLANK
+from halab.grading._repetitions import BLANK
 from halab.grading.expect import describe
 from halab.grading.report import Chapter, Check
 from halabctl.cli import verdict_table

@@ -11,7 +11,7 @@ import pytest
 from halab.grading import traffic
 from halab.grading.verdict_parts import Parts
 from halab.lab.lab import Lab
-from halabctl.checker.look import gather, last_words, on_node, opening
+from halabctl.checker.look import daemon_errors, gather, on_node, opening
 from halabctl.checker.look.services import SERVICES, Service
 from halabctl.checker.look.survey import File, Survey
 from tests import listing
@@ -255,16 +255,16 @@ def test_a_retired_node_is_not_compared_although_it_is_the_quorum_device(shown):
 
 
 def test_an_agents_relayed_line_opens_no_verdict_with_its_secret(monkeypatch):
-    monkeypatch.setattr(last_words, "_of_agent", lambda *_: ["password: hunter2 is invalid"])
-    monkeypatch.setattr(last_words, "_parameters", lambda *_: [])
+    monkeypatch.setattr(daemon_errors, "_of_agent", lambda *_: ["password: hunter2 is invalid"])
+    monkeypatch.setattr(daemon_errors, "_parameters", lambda *_: [])
     failed = {"op_key": "Db_start_0", "last-rc-change": "2027-01-04 12:00:00 +00:00"}
-    assert "hunter2" not in last_words._failure("one", None, failed).error
+    assert "hunter2" not in daemon_errors._failure("one", None, failed).error
 
 
 def test_an_agents_error_comes_without_the_daemon_that_relays_it():
     said = "9.0 pacemaker-controld[7]: notice: Web_start_0@a output [ curl: (7) Failed ]"
     survey = Survey(said={"unit pacemaker": said})
-    assert last_words._of_agent(survey, "Web", 0, 10) == ["curl: (7) Failed"]
+    assert daemon_errors._of_agent(survey, "Web", 0, 10) == ["curl: (7) Failed"]
 
 
 KILLED = (
@@ -279,8 +279,8 @@ V2 = "1.1 systemd[1]: corosync.service: Failed with result 'oom-kill'."
 def test_a_kill_for_lack_of_memory_names_what_has_used_it(journal, kills, blamed):
     memory = "20480 crm_mon\n30720 crm_mon\n 2048 sshd\n  Used Mounted on\n409600 /dev/shm\n"
     said = {"unit corosync": KILLED + journal, "oom": f"oom_kill {kills}", "memory": memory}
-    found = list(last_words.dead_units("pacemaker02", Survey(said=said)))
-    assert isinstance(found[0], last_words.Failure) == blamed
+    found = list(daemon_errors.dead_units("pacemaker02", Survey(said=said)))
+    assert isinstance(found[0], daemon_errors.Failure) == blamed
     if blamed:
         assert "ran out of memory" in found[0].event
         assert found[0].error == "files in /dev/shm: 400 MB, crm_mon: 50 MB, sshd: 2 MB"
@@ -292,7 +292,7 @@ def test_an_option_that_ends_pacemaker_is_removed_from_the_saved_cib():
         "unit pacemaker": f"failed\n1.0 pacemaker-controld[7]: emerg: {error}",
         "saved options": '<nvpair id="a" name="stonith-watchdog-timeout" value="10s"/>',
     }
-    (found,) = last_words.dead_units("pacemaker01", Survey(said=said))
+    (found,) = daemon_errors.dead_units("pacemaker01", Survey(said=said))
     assert "crm_attribute --name stonith-watchdog-timeout --delete" in found.hint
 
 
@@ -304,5 +304,5 @@ def test_the_last_words_count_from_the_daemons_end_and_not_from_a_refused_start(
         "65.0 systemd[1]: corosync.service: Start request repeated too quickly.\n"
         "65.0 systemd[1]: corosync.service: Failed with result 'exit-code'."
     )
-    (found,) = last_words.dead_units("pacemaker03", Survey(said={"unit corosync": journal}))
+    (found,) = daemon_errors.dead_units("pacemaker03", Survey(said={"unit corosync": journal}))
     assert ("two_node" in getattr(found, "error", "")) == blamed

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from halab.core import work_steps
-from halab.core.work_steps import Step
+from halab.core import progress_events
+from halab.core.progress_events import Step
 from halab.host.broker import read_answer
 from halabctl.checker import runner
 
@@ -44,7 +44,7 @@ service.serve(lambda: service.answer_of(work), {options})
 @pytest.fixture
 def heard() -> Iterator[list[Step]]:
     steps: list[Step] = []
-    with work_steps.listening(steps.append):
+    with progress_events.listening(steps.append):
         yield steps
 
 
@@ -93,8 +93,8 @@ def test_any_text_arrives_and_half_a_line_is_dropped(heard: list[Step]) -> None:
     texts = ["".join(chance.choices('a"\\\n\u2028✔{}\udcff', k=9)) for _ in range(200)]
     lines = io.StringIO()
     for text in texts:
-        work_steps.writer(lines)(Step("step", text))
+        progress_events.writer(lines)(Step("step", text))
     sent = lines.getvalue() + json.dumps({"result": 1}) + "\n"
     assert read_answer(io.BytesIO(sent.encode()), "check") == 1
-    work_steps.hear(sent[:15])
+    progress_events.hear(sent[:15])
     assert [step.text for step in heard] == texts

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 from pydantic import TypeAdapter
 
-from halab.core import manifests, work_steps
+from halab.core import manifests, progress_events
 from halab.core.command import Result
 from halab.core.errors import LabError, UsageError
 from halab.core.locks import only_one
@@ -400,7 +400,7 @@ def test_kept_disks_boot_a_second_time_before_the_chapters_run(monkeypatch, fail
 
     monkeypatch.setattr(snapshots, "restore", boot)
     lab = SimpleNamespace(down=lambda: ended.append(True))
-    with work_steps.listening(heard.append):
+    with progress_events.listening(heard.append):
         assert reset._restore(lab, "07-fencing", lambda text: None) == restored
     assert boots == [0, 1][: failures + 1]
     assert ["a node is late" in step.text for step in heard] == [True] * failures

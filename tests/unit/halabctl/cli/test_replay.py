@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.errors import MachineLacks, UsageError
 from halab.core.locks import lock
 from halab.core.settings import load
@@ -109,7 +109,7 @@ def test_other_settings_repeat_everything(labs, points, monkeypatch):
 def test_a_replay_waits_for_that_of_another_lab(labs, points, settings):
     (folder := settings.cache / replays.FOLDER).mkdir(parents=True)
     waits, student = threading.Event(), threading.Thread(target=points, args=({ONE: "good"},))
-    with work_steps.listening(lambda step: "waiting" in step.text and waits.set()):
+    with progress_events.listening(lambda step: "waiting" in step.text and waits.set()):
         with lock(folder / ".lock", lambda: None):
             student.start()
             assert waits.wait(60) and not labs

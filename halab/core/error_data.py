@@ -13,7 +13,7 @@ KINDS = {
 }
 
 
-class Problem(BaseModel):
+class ErrorData(BaseModel):
     """The class of an error, and its three parts."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
@@ -24,7 +24,7 @@ class Problem(BaseModel):
     fix: str = ""
 
     @classmethod
-    def of(cls, error: HalabError) -> Problem:
+    def of(cls, error: HalabError) -> ErrorData:
         """Describe an error."""
         # Some modules have subclasses of their own, and the reader knows only `halab.core.errors`.
         kinds = [one.__name__ for one in type(error).__mro__ if one.__name__ in KINDS]

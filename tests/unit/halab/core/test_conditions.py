@@ -4,11 +4,11 @@ from types import SimpleNamespace as Some
 
 import pytest
 
-from halab.core import truth
+from halab.core import conditions
 from halab.core.command import Result
+from halab.core.conditions import NoCondition
 from halab.core.errors import CommandFailed, DeadlinePassed
 from halab.core.timeouts import eventually
-from halab.core.truth import NoCondition
 from halab.grading import expect
 
 GOOD, BAD = (Result("node", "command", status, "", "") for status in (0, 1))
@@ -52,5 +52,5 @@ def test_a_nodes_result_is_its_yes_or_no(result):
 
 
 def test_the_items_of_answers_count_by_the_answers():
-    assert truth.is_true({"a": True}.items())
-    assert not truth.is_true({"a": True, "b": False}.items())
+    assert conditions.is_true({"a": True}.items())
+    assert not conditions.is_true({"a": True, "b": False}.items())

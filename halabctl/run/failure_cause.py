@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import nbformat
 
 from halab.cluster.clock import ClockStepped
-from halab.core import machine_load, problem
+from halab.core import error_data, machine_load
 from halab.core.errors import (
     DeadlinePassed,
     HalabError,
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 #: A kernel sends only the name of an error. Any other name comes from what the cell says.
 ERRORS: dict[str, type[HalabError]] = {
-    **problem.KINDS,
+    **error_data.KINDS,
     "NotThere": NotThere,
     "ClockStepped": ClockStepped,
     "KeyboardInterrupt": DeadlinePassed,  # a run interrupts a cell that takes too long

@@ -14,7 +14,7 @@ from halab.host import saved_clusters
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halabctl.checker import verdict
-from halabctl.run import chain, early_end
+from halabctl.run import chain, failure_cause
 
 NAME = "05-apache"
 #: A check of an exercise before the cell that fails, and one of an exercise after it.
@@ -45,8 +45,8 @@ def world(about, settings, monkeypatch, tmp_path):
         ]
         return run.report.model_copy(update={"chapters": [Chapter(name=NAME, checks=checks)]})
 
-    monkeypatch.setattr(early_end.client, "grade", grade)
-    monkeypatch.setattr(early_end, "_at_rest", lambda lab: world.at_rest)
+    monkeypatch.setattr(failure_cause.client, "grade", grade)
+    monkeypatch.setattr(failure_cause, "_at_rest", lambda lab: world.at_rest)
     monkeypatch.setattr("os.getloadavg", lambda: [10_000 * world.slow])
     monkeypatch.setattr(Node, "state", property(lambda node: world.state))
     return world

@@ -4,23 +4,23 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from halab.cluster.clock import ClockStepped
+from halab.core.error_data import ErrorData
 from halab.core.errors import CommandFailed, HalabError, LabError
-from halab.core.problem import Problem
 from halab.course.begin import NotThere
 from tests.damage import CHARACTERS, PROPERTY
 
 
 def test_an_error_keeps_its_class_and_its_parts() -> None:
-    again = Problem.of(CommandFailed("a", "b", "c")).error
+    again = ErrorData.of(CommandFailed("a", "b", "c")).error
     assert (type(again), again.args) == (CommandFailed, ("a", "b", "c"))
 
 
 def test_an_error_of_another_module_becomes_the_one_that_it_is_based_on() -> None:
-    assert type(Problem.of(ClockStepped("x")).error) is LabError
-    assert Problem.of(NotThere("x")).error.exit_code == 1
+    assert type(ErrorData.of(ClockStepped("x")).error) is LabError
+    assert ErrorData.of(NotThere("x")).error.exit_code == 1
 
 
 @PROPERTY
-@given(st.builds(Problem, kind=st.text(CHARACTERS) | st.sampled_from(["Iterable", "unknown"])))
-def test_any_problem_is_an_error_of_ours(problem: Problem) -> None:
+@given(st.builds(ErrorData, kind=st.text(CHARACTERS) | st.sampled_from(["Iterable", "unknown"])))
+def test_any_problem_is_an_error_of_ours(problem: ErrorData) -> None:
     assert isinstance(problem.error, HalabError)

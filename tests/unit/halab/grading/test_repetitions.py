@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 import pytest
 
+from halab.core.error_data import ErrorData
 from halab.core.errors import DeadlinePassed, StudentError
-from halab.core.problem import Problem
 from halab.grading import verdict_prose
-from halab.grading._once import condensed
+from halab.grading._repetitions import condensed
 from halab.grading.expect import describe
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
@@ -46,7 +46,7 @@ class State:
 def test_no_error_and_no_check_shows_a_python_value(value):
     wait, error = DeadlinePassed("it runs within 3 s", value), StudentError("a", value)
     printed = condensed(Parts(sentence=f"It is {[None, ()]}.", expected="a")).sentence
-    texts = str(wait), *wait._render_traceback_(), error.one_line, Problem.of(error).seen
+    texts = str(wait), *wait._render_traceback_(), error.one_line, ErrorData.of(error).seen
     assert not PYTHON.search(" ".join([*texts, describe(value), printed]))
 
 
