@@ -36,7 +36,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 
 def restored(lab: Lab) -> None:
-    """Kept disks have booted, and started pacemaker. This chapter ends without it."""
+    """A snapshot has booted, and started pacemaker. This chapter ends without it."""
     lab.each(lambda node: node.check_output(END_PACEMAKER))
 
 

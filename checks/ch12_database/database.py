@@ -174,7 +174,7 @@ def cold_start(lab: Lab) -> None:
 
 
 def booted(lab: Lab) -> None:
-    """Start the cluster from kept disks, with the primary's data on all nodes.
+    """Start the cluster from a snapshot, with the primary's data on all nodes.
 
     The disks were copied one after the other, while the servers ran. So a standby's disk may have
     WAL that the primary's lacks, and such a standby would never stream again.

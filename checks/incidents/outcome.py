@@ -40,7 +40,7 @@ FILES = (
 )
 #: The drills of the chapters have left lines that would mislead.
 EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
-#: A slow boot of kept disks ends with a restart of corosync (`halabctl.run.snapshots`). If
+#: A slow boot of a snapshot ends with a restart of corosync (`halabctl.run.snapshots`). If
 #: pacemaker's controller is still starting then, it dumps core. That must not count as a cause.
 NO_CORES = "rm -f /var/lib/pacemaker/cores/core*"
 MOVE = """crm_resource --move --resource %s --node %s

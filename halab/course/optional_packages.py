@@ -84,10 +84,10 @@ def _ask(settings: Settings, manifest: Manifest) -> None:
         raise MachineLacks(read_text(failure), fix=fix)
 
 
-def begun(lab: Lab, record: Manifest) -> bool:
+def begun(lab: Lab, manifest: Manifest) -> bool:
     """True if a chapter has begun on this cluster, because a node knows its packages."""
     running = [node for node in lab if node.state == "running"]
-    return any(node.run("test -e %s", _source_list(record)).ok for node in running)
+    return any(node.run("test -e %s", _source_list(manifest)).ok for node in running)
 
 
 def _request(settings: Settings, manifest: Manifest) -> Path:

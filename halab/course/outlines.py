@@ -1,4 +1,4 @@
-"""A chapter as a student meets it: its manifest, its code cells, and what their tags say about them.
+"""A chapter's outline: its manifest, its code cells, and what their tags say about them.
 
     >>> chapter = read("04")
     >>> chapter.name, chapter.manifest.after, chapter.find("address").title

@@ -9,7 +9,7 @@
     records/maker           the id of the command that made the cluster, until it is a student's
     records/practice        exists while the nodes belong to an incident; it has the number of the
                             cluster that comes back afterwards, or 0
-    records/copying         exists from the start of a copy of kept disks until a node has them
+    records/copying         exists from the start of a copy of a snapshot until a node has them
     records/incidents.json  the attempts at incidents (`halab.lab.incident_record`)
     replaced/N/             a cluster that a reset or a run replaced, in the same form
     replaced/N/given-up     exists once its student has agreed that it goes at the limit

@@ -26,7 +26,7 @@ A module whose checks change nothing says `READ_ONLY = True`. Then they share th
 questions, such as the output of `crm_mon` (`halab.core.fact_cache`).
 
 A module's `LOOK_AT` names the services whose errors, files and packets a failed check shows as
-evidence (`halabctl.checker.look`).
+evidence (`halabctl.checker.failure_evidence`).
 
 Verdicts: passed; failed (the student's cluster: a StudentError or an assertion of the check);
 skipped (a needed check did not pass, or the check could not observe its fact); error (the lab
@@ -61,9 +61,9 @@ from halab.host import student_side
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, current
 from halabctl.checker import attempts, deadlines, markers, runner, verdict
+from halabctl.checker.failure_evidence import gather, opening
+from halabctl.checker.failure_evidence.hidden_causes import HiddenCause
 from halabctl.checker.image_shell import ImageShell
-from halabctl.checker.look import gather, opening
-from halabctl.checker.look.hidden_causes import HiddenCause
 
 #: Seconds that one check may take: several of the longest named waits, on a busy machine.
 LIMIT = 400

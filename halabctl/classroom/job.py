@@ -13,7 +13,7 @@ from halab.grading.report import Chapter, Report
 from halabctl import course_digest
 from halabctl.classroom.graders.failed_cells import FailedCell
 from halabctl.classroom.hand_ins.copies import Copy
-from halabctl.root_side.broker.reference import IRRELEVANT
+from halabctl.root_side.broker.snapshot_cache import IRRELEVANT
 from halabctl.root_side.images.root_file_system import Image
 
 

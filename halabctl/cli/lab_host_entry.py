@@ -35,7 +35,7 @@ from halabctl.jupyter import proxy
 from halabctl.machine import doctor
 from halabctl.migrations import labs
 from halabctl.root_side import ending, inherited, inotify, system_host
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 from halabctl.root_side.engines.selection import engine_for
 from halabctl.root_side.images import mirror_access, package_requests
 from halabctl.root_side.images.machine_disk import MachineImage
@@ -227,12 +227,12 @@ def _join_limits(host: Host) -> None:
 
 
 def _run_and_publish(host: Host, *options: str) -> int:
-    """Run this command again inside the lab host; then offer its kept disks to the cache."""
+    """Run this command again inside the lab host; then offer its snapshots to the cache."""
     code = run_inside(host, *sys.argv[1:], *options)
     if code != INTERRUPTED:
         # A cache that cannot be written changes no verdict.
         with suppress(OSError, LabError), working("keeping the disks for later resets"):
-            reference.publish(host)
+            snapshot_cache.publish(host)
     return code
 
 

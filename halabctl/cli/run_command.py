@@ -44,7 +44,7 @@ from halabctl.cli.lab_host_entry import (
 from halabctl.cli.side_by_side import Cell, Part, SideBySide
 from halabctl.migrations import taken_folders
 from halabctl.root_side import lent_folders
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 from halabctl.run import branching, folders, other_labs, outcomes, page
 
 if TYPE_CHECKING:
@@ -167,7 +167,7 @@ def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
         host, options = _started(request)
         if before := chapter_choice.up_to(request.asked[0])[:-1]:
             users = Host(lab.settings.model_copy(update={"name": beside}))
-            reference.borrow(host, users, snapshots.name_of(before))
+            snapshot_cache.borrow(host, users, snapshots.name_of(before))
         code = _run_and_publish(host, *options)
     finally:
         if code == INTERRUPTED or os.getppid() != run:  # a broken pipe may come first

@@ -8,7 +8,7 @@ from halab.host import saved_clusters
 from halab.host.lab_host import Host
 from halabctl import chapter_choice
 from halabctl.cli.lab_host_entry import end, printer, screen, waiting
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 from halabctl.root_side.images.root_file_system import Image
 from halabctl.run import other_labs
 
@@ -24,7 +24,7 @@ def fill_cache(host: Host, chapter: str) -> None:
     if not before or not host.settings.capabilities.private_host:
         return
     name = snapshots.name_of(before)
-    if name in reference.names(host) or (host.paths.snapshots / name).exists():
+    if name in snapshot_cache.names(host) or (host.paths.snapshots / name).exists():
         return
     older_image = host.record.image != str(Image(host.settings).folder)
     if saved_clusters.untouched(host.paths).exists() or older_image or not snapshots.has_room(host):

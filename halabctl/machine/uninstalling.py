@@ -17,13 +17,13 @@ from halab.core.settings import Settings, load
 from halab.host.lab_host import Host
 from halabctl.file_trees import remove_tree
 from halabctl.root_side import replays
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 
 RELEASES = get_args(Settings.model_fields["release"].annotation)
 #: What halab makes in `cache`: images, interrupted builds, the KVM probe, chapters' disks, replays.
 OF_THE_CACHE = re.compile(
     rf"({'|'.join(RELEASES)})-(vm-)?[0-9a-f]{{12}}|\.building-\w+|accelerator\.json|\.lock"
-    f"|{reference.FOLDER}|{replays.FOLDER}"
+    f"|{snapshot_cache.FOLDER}|{replays.FOLDER}"
 )
 #: The lock that whoever builds an image holds (`halabctl.root_side.images`).
 BUILDING = ".lock"

@@ -157,7 +157,7 @@ def _make_folders(host: Host, owner: pwd.struct_passwd) -> None:
     user, group = notebook_user(host, owner)
     for folder in (paths.records, paths.logs):
         folder.mkdir(parents=True, exist_ok=True)
-    # Kept disks have the modes that the nodes chose, and root copies them back.
+    # Snapshots have the modes that the nodes chose, and root copies them back.
     paths.snapshots.mkdir(exist_ok=True)
     paths.snapshots.chmod(0o700)
     for folder in (paths.keys, paths.progress, paths.locks, paths.desk):

@@ -207,9 +207,9 @@ class Run:
 
     def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
         """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
-        from halabctl.run.failure_cause import EarlyEnd  # slow to import
+        from halabctl.run.failure_cause import CellFailure  # slow to import
 
-        end = EarlyEnd(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
+        end = CellFailure(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
         kind = end.error
         # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.
         confined = saved_clusters.is_grading_lab(self.lab.settings.paths)

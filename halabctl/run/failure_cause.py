@@ -47,7 +47,7 @@ DOUBTFUL = (DeadlinePassed, Unreachable, HostKeyRefused, LabError)
 SLOW = "the machine is too slow for this wait; try again, or raise HALAB_TIMEOUT_SCALE"
 
 
-class EarlyEnd:
+class CellFailure:
     """The end of a chapter at the last cell that ran in the notebook `executed`."""
 
     def __init__(self, lab: Lab, chapter: str, ename: str, executed: Path) -> None:

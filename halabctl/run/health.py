@@ -60,5 +60,5 @@ def _pacemaker_problems(node: Node) -> list[str]:
     found += [f"{name} is an orphan" for name in status.orphans]
     found += [f"{name} is unmanaged" for name in status.unmanaged]
     found += [f"{name} runs nowhere" for name, places in status.resources.items() if not places]
-    # pacemaker writes its file a moment after a change, and kept disks have only the file.
+    # pacemaker writes its file a moment after a change, and a snapshot has only the file.
     return [*found, problem] if (problem := cib_file_problem(node)) else found

@@ -1,4 +1,4 @@
-"""Bring a lab to the start of a chapter: do the chapters before it again, or restore kept disks."""
+"""Bring a lab to the start of a chapter: do the chapters before it again, or restore a snapshot."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
 
     The lab's cluster is kept for `halab restore`.
 
-    The newest kept disks are restored, and the chapters after them are run again. Nodes of an
+    The newest snapshot is restored, and the chapters after it are run again. Nodes of an
     inventory lose their cluster instead, and all chapters from 02 on are run again. A chapter
     runs without the cells that it marks as lessons. Its disks are kept only if it passes its
     checks or, where it skips those too, if the cluster is healthy and has settled.
@@ -101,7 +101,7 @@ def _note_cell(chapter: str, done: int, cells: int) -> None:
 
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
     """Restore the disks that were kept at the end of `chapter`. False if they are of no use."""
-    line(f"the end of {chapter}, from kept disks …")
+    line(f"the end of {chapter}, from a snapshot …")
     # On a busy machine one boot may go wrong. A second one costs far less than the chapters.
     for _ in range(2):
         try:
@@ -113,5 +113,5 @@ def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
                 f"this boot failed: {reason}"
             )  # an incident's start shows only steps
             lab.down()
-    line(f"the kept disks failed twice, so the chapters run again: {reason}")
+    line(f"the snapshot failed twice, so the chapters run again: {reason}")
     return False

@@ -1,7 +1,7 @@
-"""Kept disks: copies of the nodes' disks from the end of a chapter, so that a reset is quick.
+"""Snapshots: copies of the nodes' disks from the end of a chapter, so that a reset is quick.
 
 They lie in the lab's folder. If nobody has entered the lab, they move on to the cache, where they
-serve other labs, too (`halabctl.root_side.broker.reference`).
+serve other labs, too (`halabctl.root_side.broker.snapshot_cache`).
 
 halab suspends virtual machines while it copies their disks. QEMU then writes its cached data to the
 disks, and the clocks of the nodes stand still, so no node misses another one. Containers keep
@@ -85,7 +85,7 @@ def _copy(lab: Lab, name: str, line: Callable[[str], None]) -> None:
 
 
 def newest(lab: Lab, before: list[Path]) -> int:
-    """Return how many of these chapters the newest kept disks hold; 0 for none."""
+    """Return how many of these chapters the newest snapshot holds; 0 for none."""
     if not lab.settings.capabilities.keeps_disks:
         return 0
     kept = lab.engine.kept_disks() + _in_cache(lab)
@@ -170,5 +170,5 @@ def _renew(lab: Lab, path: str) -> bytes:
 
 
 def name_of(done: list[Path]) -> str:
-    """The name of the kept disks. It changes with all that made them, so old ones are not found."""
+    """The name of the snapshot. It changes with all that made them, so old ones are not found."""
     return f"{done[-1].stem}-{course_digest.of_chapters(done)}"

@@ -75,7 +75,7 @@ def work(lab, names, seed):
     good = True
     try:
         if any(find(name).after == "07-fencing" for name in names):
-            expect(0, halab(lab, "reset", "08"))  # so that each start is timed from kept disks
+            expect(0, halab(lab, "reset", "08"))  # so that each start is timed from a snapshot
         while names:
             name, began = names.pop(0), time.monotonic()
             commit = inputs.commit()

@@ -233,7 +233,7 @@ def disks(journey: str, chapter: str) -> str:
 
 
 def boot(lab: Lab, name: str) -> None:
-    """Boot kept disks as they are. A reset would take shortcuts that only fit our own cluster."""
+    """Boot snapshots as they are. A reset would take shortcuts that only fit our own cluster."""
     lab.down()
     bookmarks.forget(lab.settings.paths)
     lab.engine.restore_disks(name)

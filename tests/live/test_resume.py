@@ -14,7 +14,7 @@ import pytest
 from halab.core.timeouts import eventually
 from halab.host import saved_clusters
 from halab.lab.fence_device import FenceDevice
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 from tests.live.livelab import labs
 
 OWN_RULE = 'oifname "eth0" snat to 203.0.113.1'
@@ -94,7 +94,7 @@ def test_a_reset_keeps_the_cluster_and_takes_disks_with_new_keys(cluster):
 def test_labs_from_the_cache_share_no_key(cluster, new_lab):
     other = new_lab()
     said = ok(other, "reset", "03")
-    assert "from kept disks" in said and "02-corosync:" not in said
+    assert "from a snapshot" in said and "02-corosync:" not in said
     mine, theirs = (ok(lab, "ssh", "pacemaker01", KEYS).splitlines() for lab in (cluster, other))
     assert len(mine) == 2 and not set(mine) & set(theirs)
     ok(other, "ssh", "pacemaker03", "systemctl restart corosync")  # it joins with the new key
@@ -116,7 +116,7 @@ def test_a_hand_in_gets_no_disks_from_the_cache(cluster, new_lab):
 
 def test_disks_that_a_student_could_change_never_reach_the_cache(new_lab):
     live = new_lab(nodes=2, node_name="mine").up("--empty")
-    cache = live.settings.cache / reference.FOLDER
+    cache = live.settings.cache / snapshot_cache.FOLDER
     before = set(cache.glob("01-*"))
     ok(live, "exec", "--", "true")
     ok(live, "run", "--to", "01")

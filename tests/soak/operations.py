@@ -159,7 +159,7 @@ def jupyterlab_opened_and_closed(world: World) -> str:
 
 @operation(weight=1)
 def a_drill(world: World) -> str:
-    """The first one needs a cluster; the next ones find its kept disks."""
+    """The first one needs a cluster; the next ones find its snapshots."""
     fault = world.random.choice(list(FAULTS))
     done = world.live.halab("reset", "06", timeout=900)
     if done.ok:

@@ -28,6 +28,6 @@ def test_files_survive_a_stop_a_kill_and_a_reset():
         ok(live, "restore")
         assert ok(live, "ssh", "pacemaker02", "cat /root/notes") == "stopped\nkilled\n"
         ok(live, "down", "--yes")
-        assert "from kept disks" in ok(live, "reset", "02")
+        assert "from a snapshot" in ok(live, "reset", "02")
         assert not set(keys) & set(ok(live, "ssh", "pacemaker02", KEYS).splitlines())
         ok(live, "check", "01")

@@ -177,7 +177,7 @@ class Engine(ABC):
     def restore_disks(self, name: str) -> None:
         """Replace all nodes' disks by those kept under this name; no node may exist.
 
-        `name` may also be the absolute path of kept disks. Raises LabError (`keeps_disks`)."""
+        `name` may also be the absolute path of a snapshot. Raises LabError (`keeps_disks`)."""
         raise self._refused("keep disks")
 
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:

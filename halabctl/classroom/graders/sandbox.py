@@ -145,14 +145,14 @@ def edition() -> dict[Path, bytes]:
     Raises UsageError where `halab student` would, because a file has a solution.
     """
     files = {}
-    for name, record in manifests.read_all().items():
+    for name, manifest in manifests.read_all().items():
         released = student_edition.student_chapter(student_edition.read(name), name)
-        files[record.notebook] = nbformat.writes(released).encode()
-        if record.folder != NOTEBOOKS:
-            for path, content in own_files.of(record, released).items():
-                files[record.folder / path] = content
-        elif (manifest := record.notebook.with_suffix(".toml")).exists():
-            files[manifest] = manifest.read_bytes()
+        files[manifest.notebook] = nbformat.writes(released).encode()
+        if manifest.folder != NOTEBOOKS:
+            for path, content in own_files.of(manifest, released).items():
+                files[manifest.folder / path] = content
+        elif (manifest_file := manifest.notebook.with_suffix(".toml")).exists():
+            files[manifest_file] = manifest_file.read_bytes()
     return files
 
 

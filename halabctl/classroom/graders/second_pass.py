@@ -29,7 +29,7 @@ from halabctl.classroom.graders.required_exercises import RequiredExercise, find
 from halabctl.classroom.job import Job
 from halabctl.editions import demonstrations, student_edition
 from halabctl.editions.cell_matching import released_copy
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 from halabctl.run import snapshots
 
 #: In the folder of a job: the files of the second pass, which are no evidence.
@@ -96,7 +96,7 @@ class SecondPass:
         if self.snapshot and self.snapshot.exists():
             if lab.run("up", "--empty"):
                 raise LabError(f"the lab for the second pass did not start: {lab.said}")
-            reference.take_over(lab.host, self.snapshot)
+            snapshot_cache.take_over(lab.host, self.snapshot)
             self.first.remove()
             grading_lab.reset_and_confine(lab, self.chapter)
         else:

@@ -35,7 +35,7 @@ from halab.lab.disk_files import disk_files
 from halab.lab.lab import Lab
 from halabctl.file_trees import remove_tree
 from halabctl.root_side import replays
-from halabctl.root_side.broker import reference
+from halabctl.root_side.broker import snapshot_cache
 from halabctl.root_side.broker.cluster_keeper import Keeper, Resumed
 from halabctl.root_side.broker.fence_daemon import FenceDaemon
 from halabctl.root_side.broker.listener import Broker, Program
@@ -55,7 +55,7 @@ PrivateKey = Annotated[
     ),
 ]
 PublicKey = Annotated[str, Field(max_length=100, pattern=r"^ssh-ed25519 [A-Za-z0-9+/=]+$")]
-#: A chapter and a digest, as `halabctl.run.snapshots` names kept disks.
+#: A chapter and a digest, as `halabctl.run.snapshots` names snapshots.
 KeptName = Annotated[str, Field(pattern=rf"^{manifests.NAME}-[0-9a-f]{{12}}$")]
 #: A chapter, and a check's id, as reports name them.
 ChapterName = Annotated[str, Field(pattern=rf"^{manifests.NAME}$")]
@@ -218,7 +218,7 @@ class Verbs:
         """Let a paused node run on."""
         self._engine.resume(self._node(node))
 
-    # -- whole clusters (`Keeper`, `halabctl.root_side.broker.reference`)
+    # -- whole clusters (`Keeper`, `halabctl.root_side.broker.snapshot_cache`)
     # -------------------------------
 
     def save_cluster(self) -> None:
@@ -255,7 +255,7 @@ class Verbs:
 
     def reference_disks(self) -> list[str]:
         """Return the names of the disks that the cache has for this lab."""
-        return reference.names(self._host)
+        return snapshot_cache.names(self._host)
 
     def take_reference_disks(
         self, name: KeptName, host_keys: dict[str, PrivateKey], user_key: PublicKey
@@ -263,7 +263,7 @@ class Verbs:
         """Replace all nodes' disks by those of the cache, with these keys on them."""
         if host_keys.keys() != self._nodes.keys():
             raise UsageError("every node needs a host key, and no other machine gets one")
-        with self._disks, reference.using(self._host, name) as folder, self._copying():
+        with self._disks, snapshot_cache.using(self._host, name) as folder, self._copying():
             self._engine.restore_disks(str(folder))
             for node in self._nodes.values():
                 key = host_keys[node.name]

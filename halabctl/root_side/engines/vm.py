@@ -144,7 +144,7 @@ class Vm(MachineDomains, Engine):
             _ask(self.hypervisor, node.name, "/usr/bin/sync")
 
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
-        """Write a new archive. Kept disks lack the mark of a first boot, so they unpack it."""
+        """Write a new archive. A snapshot lacks the mark of a first boot, so it unpacks it."""
         identity = self._plain_files(node)["identity"]
         self.host.check_output("cat > %s", identity, input=archive(files))
 

@@ -1,4 +1,4 @@
-"""What the name of kept disks and the digest of a grading change with, in a copy of the course."""
+"""What the name of snapshots and the digest of a grading change with, in a copy of the course."""
 
 import json
 import os

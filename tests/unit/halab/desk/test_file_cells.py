@@ -122,7 +122,7 @@ def test_an_exercise_keeps_the_name_of_the_cluster(run, monkeypatch, tmp_path, c
     file.write_text("totem {\n  cluster_name: halab\n}\n")
     monkeypatch.setattr(magics.LabMagics, "_try", begin)
     monkeypatch.setattr(
-        magics.saved_clusters, "confined", lambda _: file if graded else tmp_path / "no"
+        magics.saved_clusters, "grading_lab_mark", lambda _: file if graded else tmp_path / "no"
     )
     text = "totem {\n  cluster_name: %s\n  token: 5\n}\n"
     run(f"%%node {LINE.format(file)}\n{text % 'mine'}")

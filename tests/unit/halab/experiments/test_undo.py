@@ -255,4 +255,4 @@ def test_the_section_of_0_6_0_is_taken_back_and_later_work_stays(cluster, monkey
 def free_lab(monkeypatch):
     """The labs of these tests have no folder for a lock."""
     for module in (undo, _watch):
-        monkeypatch.setattr(module, "turn", lambda lab, who: nullcontext())
+        monkeypatch.setattr(module, "lock_lab", lambda lab, who: nullcontext())

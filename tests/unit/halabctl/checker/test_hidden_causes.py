@@ -8,8 +8,8 @@ import pytest
 from halab.grading import invisible
 from halab.grading.verdict_parts import Parts
 from halab.lab.lab import Lab
-from halabctl.checker.look import gather, opening
-from halabctl.checker.look.survey import File, Survey
+from halabctl.checker.failure_evidence import gather, opening
+from halabctl.checker.failure_evidence.survey import File, Survey
 
 CONF = "/etc/corosync/corosync.conf"
 PASTED = {CONF: File(service="corosync", text="# a\xa0b\ntotem {\n\xa0\xa0version: 2\n}\n")}

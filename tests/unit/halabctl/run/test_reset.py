@@ -1,4 +1,4 @@
-"""The way to the start of a chapter: what is replayed, and what comes from kept disks."""
+"""The way to the start of a chapter: what is replayed, and what comes from a snapshot."""
 
 from pathlib import Path
 from types import SimpleNamespace

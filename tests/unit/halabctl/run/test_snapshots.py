@@ -1,4 +1,4 @@
-"""Kept disks, on a lab whose host is this machine and whose nodes only record what they do."""
+"""Snapshots, on a lab whose host is this machine and whose nodes only record what they do."""
 
 import json
 from collections.abc import Callable, Iterator

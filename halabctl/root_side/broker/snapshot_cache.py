@@ -1,4 +1,4 @@
-"""The reference states: disks from the ends of the chapters, for all labs with the same settings.
+"""The cache of snapshots: disks from the ends of the chapters, for all labs with the same settings.
 
 They lie in the cache, in `FOLDER/NAME.KEY`, where only root reads them. NAME is that of kept
 disks (`halabctl.run.snapshots`), and KEY stands for the settings and the image. They come only
@@ -54,7 +54,7 @@ def borrow(host: Host, lender: Host, name: str) -> None:
 
 
 def take_over(host: Host, disks: Path) -> None:
-    """Move another lab's kept disks into this lab, whose resets then prefer them to the cache's."""
+    """Move another lab's snapshots into this lab, whose resets then prefer them to the cache's."""
     saved_clusters.untouched(host.paths).unlink(missing_ok=True)
     _borrowed(host).mkdir(mode=0o700, exist_ok=True)
     disks.rename(_borrowed(host) / disks.name)
@@ -102,7 +102,7 @@ def _trusted(host: Host) -> bool:
 
 
 def _made_by_present_code(host: Host) -> list[Path]:
-    """The lab's whole kept disks. A lab host runs the code that it started with, also after an
+    """The lab's whole snapshots. A lab host runs the code that it started with, also after an
     update; so the disks that it makes then have a name that promises too much.
     """
     started = host.paths.host_record.stat().st_mtime  # each start writes this record

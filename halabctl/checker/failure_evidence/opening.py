@@ -5,8 +5,8 @@ import re
 from halab.core.plain_values import NODE, listed
 from halab.grading import invisible
 from halab.grading.verdict_parts import Evidence, Parts, Row
-from halabctl.checker.look.daemon_errors import Failure
-from halabctl.checker.look.hidden_causes import HiddenCause, text_of
+from halabctl.checker.failure_evidence.daemon_errors import Failure
+from halabctl.checker.failure_evidence.hidden_causes import HiddenCause, text_of
 
 
 def with_cause(parts: Parts, own_advice: str, evidence: list[Evidence]) -> Parts:

@@ -10,9 +10,9 @@ from halab.core.errors import StudentError
 from halab.grading import invisible
 from halab.grading.finding import Finding
 from halab.grading.verdict_parts import Evidence, Parts
-from halabctl.checker.look.daemon_errors import Failure
-from halabctl.checker.look.services import SERVICES
-from halabctl.checker.look.survey import Survey
+from halabctl.checker.failure_evidence.daemon_errors import Failure
+from halabctl.checker.failure_evidence.services import SERVICES
+from halabctl.checker.failure_evidence.survey import Survey
 
 
 class HiddenCause(Evidence):

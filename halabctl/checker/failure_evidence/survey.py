@@ -11,7 +11,7 @@ from halab.core.command import quote
 from halab.grading import traffic
 from halab.grading.planted_faults import MARKS
 from halab.lab.node import Node
-from halabctl.checker.look.services import SERVICES
+from halabctl.checker.failure_evidence.services import SERVICES
 
 STATE = "systemctl show -P ActiveState {0}"
 #: What a unit and systemd have logged since its last start. The ids tell the attempts apart.

@@ -10,7 +10,7 @@ from halab.cluster import pacemaker
 from halab.core.errors import StudentError
 from halab.grading.redaction import from_line, from_parameters
 from halab.grading.verdict_parts import Evidence
-from halabctl.checker.look.survey import Survey
+from halabctl.checker.failure_evidence.survey import Survey
 
 #: Seconds for which the complaint of a running daemon counts. It repeats one that still holds.
 RECENT = 15

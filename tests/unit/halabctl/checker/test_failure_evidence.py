@@ -11,9 +11,9 @@ import pytest
 from halab.grading import traffic
 from halab.grading.verdict_parts import Parts
 from halab.lab.lab import Lab
-from halabctl.checker.look import daemon_errors, gather, on_node, opening
-from halabctl.checker.look.services import SERVICES, Service
-from halabctl.checker.look.survey import File, Survey
+from halabctl.checker.failure_evidence import daemon_errors, gather, on_node, opening
+from halabctl.checker.failure_evidence.services import SERVICES, Service
+from halabctl.checker.failure_evidence.survey import File, Survey
 from tests import listing
 
 CAPTURED = Path(__file__).parents[2] / "captured" / "trixie"

@@ -15,10 +15,10 @@ from halab.grading.verdict_parts import Evidence, Parts
 from halab.lab import incident_record
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halabctl.checker.look import daemon_errors, differences, hidden_causes, survey
-from halabctl.checker.look.daemon_errors import PASSING, Failure
-from halabctl.checker.look.services import SERVICES
-from halabctl.checker.look.survey import Survey
+from halabctl.checker.failure_evidence import daemon_errors, differences, hidden_causes, survey
+from halabctl.checker.failure_evidence.daemon_errors import PASSING, Failure
+from halabctl.checker.failure_evidence.services import SERVICES
+from halabctl.checker.failure_evidence.survey import Survey
 
 #: Seconds that the nodes have for their answers, on a quiet machine and on a very busy one.
 PATIENCE, MOST_PATIENCE = 1.8, 8

@@ -8,8 +8,8 @@ from halab.cluster import corosync
 from halab.core.plain_values import listed
 from halab.grading.verdict_parts import Evidence, Parts
 from halab.lab.node import Node
-from halabctl.checker.look.services import SERVICES
-from halabctl.checker.look.survey import File, Survey
+from halabctl.checker.failure_evidence.services import SERVICES
+from halabctl.checker.failure_evidence.survey import File, Survey
 
 COROSYNC = "/etc/corosync/corosync.conf"
 
