@@ -8,28 +8,26 @@ A notebook needs no other import than this one; docs/notebook-reference.md shows
     lab = halab.begin("02-corosync")
 """
 
-from __future__ import annotations
-
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+lazy from importlib import metadata
 
-if TYPE_CHECKING:
-    from halab.access.addresses import Sight
-    from halab.core.errors import StudentError
-    from halab.course import incident
-    from halab.course.begin import begin, remove_nodes, reset, tools
-    from halab.course.checking import check, points, solution
-    from halab.course.questions import predict
-    from halab.desk import figures, tour
-    from halab.drills import faults, until
-    from halab.drills.drill import run as run_drill
-    from halab.drills.probe import Probe
-    from halab.experiments.undo import end_experiments
-    from halab.grading.expect import require_soon as eventually
-    from halab.grading.report import Report
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
-    from halab.lab.predictions import detection_time
+lazy from halab.access.addresses import Sight
+lazy from halab.core.errors import StudentError, UsageError
+lazy from halab.course import incident
+lazy from halab.course.begin import begin, remove_nodes, reset, tools
+lazy from halab.course.checking import check, points, solution
+lazy from halab.course.questions import predict
+lazy from halab.desk import figures, tour
+lazy from halab.desk.extension import load as load_ipython_extension
+lazy from halab.drills import faults, until
+lazy from halab.drills.drill import run as run_drill
+lazy from halab.drills.probe import Probe
+lazy from halab.experiments.undo import end_experiments
+lazy from halab.grading.expect import require_soon as eventually
+lazy from halab.grading.report import Report
+lazy from halab.lab.lab import Lab, current
+lazy from halab.lab.node import Node
+lazy from halab.lab.predictions import detection_time
 
 __all__ = [
     "Lab",
@@ -58,55 +56,20 @@ __all__ = [
     "until",
 ]
 
-#: Name -> `module` or `module:name`. A lab host starts many programs that need none of them.
-_IMPORTED_ON_USE = {
-    "Lab": "lab.lab:Lab",
-    "Node": "lab.node:Node",
-    "Probe": "drills.probe:Probe",
-    "Report": "grading.report:Report",
-    "Sight": "access.addresses:Sight",
-    "StudentError": "core.errors:StudentError",
-    "UsageError": "core.errors:UsageError",
-    "begin": "course.begin:begin",
-    "check": "course.checking:check",
-    "detection_time": "lab.predictions:detection_time",
-    "end_experiments": "experiments.undo:end_experiments",
-    "eventually": "grading.expect:require_soon",
-    "faults": "drills.faults",
-    "figures": "desk.figures",
-    "incident": "course.incident",
-    "load_ipython_extension": "desk.extension:load",
-    "points": "course.checking:points",
-    "predict": "course.questions:predict",
-    "remove_nodes": "course.begin:remove_nodes",
-    "reset": "course.begin:reset",
-    "run_drill": "drills.drill:run",
-    "solution": "course.checking:solution",
-    "tools": "course.begin:tools",
-    "tour": "desk.tour",
-    "until": "drills.until",
-}
-
 # The first import of this package sets `halab.lab`, so it must come before the function.
 import_module("halab.lab")
 
 
 def lab(name: str | None = None, *, engine: str | None = None, nodes: int | None = None) -> Lab:
     """Return the lab as it is. Arguments that you give must agree with it."""
-    from halab.lab.lab import current
-
     return current(name, engine=engine, nodes=nodes)
 
 
-def __getattr__(name: str) -> Any:
-    """Import a name when it is used (PEP 562). pyproject.toml has the version."""
+def __getattr__(name: str) -> str:
+    """Give `halab.__version__`, which is slow to look up, only when it is used (PEP 562)."""
     if name == "__version__":
-        return import_module("importlib.metadata").version("halab")
-    if name not in _IMPORTED_ON_USE:
-        raise AttributeError(f"module 'halab' has no attribute {name!r}")
-    module, _, defined_as = _IMPORTED_ON_USE[name].partition(":")
-    found = import_module(f"halab.{module}")
-    return getattr(found, defined_as) if defined_as else found
+        return metadata.version("halab")
+    raise AttributeError(f"module 'halab' has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:

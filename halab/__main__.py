@@ -1,23 +1,21 @@
 """The entry point of the command `halab`, and of `python -m halab`."""
 
 import sys
+lazy import os
+lazy import signal
+
+lazy from halab._program import collect_less
+lazy from halabctl.cli.main import main as command
 
 
 def main() -> None:
     """Prepare this process, then load and run the command."""
-    import os
-    import signal
-
-    from halab._program import collect_less
-
     # While the modules load, Ctrl-C ends the command without a traceback. Later,
     # `halabctl.cli.lab_host_entry.handle_signals` takes over.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     collect_less()
     if "/usr/sbin" not in os.get_exec_path():  # as after `su`
         os.environ["PATH"] = os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])
-    from halabctl.cli.main import main as command
-
     command()
 
 

@@ -4,10 +4,7 @@ It is stored with the instance of the lab, in the owner's folder, and is deleted
 owner can write anything into it, so a check takes no points for it (`halab.lab.predictions`).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from jinja2 import Template
 
@@ -18,10 +15,8 @@ from halab.drills.history import History
 from halab.drills.probe import Probe
 from halab.experiments.comparison import Fact, compared
 from halab.lab.predictions import timeouts_in_force
-
-if TYPE_CHECKING:
-    from halab.drills.prediction import Prediction
-    from halab.lab.lab import Lab
+lazy from halab.drills.prediction import Prediction
+lazy from halab.lab.lab import Lab
 
 TABLE = Template(
     "<table><tr>{% for word in head %}<th>{{ word }}</th>{% endfor %}</tr>"

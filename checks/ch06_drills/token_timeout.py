@@ -4,19 +4,14 @@ corosync reads `token` from its file again when it is told to (corosync-cfgtool(
 computes how long it waits for the token and for a consensus (corosync.conf(5)).
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
 from halab.cluster import corosync
 from halab.core.errors import StudentError, UsageError
 from halab.core.timeouts import eventually
 from halab.drills.node_repair import CONF
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 TOKEN = re.compile(r"^(\s*token:\s*).*$", re.M)
 JOIN_COUNT = re.compile(r"runtime\.members\.(\d+)\.join_count")

@@ -6,14 +6,12 @@ the address elsewhere. The side without quorum must fence nobody. The fenced nod
 itself.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from halab.access.hypervisor import Hypervisor
 from halab.cluster import fencing, pacemaker
@@ -27,12 +25,10 @@ from halab.drills.drill_notes import undone_by
 from halab.drills.heal import heal, problems, run_with_quorum
 from halab.drills.node_repair import CORES
 from halab.lab.observations import Double, Observation, Observer, doubles
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 from ..common import stonith
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
 
 #: Seconds between two samples of the machines.
 EVERY = 0.1

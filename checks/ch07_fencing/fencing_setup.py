@@ -4,22 +4,17 @@ The chapter uses `disable` to start over; tests and `tools/campaign.py` also use
 `halab.cluster.fencing` reads the state of fencing.
 """
 
-from __future__ import annotations
-
 import secrets
-from typing import TYPE_CHECKING
 
 from halab.cluster import cib_edits, corosync, fencing, pacemaker
 from halab.cluster.fencing import delay
 from halab.core.errors import StudentError
 from halab.core.timeouts import eventually
 from halab.lab.fence_device import FenceDevice
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 from ..common import stonith
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
 
 #: The name of the resource.
 NAME = "Fencing"

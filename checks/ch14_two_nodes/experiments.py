@@ -9,6 +9,7 @@ from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment
 from halab.experiments.watch import Watch, at_once, moved
 from halab.lab.lab import Lab
+lazy from halab.desk import figures
 
 from ..common import pair, partition
 from ..common.experiments import Look, bring_service_to, has_power, once, outage
@@ -114,8 +115,6 @@ def _price(watch: Watch) -> Facts:
 
 
 def _timeline(lab: Lab, history: History) -> object:
-    from halab.desk import figures  # matplotlib is slow to import
-
     return figures.timeline(fence_race.of_members(lab, history))
 
 

@@ -6,6 +6,7 @@ from halab.drills import faults, until
 from halab.drills.node_repair import status_if_healthy
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+lazy from halab.course import questions
 
 #: A pacemaker that has no DC yet would wait for one before it ends. One that is ended during its
 #: start may leave a core file, which would cost the student a point in later chapters.
@@ -21,13 +22,11 @@ def ask_first(lab: Lab, has_work: str) -> None:
 
     After a restart of the kernel, many run all cells again. Raises UsageError to keep the work.
     """
-    from halab.course.questions import is_interactive  # IPython is slow to import
-
-    if not is_interactive() and not batch_runs.on_own_cluster(lab):
+    if not questions.is_interactive() and not batch_runs.on_own_cluster(lab):
         return
     running = tuple(node for node in lab if node.answers)
     has_moved_on = bookmarks.read(lab.settings.paths).has_left(exercises.this_kernel.chapter)
-    may_have_work = is_interactive() and (has_moved_on or not running)
+    may_have_work = questions.is_interactive() and (has_moved_on or not running)
     if may_have_work or any(lab.each(lambda node: node.run(has_work).ok, running).values()):
         if batch_runs.running():
             batch_runs.refuse(batch_runs.WOULD_UNDO)

@@ -11,6 +11,8 @@ from contextlib import suppress
 from ipaddress import IPv4Address
 from pathlib import Path
 
+lazy import psutil
+
 from halab.core.errors import HostDown
 from halab.core.paths import MARK
 from halab.core.settings import Settings, load
@@ -60,8 +62,6 @@ def _way_inside(started_by: list[str]) -> str:
 
 
 def _parents_arguments() -> list[str]:
-    import psutil  # slow to import, and rarely needed
-
     with suppress(psutil.Error):
         if parent := psutil.Process().parent():
             return parent.cmdline()

@@ -19,6 +19,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
+lazy from paramiko.hostkeys import HostKeyEntry
 
 
 class Machine(BaseModel):
@@ -56,8 +57,6 @@ class Machine(BaseModel):
     @classmethod
     def _readable(cls, text: str) -> str:
         """The type and the key; the trailing comment is dropped."""
-        from paramiko.hostkeys import HostKeyEntry  # takes long, and most labs have no inventory
-
         type_and_key = text.split()[:2]
         line = " ".join(type_and_key)
         try:

@@ -1,20 +1,15 @@
 """Texts from the `templates/` of both packages: domain XML, the files of a node, and pages."""
 
-from __future__ import annotations
-
 from functools import cache
-from typing import TYPE_CHECKING
+
+lazy import jinja2
+lazy from jinja2 import Environment
 
 from halab.core.paths import APPLICATION, TEMPLATES
-
-if TYPE_CHECKING:
-    from jinja2 import Environment
 
 
 @cache
 def _environment() -> Environment:
-    import jinja2  # slow to import, and most commands render nothing
-
     return jinja2.Environment(
         loader=jinja2.FileSystemLoader([TEMPLATES, APPLICATION / "templates"]),
         undefined=jinja2.StrictUndefined,

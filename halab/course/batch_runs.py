@@ -1,21 +1,19 @@
 """Protect a person's cluster from papermill, nbval and the like, where they use our kernel."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 import psutil
+lazy from IPython import get_ipython
 
 from halab.core.errors import DeadlinePassed, HalabError, UsageError
 from halab.core.timeouts import eventually
 from halab.course import clusters
 from halab.drills import lab_lock
 from halab.host import saved_clusters
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.course import questions
+lazy from halab.lab.lab import Lab
 
 #: Set in a kernel whose client is outside the lab host.
 RELAYED = "HALAB_RELAYED"
@@ -31,9 +29,7 @@ WOULD_UNDO = UsageError(
 
 def running() -> bool:
     """True if such a client runs this cell, and no person."""
-    from halab.course.questions import is_interactive  # IPython is slow to import
-
-    return RELAYED in os.environ and not is_interactive()
+    return RELAYED in os.environ and not questions.is_interactive()
 
 
 def admit(lab: Lab) -> None:
@@ -62,8 +58,6 @@ def on_own_cluster(lab: Lab) -> bool:
 
 def refuse(error: HalabError) -> NoReturn:
     """Fail this cell, and in a batch run all later ones: nbval goes on after an error."""
-    from IPython import get_ipython
-
     if os.environ.get(RELAYED) == PARALLEL:
         error.fix = "run pytest without -n, because cells and chapters must run in their order"
     code = ["from halab.core.errors import UsageError\n", f"raise UsageError({str(error)!r})\n"]

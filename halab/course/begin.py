@@ -7,6 +7,9 @@ import sys
 from contextlib import suppress
 from types import ModuleType
 
+lazy from IPython.core.error import StdinNotImplementedError
+lazy from IPython.display import display
+
 from halab.access import network_guard
 from halab.core import manifests, notebook_wording, progress_events
 from halab.core.capabilities import NodeState
@@ -33,6 +36,7 @@ from halab.drills import lab_lock
 from halab.host import saved_clusters
 from halab.lab import mutual_ssh
 from halab.lab.lab import Lab, current
+lazy from halab.course import questions
 
 SLOW = (
     "These machines are slow, because they are emulated: whatever the text gives in seconds "
@@ -67,8 +71,6 @@ def begin(
 
 
 def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None) -> Lab:
-    from halab.course.questions import is_interactive  # IPython is slow to import
-
     outline = outlines.read(str(chapter))
     before, own = outline.before, outline.manifest
     exercises.this_kernel.chapter = own.name
@@ -82,7 +84,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     end_tour(lab)
     if own.optional and batch_runs.on_own_cluster(lab):
         raise batch_runs.WOULD_UNDO
-    if is_interactive():
+    if questions.is_interactive():
         _switch.ask(lab, outline, run_halab)
     clusters.take_over(lab)
     if _goes_on(lab, own.name):
@@ -121,9 +123,7 @@ def _goes_on(lab: Lab, chapter: str) -> bool:
 
     `halab.desk._guide` then says where to go on.
     """
-    from halab.course.questions import is_interactive  # IPython is slow to import
-
-    if is_interactive():
+    if questions.is_interactive():
         mark = bookmarks.read(lab.settings.paths)
         return mark.chapter == chapter or mark.has_left(chapter)
     if clusters.in_command() and not batch_runs.on_own_cluster(lab):
@@ -197,17 +197,15 @@ def remove_nodes(lab: Lab) -> None:
     If there are nodes, ask first. A batch run cannot ask, so it only says what it removes. Raises
     UsageError when the student keeps the nodes.
     """
-    from IPython.core.error import StdinNotImplementedError  # slow to import, and rarely needed
-
-    from halab.course.questions import is_interactive
-
     network_guard.require_lab_host(lab.settings)
     batch_runs.admit(lab)
     end_tour(lab)
     nodes = [node.name for node in lab if node.state is not NodeState.ABSENT]
     if nodes:
         loss = f"{', '.join(nodes)} and your work from all chapters"
-        stake = f"This cell removes {loss}." if is_interactive() or sys.stdin.isatty() else ""
+        stake = (
+            f"This cell removes {loss}." if questions.is_interactive() or sys.stdin.isatty() else ""
+        )
         try:
             agreed = asking.agrees(stake, "Remove them?")
         except StdinNotImplementedError, EOFError:
@@ -250,8 +248,6 @@ def run_halab(*words: str, quiet: bool = False) -> int:
 
     With `quiet`, its lines are steps, which fold away. Only those of an error stay.
     """
-    from IPython.display import display  # slow to import
-
     batch_runs.admit(current())  # also refuses a notebook outside the lab host
     if words[0] == "reset":  # the command itself has no input
         clusters.ask_at_limit(current())

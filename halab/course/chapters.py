@@ -1,25 +1,20 @@
 """The chapters of the course: their names, their notebooks, and which of them a lab can run."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy from nbformat import NotebookNode
 
 from halab.core import manifests
 from halab.core.errors import UsageError, unknown
 from halab.core.manifests import Manifest, Value
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS
 from halab.core.settings import PREFIX
-
-if TYPE_CHECKING:
-    from nbformat import NotebookNode
-
-    from halab.core.settings import Settings
+lazy from halab.core.settings import Settings
 
 #: Stands in an exercise until somebody answers it.
 MISSING = "your_answer_is_missing"

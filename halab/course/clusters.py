@@ -11,15 +11,12 @@ clusters have a limit of their own, so they never push out a student's
 yes.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, UsageError
@@ -27,9 +24,8 @@ from halab.core.files import read_text
 from halab.drills import lab_lock
 from halab.host import saved_clusters
 from halab.host.broker import Client
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.course import asking, bookmarks, prerequisites, questions
+lazy from halab.lab.lab import Lab
 
 # Imports that take long stand in the functions: `halab ssh` comes through here.
 
@@ -153,8 +149,6 @@ def ask_at_limit(lab: Lab, by: str = "") -> None:
     going = saved_clusters.pushed_out(lab.settings.paths, by)
     if not going or not has_cluster(lab):
         return
-    from halab.course import asking, questions
-
     if not (questions.is_interactive() or sys.stdin.isatty()):
         return
     agreed = False
@@ -177,8 +171,6 @@ def has_cluster(lab: Lab) -> bool:
 
 def loss(lab: Lab, kept: saved_clusters.Replaced) -> str:
     """The sentence of a question that names a cluster which would go."""
-    from halab.course import bookmarks
-
     mark = bookmarks.read(lab.settings.paths, kept.number)
     return (
         f"A lab keeps {saved_clusters.MOST} clusters of yours, so a yes removes for good "
@@ -224,8 +216,6 @@ def made_by_this_command(lab: Lab) -> bool:
 
 def close_connections(lab: Lab) -> int:
     """Close the connections to the nodes. Returns how far the cluster is, for `halab status`."""
-    from halab.course import prerequisites
-
     chapters = 0
     with suppress(HalabError):
         if all(node.state is NodeState.RUNNING for node in lab):

@@ -5,22 +5,18 @@ process outside the lab host downloads the packages, and removes that file. If t
 it first leaves the reason in another file.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.core.errors import DeadlinePassed, MachineLacks
 from halab.core.files import read_text
 from halab.core.manifests import Manifest
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.course import questions
+lazy from halab.lab.lab import Lab
 
 #: Tells the programs inside that a process outside serves their requests.
 SERVED = "HALAB_DOWNLOADS"
@@ -63,8 +59,6 @@ def offer(lab: Lab, manifest: Manifest) -> None:
 
 def _ask(settings: Settings, manifest: Manifest) -> None:
     """Request a chapter's packages, and wait for the answer. Raises MachineLacks."""
-    from halab.course import questions  # slow to import, and commands do not need it
-
     if questions.is_interactive():  # a batch run must print the same each time
         print("downloading the packages of this chapter")
     request = _request(settings, manifest)

@@ -4,22 +4,17 @@ A chapter's manifest names its result, and the function `missing` in its code lo
 all of them takes a fraction of a second when nothing is missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from halab.core import manifests
 from halab.core.errors import HalabError
 from halab.core.manifests import Manifest
 from halab.core.paths import NOTEBOOKS
 from halab.course import optional_packages
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
 
 #: Exits with 0 if pacemaker runs on a node, and with 1 if it has resources but does not run.
 _DOWN = """systemctl --quiet is-active pacemaker && exit

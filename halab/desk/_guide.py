@@ -34,6 +34,7 @@ from halab.course.whose_cluster import Standing
 from halab.desk import _directions, _repeats, _variables
 from halab.host import saved_clusters
 from halab.lab.lab import Lab, current
+lazy from halab.course import checking
 
 
 class NotRun(asking.Declined, InputRejected):
@@ -294,8 +295,6 @@ def _was_refused(step: Step, error: BaseException | None) -> bool:
 
 
 def _is_finished(chapter: str) -> bool:
-    from halab.course import checking  # slow to import
-
     return chapter in checking.finished
 
 

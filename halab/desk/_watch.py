@@ -19,6 +19,7 @@ from halab.experiments.experiment import Experiment
 from halab.experiments.watch import Watch
 from halab.host import saved_clusters
 from halab.lab.lab import Lab
+lazy from halab.desk import figures
 
 
 @dataclass(frozen=True)
@@ -107,8 +108,6 @@ def _show(watch: Watch, one: Experiment, label: str) -> None:
     if not (draws or one.picture) or saved_clusters.is_grading_lab(watch.lab.settings.paths):
         return  # a grade needs no picture
     if draws:
-        from halab.desk import figures  # matplotlib is slow to import
-
         display(figures.timeline(watch.explained()))
     if one.picture:
         display(one.picture(watch))

@@ -19,6 +19,7 @@ from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, Unreach
 from halab.core.notebook_wording import sentence
 from halab.course import asking, chapters, questions
 from halab.desk import _directions, _guide, _repeats, _variables
+lazy from halab.course import checking, exercises, notebook_file
 
 INTERRUPTED = "The cell was interrupted, by you or by its deadline. You can run it again."
 FORGOTTEN = "The name {name} does not exist yet, because this kernel has not run its cell."
@@ -93,8 +94,6 @@ def _name_cause(shell: Any, result: ExecutionResult) -> None:
     if _guide.is_outdated(shell):
         print(_directions.OUTDATED)
         return
-    from halab.course import checking, exercises  # slow to import
-
     cell, last = questions.running_cell(), None
     if isinstance(error, DeadlinePassed):
         last = shell.magics_manager.registry["LabMagics"].last_exercise
@@ -165,8 +164,6 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
 @cache
 def _names() -> set[str]:
     """The names that the cells of the chapters make, or import."""
-    from halab.course import notebook_file  # slow to import, and few kernels need it
-
     found = set()
     for chapter in chapters.names():
         try:

@@ -10,6 +10,8 @@ from collections.abc import Callable
 from threading import Event, Thread
 from typing import Any
 
+lazy from IPython.display import HTML, display
+
 from halab.course import asking
 
 #: `halab lab` sets this variable for its kernels.
@@ -72,7 +74,5 @@ def watch(shell: Any) -> None:
 
 
 def _line(text: str) -> Callable[[str], object]:
-    from IPython.display import HTML, display
-
     handle = display(HTML(text), display_id=True)
     return lambda text: handle.update(HTML(text)) if handle else None

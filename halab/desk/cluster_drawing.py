@@ -1,11 +1,9 @@
 """The picture of a lab: its nodes on their bridge, and what the cluster does on them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from math import ceil
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
@@ -14,11 +12,9 @@ from matplotlib.patches import FancyBboxPatch
 from halab.access.addresses import Sight
 from halab.desk.colours import ADDRESS, BAD, GOOD, INK, OFF, PALE, RESOURCE, SHEET, TEXT
 from halab.desk.picture import Picture, text_width
-
-if TYPE_CHECKING:
-    from halab.cluster.pacemaker import Status
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.cluster.pacemaker import Status
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: Lengths in pixels: the least width of a node with its margins, a margin, a line of text, a
 #: coloured label, and the room below a row of nodes for the bridge and its name.

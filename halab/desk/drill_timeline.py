@@ -1,10 +1,8 @@
 """The picture of a drill: holders of the address, pages, events, and the terms of the gap."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from matplotlib.artist import Artist
 from matplotlib.axes import Axes
@@ -16,10 +14,8 @@ from halab.access.addresses import Sight
 from halab.desk.colours import BAD, INK, OFF, PALE, SERIES, SHEET, TEXT
 from halab.desk.picture import RIGHT, Picture, plot_area, text_width
 from halab.drills.measure import SERVICE, explain
-
-if TYPE_CHECKING:
-    from halab.drills.history import History
-    from halab.lab.observations import Observation
+lazy from halab.drills.history import History
+lazy from halab.lab.observations import Observation
 
 #: The terms of a gap in order, and their colours.
 TERMS = {

@@ -4,20 +4,19 @@ from functools import wraps
 from typing import Any
 
 from halab.course import hand_in_note
+lazy from halab.desk import (
+    _guide,
+    _variables,
+    cell_errors,
+    cell_timer,
+    magics,
+    narration,
+    reset_notice,
+)
 
 
 def load(shell: Any) -> None:
     """Add the cell magics, the steps and the timer of long cells, and plain messages for errors."""
-    from halab.desk import (
-        _guide,
-        _variables,
-        cell_errors,
-        cell_timer,
-        magics,
-        narration,
-        reset_notice,
-    )
-
     magics.register(shell)
     for name in ("lab_name", "engine", "nodes"):  # their cell is folded, and easy to overlook
         shell.user_ns.setdefault(name, None)

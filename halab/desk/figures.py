@@ -1,11 +1,8 @@
 """Pictures for the chapters: the cluster, the timeline of a drill, the price of a token."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
@@ -15,10 +12,8 @@ from halab.core.errors import HalabError
 from halab.desk import cluster_drawing, drill_timeline
 from halab.desk.colours import BAD, INK, SERIES
 from halab.desk.picture import Picture, plot_area
-
-if TYPE_CHECKING:
-    from halab.drills.history import History
-    from halab.lab.lab import Lab
+lazy from halab.drills.history import History
+lazy from halab.lab.lab import Lab
 
 
 @dataclass(frozen=True)

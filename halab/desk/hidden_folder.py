@@ -5,6 +5,8 @@ import shlex
 import sys
 from typing import Any
 
+lazy from halab.course import questions
+
 #: The variable that names this folder.
 VARIABLE = "LAB_HIDDEN_FOLDER"
 
@@ -20,7 +22,6 @@ def notice(folder: str) -> str:
 
 def load_ipython_extension(shell: Any) -> None:
     """Tell a person in their first cell. In a batch run, nbval would compare that output."""
-    from halab.course import questions  # slow to import
 
     def tell(info: object) -> None:
         if questions.is_interactive() and VARIABLE in os.environ:

@@ -53,6 +53,8 @@ from halab.desk._file_cells import PASTED
 from halab.host import saved_clusters
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
+lazy from halab.desk._watch import is_skipped, watched
+lazy from halab.experiments.undo import restore
 
 fails = argument(
     "--fails", action="store_true", help="the command must fail; print its exit status"
@@ -271,8 +273,6 @@ class LabMagics(Magics):
     def _watched(
         self, lab: Lab, args: Namespace, cell: str, commands: Callable[[str], str]
     ) -> None:
-        from halab.desk._watch import is_skipped, watched  # slow to import
-
         assert self.shell
         label, target = args.watch.strip("\"'"), (args.target or "").strip("\"'")
         if is_skipped(lab, label):
@@ -298,8 +298,6 @@ class LabMagics(Magics):
         """Before a further chapter changes the configuration, bring back one that is set aside."""
         manifest = manifests.read_all().get(exercises.this_kernel.chapter)
         if manifest and manifest.optional and manifest.name != self._chapter:
-            from halab.experiments.undo import restore  # slow to import
-
             restore(lab)
             self._chapter = manifest.name
 

@@ -1,7 +1,5 @@
 """Show the steps of long work (`halab.core.progress_events`), in a terminal or under a cell."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys
@@ -9,15 +7,17 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from threading import Event, RLock, Thread
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from IPython.display import HTML, display
+lazy from pydantic import TypeAdapter
 
 from halab.core import progress_events
 from halab.core.template import render
 from halab.course.batch_runs import RELAYED
 from halab.desk.cell_timer import _person_looks
-
-if TYPE_CHECKING:
-    from halab.drills.history import History
+lazy from halab.desk import drill_timeline
+lazy from halab.drills.history import History
 
 #: Seconds without a step after which we say that the work goes on.
 SILENCE = 8.0
@@ -65,10 +65,6 @@ class Narrator:
             timelines = self._timelines
             self.begin()
         if timelines:
-            from pydantic import TypeAdapter
-
-            from halab.drills.history import History
-
             histories = map(TypeAdapter(History).validate_json, timelines)
             self._draw(max(histories, key=lambda one: (one.longest, one.end)))
 
@@ -98,8 +94,6 @@ class CellNarrator(Narrator):
         self._still(at, f"{step.text} …" if step.kind == "now" else "")
 
     def _still(self, at: str, text: str) -> None:
-        from IPython.display import HTML, display
-
         page = HTML(render("steps.html.j2", rows=self._rows, now=text, ended=not at))
         if self._output:
             self._output.update(page)
@@ -113,11 +107,7 @@ class CellNarrator(Narrator):
             super().end()
 
     def _draw(self, history: History) -> None:
-        from IPython.display import display
-
-        from halab.desk.drill_timeline import timeline
-
-        display(timeline(history))
+        display(drill_timeline.timeline(history))
 
 
 def watch(shell: Any) -> None:

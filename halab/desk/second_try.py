@@ -23,6 +23,7 @@ from halab.desk import _node_cells
 from halab.drills import until
 from halab.lab.lab import Lab
 from halab.lab.node import Node
+lazy from halab.experiments.undo import restore
 
 NOTES = "/var/lib/halab-tries"
 CIB = "cib"
@@ -56,8 +57,6 @@ def fresh(
             run(exercise.undo)
 
     if exercise.chapter >= WITH_CIB:
-        from halab.experiments.undo import restore  # slow to import
-
         restore(lab)
     with ExitStack() as notes:
         files = [path for path in exercise.changes if path != CIB]

@@ -4,13 +4,10 @@ done = run(lab, "power-cut")
 done.measurement.gap, done.measurement.terms
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from threading import Event
-from typing import TYPE_CHECKING
 
 from halab.cluster import fencing, pacemaker
 from halab.core import progress_events
@@ -28,10 +25,8 @@ from halab.drills.probe import Probe
 from halab.drills.take_back import noted
 from halab.drills.target import Target, of_service
 from halab.lab.observations import pause
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: Seconds that a fault lasts after the page is back, so that later effects are recorded too.
 HOLD = 5.0

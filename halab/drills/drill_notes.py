@@ -3,13 +3,10 @@
 `halab.drills.take_back` acts on it. Outside a drill, nothing is noted.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from threading import Lock
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, Field
 
@@ -18,9 +15,7 @@ from halab.core.errors import HalabError, LabError
 from halab.core.paths import LabPaths
 from halab.core.records import read_record, write_record
 from halab.host import saved_clusters
-
-if TYPE_CHECKING:
-    from halab.lab.node import Node
+lazy from halab.lab.node import Node
 
 #: Set in a drill and in its programs: the descriptor of the lock `LabPaths.drill_lock`.
 IN_DRILL = "_HALAB_DRILL"

@@ -3,11 +3,8 @@
 The verification uses what an observer outside sees, and what every node itself reports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from halab.access.addresses import Sight
 from halab.access.http import ask
@@ -26,11 +23,9 @@ from halab.drills.node_repair import (
     restart_if_down,
     status_if_healthy,
 )
-
-if TYPE_CHECKING:
-    from halab.drills.target import Target
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.drills.target import Target
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: Prints a digest of all that a start of corosync reads; `%s` is its configuration file.
 _COROSYNC_FILES = """{ systemctl cat corosync

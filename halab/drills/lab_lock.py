@@ -1,14 +1,11 @@
 """One command at a time changes a cluster, and it first takes back what a killed drill has left."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import read_text, write_text
@@ -18,9 +15,8 @@ from halab.core.timeouts import eventually, seconds
 from halab.drills import drill_notes
 from halab.host import saved_clusters
 from halab.lab import incident_record
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.drills.take_back import take_back
+lazy from halab.lab.lab import Lab
 
 #: The file that names the command whose turn it is. Its kernels and programs inherit this variable.
 TURN = "_HALAB_TURN"
@@ -73,8 +69,6 @@ def take_back_leftover(lab: Lab) -> None:
     by = leftover(paths)
     if not by or saved_clusters.stopped(paths).exists():
         return
-    from halab.drills.take_back import take_back  # slow to import
-
     with only_one(paths.drill_lock, "a repair"):
         _say(f"{by} did not end in order, so halab is taking back its faults")
         try:

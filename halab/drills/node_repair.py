@@ -1,19 +1,14 @@
 """Repair one node as a person would do it: power, cable, SSH, its disk, the cluster's daemons."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from halab.cluster import pacemaker
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, Unreachable
 from halab.core.timeouts import eventually, stays
 from halab.drills import drill_notes, units
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: The names of pacemaker's daemons as programs (pacemakerd(8); Pacemaker Administration,
 #: "daemons").

@@ -11,14 +11,11 @@ Each request is a connection of its own, as a new visitor's would be. No request
 so the probe measures an outage with the same resolution as normal service.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from bisect import insort
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from halab.access.http import fetch
 from halab.cluster import journal
@@ -29,10 +26,8 @@ from halab.drills.history import History, Sample
 from halab.drills.target import Target
 from halab.lab.observations import Double, Observer
 from halab.lab.predictions import timeouts_in_force
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: A probe that ends adds its monotonic start and its history to these lists, for `story.py`.
 collectors: list[list[tuple[float, History]]] = []

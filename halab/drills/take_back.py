@@ -4,12 +4,9 @@ One rule covers all drills: what was well before gets well again, and each noted
 unlike `heal`, this leaves every fault, standby and ban that somebody else has made.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from halab.cluster import pacemaker
 from halab.core import progress_events
@@ -20,10 +17,8 @@ from halab.core.timeouts import eventually, stays
 from halab.drills import drill_notes, heal, node_repair
 from halab.drills.drill_notes import IN_DRILL, REPAIR, DrillNote
 from halab.host import packet_filter, saved_clusters
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 
 @contextmanager

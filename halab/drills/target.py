@@ -1,24 +1,19 @@
 """What a client asks for in a drill of your own service, and which address a resource has."""
 
-from __future__ import annotations
-
 import re
 import socket
 from contextlib import closing
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
 from ipaddress import IPv4Address
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from halab.access import network_guard
 from halab.cluster import effective, pacemaker, resource_tree, scheduler
 from halab.core.errors import UsageError, unknown
 from halab.core.timeouts import seconds
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: Agents whose service answers HTTP, usually on port 80.
 WEB = re.compile("apache|httpd|nginx|haproxy")

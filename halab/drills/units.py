@@ -1,14 +1,9 @@
 """The cluster's units of systemd on a node: why they do not run, and how to start them anyway."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from halab.core.errors import DeadlinePassed
-
-if TYPE_CHECKING:
-    from halab.lab.node import Node
+lazy from halab.lab.node import Node
 
 #: Where systemd looks for a unit first (systemd.unit(5)); it is empty after a boot.
 FIRST = "/run/systemd/system.control"

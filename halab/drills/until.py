@@ -4,20 +4,15 @@ Each function returns what it waited for, or raises DeadlinePassed with what it 
 that does not answer yet counts as "not yet".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from halab.access.addresses import Sight
 from halab.cluster import corosync, fencing, pacemaker
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.timeouts import WAITS, eventually
-
-if TYPE_CHECKING:
-    from halab.drills.probe import Probe
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.drills.probe import Probe
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: A daemon that does not answer raises this.
 RETRY = (StudentError,)

@@ -11,6 +11,7 @@ from halab.grading.report import Report
 from halab.host import student_side
 from halab.host.broker import Client, read_answer
 from halab.lab.lab import current
+lazy from halabctl.checker import runner
 
 
 def grade(names: list[str], path: Path, *, only: Iterable[str] = ()) -> Report:
@@ -21,8 +22,6 @@ def grade(names: list[str], path: Path, *, only: Iterable[str] = ()) -> Report:
     """
     if not student_side.here():
         # Without a student's side, the notebook has the checker's rights, and starts it itself.
-        from halabctl.checker import runner
-
         return runner.run(names, path, only=only)
     broker = Client(current().settings.paths.broker)
     with (

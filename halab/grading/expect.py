@@ -23,12 +23,9 @@ A node that does not answer is the lab's failure (`LabError`); one is never repo
 Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from halab.access.addresses import Sight
 from halab.cluster.errors import Unobserved
@@ -41,10 +38,8 @@ from halab.core.timeouts import eventually, stays
 from halab.grading import finding, settled
 from halab.grading.finding import Finding
 from halab.grading.verdict_parts import Evidence, Row
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 
 class Mismatch(StudentError):

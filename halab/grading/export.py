@@ -3,6 +3,8 @@
 import warnings
 from typing import Any
 
+lazy from nbgrader.api import Grade
+
 from halab.grading.report import Report
 
 
@@ -40,8 +42,6 @@ def _add_new_grades(gradebook: Any, name: str, student: str) -> None:
 
     nbgrader gives a submission only the cells that existed when it was made.
     """
-    from nbgrader.api import Grade
-
     notebook = gradebook.find_submission_notebook(name, name, student)
     graded = {grade.cell.name for grade in notebook.grades}
     for cell in gradebook.find_notebook(name, name).grade_cells:

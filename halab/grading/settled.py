@@ -13,13 +13,11 @@ At the end, pacemaker's scheduler must have nothing to do, now or soon. Every ac
 really run, so that no monitor will find a failure. Then the check asks once more.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections import Counter
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from lxml import etree
 
@@ -28,10 +26,8 @@ from halab.core import answers
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, HostKeyRefused, StudentError
 from halab.core.timeouts import eventually, seconds
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: Seconds without any change after which a cluster has settled. The short waits of checks
 #: (`CHECK_WAITS`) do not make this shorter, but a slow machine makes it longer.

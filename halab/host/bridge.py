@@ -5,19 +5,15 @@ drop what some nodes send to some others. The commands are those of ip-link(8), 
 and ovs-ofctl(8).
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from halab.host import packet_filter
 from halab.host.packet_filter import Way
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 #: Seconds in which Open vSwitch's daemons answer, or do not run (ovs-vsctl(8), --timeout).
 PROMPT = 5

@@ -4,21 +4,16 @@ The commands are the handbook's in their present form: `ip` for ifconfig and ovs
 iptables.
 """
 
-from __future__ import annotations
-
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from typing import TYPE_CHECKING
 
 from halab.access.addresses import Place, parse_addresses
 from halab.core.capabilities import refused
 from halab.core.errors import LabError, MachineLacks, UsageError
 from halab.host.bridge import Link, Way, bridge
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 #: The table of the lab's rules (nft(8)), and what it holds; `%s` are its name and a match.
 TABLE = "halab"

@@ -4,20 +4,15 @@ The bridge family would be simpler, but WSL's kernel does not have it. A netdev 
 interface. Ours see a packet where it leaves the bridge: on a node's cable, or towards the lab host.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import secrets
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from threading import Event, Thread
-from typing import TYPE_CHECKING
 
 from halab.core.errors import HalabError
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 #: One direction of traffic: from these nodes to those, by name. An empty list means everybody, the
 #: lab host too.

@@ -1,15 +1,9 @@
 """The files that a new disk carries: the node's keys, its package source and its identity."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from halab.core.template import render
 from halab.lab import shell_profile
-
-if TYPE_CHECKING:
-    from halab.core.settings import Identity
-    from halab.host.lab_host import Host
+lazy from halab.core.settings import Identity
+lazy from halab.host.lab_host import Host
 
 #: Files that give a node its identity on the network: template -> path (interfaces(5), hosts(5),
 #: resolv.conf(5)).

@@ -4,18 +4,13 @@ The daemon runs on the machine's side of the lab host (`halabctl.root_side.broke
 Notebooks and checks ask the lab's broker for what they need of it.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from halab.host.broker import Client
 from halab.lab.fence_config import fence_virt_conf
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
 
 
 class FenceDevice:

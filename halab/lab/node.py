@@ -10,9 +10,7 @@ Commands and files travel over SSH. Power and the console belong to the lab's en
 work when the node has no network.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+lazy from IPython.display import Image
 
 from halab.access import network_guard
 from halab.access.addresses import Place
@@ -25,12 +23,8 @@ from halab.core.fact_cache import FACT_CACHE
 from halab.core.settings import Identity
 from halab.core.timeouts import eventually, seconds, stays
 from halab.lab.disk_files import identity_files
-
-if TYPE_CHECKING:
-    from IPython.display import Image
-
-    from halab.access.ssh import Ssh
-    from halab.lab.lab import Lab
+lazy from halab.access.ssh import Ssh
+lazy from halab.lab.lab import Lab
 
 
 class Node:
@@ -55,8 +49,6 @@ class Node:
     def ssh(self) -> Ssh:
         """The SSH connection, made when it is first used. Raises HostDown outside the lab host."""
         if self._ssh is None:
-            from halab.access.ssh import Ssh  # paramiko is slow to import, and few commands need it
-
             network_guard.require_lab_host(self.lab.settings)
             keys = self.lab.keys
             known = keys.known_hosts(self.lab.settings.identities)
@@ -186,8 +178,6 @@ class Node:
 
     def screenshot(self) -> Image | None:
         """Return what its screen shows now; None: it has no screen."""
-        from IPython.display import Image
-
         if not self.lab.settings.capabilities.has_screen:
             return None
         return Image(self.lab.engine.screenshot(self.identity))

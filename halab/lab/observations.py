@@ -3,8 +3,6 @@
 The observer also sees a node that hangs, or whose cable is out.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import threading
@@ -14,14 +12,11 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from halab.access.addresses import Sight
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
 
 #: What an observer prints about a node, and what it means.
 SIGHTS = {True: Sight.HELD, False: Sight.NOT_HELD, None: Sight.UNKNOWN}

@@ -5,22 +5,17 @@ power of a node was cut afterwards. Only root can write this record, but student
 ledger.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from halab.cluster import corosync
 from halab.core.errors import HalabError, StudentError
 from halab.core.records import read_record, write_record
-
-if TYPE_CHECKING:
-    from halab.core.settings import Settings
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.core.settings import Settings
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 
 @dataclass(frozen=True)

@@ -4,16 +4,13 @@ Notebooks may change this network. With such a rule, another program could answe
 so halab looks for them before and after the checks (`halabctl.checker.runner`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from ipaddress import IPv4Network, ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 #: Statements that change a packet or give it to somebody else (nft(8), "STATEMENTS"). No chapter
 #: uses them.

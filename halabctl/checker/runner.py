@@ -42,6 +42,8 @@ from halab.host.lab_host import Host
 from halabctl.checker.busy import at_work
 from halabctl.checker.redirection import redirections
 from halabctl.root_side.isolation import student_namespaces
+lazy from halab.drills.take_back import noted, take_back
+lazy from halab.lab.lab import Lab
 
 #: The program that runs pytest on the checks.
 CHECKER = Path(__file__).parent / "checker.py"
@@ -125,9 +127,6 @@ def again(names: list[str], path: Path, kept: Path, *, more: Path | None = None)
 @contextmanager
 def _noted(report: Path) -> Iterator[None]:
     """Let no fault of the checks in the block outlive them."""
-    from halab.drills.take_back import noted, take_back  # slow to import
-    from halab.lab.lab import Lab
-
     is_outermost = IN_DRILL not in os.environ
     with closing(Lab(load())) as lab, noted(lab, "a check"):
         yield

@@ -29,6 +29,7 @@ from halabctl.classroom.request import Progress, Request, Terminal
 from halabctl.editions import examination
 from halabctl.migrations import results as migration
 from halabctl.run import other_labs
+lazy from halabctl.classroom.graders import dask_cluster
 
 
 def grade(request: Request, terminal: Terminal) -> int:
@@ -393,8 +394,6 @@ class Grading:
             with pool.this_machine(labs or other_labs.labs_here(), progress.began) as submit:
                 yield submit
             return
-        from halabctl.classroom.graders import dask_cluster  # Dask is optional
-
         with dask_cluster.connected(self.request.scheduler) as client:
             for sentence in dask_cluster.advice(client):
                 self.terminal.warn(f"warning: {sentence}")

@@ -1,13 +1,11 @@
 """What a teacher asks of `halab grade`, and what grading needs from the command line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from halab.core.errors import UsageError
 from halab.core.paths import IN_CHECKOUT
@@ -15,11 +13,10 @@ from halab.core.settings import load
 from halabctl import chapter_choice
 from halabctl.root_side import lent_folders
 from halabctl.root_side.isolation import student_mounts
-
-if TYPE_CHECKING:
-    from halab.core.settings import Settings
-    from halabctl.classroom.hand_ins.matching import Planned
-    from halabctl.classroom.job import Outcome
+lazy from halab.core.settings import Settings
+lazy from halabctl.classroom.graders import sandbox
+lazy from halabctl.classroom.hand_ins.matching import Planned
+lazy from halabctl.classroom.job import Outcome
 
 
 @dataclass(frozen=True)
@@ -94,8 +91,6 @@ class Request:
             self._refuse_for_labs()
 
     def _refuse_for_labs(self) -> None:
-        from halabctl.classroom.graders import sandbox  # slow to import
-
         if self.out is None:
             raise UsageError("the results have no folder", fix="add --out FOLDER, or --dry-run")
         for path in filter(None, [*self.hand_ins, self.out, self.checks]):

@@ -10,6 +10,8 @@ from halabctl.cli import preview, submit_command
 from halabctl.cli.class_progress import Display
 from halabctl.cli.lab_host_entry import as_owner, as_root, screen
 from halabctl.machine import doctor
+lazy from halabctl.classroom import grading
+lazy from halabctl.classroom.request import Request, Terminal
 
 
 @click.command()
@@ -97,9 +99,6 @@ def grade(*, as_json: bool = False, **options: Any) -> int:
 
     Example: halab grade hand-ins --chapters 01-05 --out results
     """
-    from halabctl.classroom import grading  # slow to import
-    from halabctl.classroom.request import Request, Terminal
-
     terminal = Terminal(
         say=lambda text: click.echo(preview.printable(text), err=as_json),
         warn=lambda text: click.echo(preview.printable(text), err=True),

@@ -1,12 +1,9 @@
 """Show the progress of `halab grade`: a live table, lines for a log, or JSON for programs."""
 
-from __future__ import annotations
-
 import json
 import math
 import time
 from types import TracebackType
-from typing import TYPE_CHECKING
 
 import click
 from rich.console import Console, Group, RenderableType
@@ -14,8 +11,7 @@ from rich.live import Live
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
-if TYPE_CHECKING:
-    from halabctl.classroom.job import Outcome
+lazy from halabctl.classroom.job import Outcome
 
 #: The table shows at most this many students.
 SHOWN = 16

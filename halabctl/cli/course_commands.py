@@ -1,7 +1,5 @@
 """The commands about the course: JupyterLab, chapters, checks, drills, the student edition."""
 
-from __future__ import annotations
-
 import os
 import stat
 import subprocess
@@ -10,7 +8,6 @@ from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
@@ -41,9 +38,18 @@ from halabctl.cli.lab_host_entry import (
 from halabctl.cli.refusals import LateRefusingCommand, refuse_wrong_use
 from halabctl.root_side import container, lent_folders
 from halabctl.run import exchange
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.course import chapters
+lazy from halab.course.chapters import named, possible
+lazy from halab.course.variant import Variant
+lazy from halab.grading import client
+lazy from halab.lab.lab import Lab
+lazy from halabctl.checker import export, runner
+lazy from halabctl.classroom.hand_ins import roster as class_list
+lazy from halabctl.classroom.records import results
+lazy from halabctl.cli import run_command, run_folder, verdict_table
+lazy from halabctl.editions import examination, repository, staging, student_edition
+lazy from halabctl.jupyter import proxy
+lazy from halabctl.run.reset import reset_to
 
 # Imports that take long stand in the functions: `halab --help` must be quick.
 
@@ -78,8 +84,6 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
 
     Example: halab lab --port 9000 my-work
     """
-    from halabctl.jupyter.proxy import open_jupyterlab
-
     if current().host.inside:
         raise UsageError(
             "halab lab cannot run inside the lab host", fix="run it in another terminal"
@@ -98,7 +102,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
     if started.returncode:
         return started.returncode
     screen.print("starting JupyterLab …")
-    return open_jupyterlab(
+    return proxy.open_jupyterlab(
         folder,
         "solved" if solved else "student",
         port,
@@ -157,9 +161,6 @@ def run(
 
     Example: halab run --from 03 --to 05
     """
-    from halabctl.checker import export
-    from halabctl.cli import run_command, run_folder
-
     screen.stderr = as_json
     results = lent_folders.resolved(results) if results else None
     names, busy = list[str](), False
@@ -231,12 +232,6 @@ def check(
 
     Example: halab check 02-corosync 03-pacemaker --json report.json
     """
-    from halab.course.chapters import named, possible
-    from halab.grading import client
-    from halabctl.chapter_choice import pick
-    from halabctl.checker import export, runner
-    from halabctl.cli import verdict_table
-
     outputs: dict[Path, Callable] = {}
     for path, render in (
         (json_file, export.as_json),
@@ -261,11 +256,11 @@ def check(
             fix="keep your checks in a folder that holds no notebooks or results",
         )
     lab = current()
-    names = names or possible([name for name in pick(None, None) if name in known], lab.settings)
+    names = names or possible(
+        [name for name in chapter_choice.pick(None, None) if name in known], lab.settings
+    )
     if not lab.host.inside:
         if more or manifests.own_folders():
-            from halabctl.editions import examination
-
             examination.examine_teachers_checks(names, more)
         return rerun_inside(machine=lab.settings.capabilities.private_host)
     clusters.refuse_tour(lab)
@@ -359,8 +354,6 @@ def reset(chapter: str) -> int:
         clusters.ask_at_limit(lab)
         snapshot_lab.fill_cache(host, name)
         return _run_and_publish(host)
-    from halabctl.run.reset import reset_to
-
     clusters.ask_at_limit(lab)  # before the lines of progress, which would cover the question
     with only_run(lab, "`halab reset`"), narrated("resetting"):
         reset_to(lab, name, printer())
@@ -444,10 +437,6 @@ def student(
 
     Example: halab student ~/workbook
     """
-    from halab.course import chapters
-    from halabctl.editions import examination, repository, staging
-    from halabctl.editions.student_edition import write_course, write_student
-
     only = None if listed is None else chapter_choice.from_list(None, None, listed)
     github = github or repository.origin()
     if github and (roster or not course):
@@ -462,11 +451,11 @@ def student(
         screen.print(f"{count} editions in {folder}", markup=False)
         return 0
     if course:
-        written, start = write_course(folder, only), "nbgrader_config.py"
+        written, start = student_edition.write_course(folder, only), "nbgrader_config.py"
     else:
         staging.require_empty(folder)
         with staging.staged(folder) as stage:
-            written, start = write_student(stage, only=only), "README.md"
+            written, start = student_edition.write_student(stage, only=only), "README.md"
             repository.make(stage, github, pass_points, only)
     screen.print(f"{len(written)} files in {folder}; begin with {start}", markup=False)
     _list_other_files(folder / "source" if course else folder)
@@ -485,19 +474,13 @@ def _write_editions(
     folder: Path, roster: Path, github: str | None, pass_points: float, only: list[str] | None
 ) -> int:
     """Write an edition for each student of a class. Returns how many students it has."""
-    from halab.course.variant import Variant
-    from halabctl.classroom.hand_ins import roster as class_list
-    from halabctl.classroom.records import results
-    from halabctl.editions import repository, staging
-    from halabctl.editions.student_edition import write_student
-
     students = class_list.read(roster, lambda text: click.echo(f"note: {text}", err=True))
     names = {results.folder_name(one.id): one.id for one in students}
     for name in names:
         staging.require_empty(folder / name)
     with staging.staged(folder) as stage:
         for name, id in names.items():
-            write_student(stage / name, Variant.of(id), only)
+            student_edition.write_student(stage / name, Variant.of(id), only)
             repository.make(stage / name, github, pass_points, only)
     for name in list(names)[-1:]:
         _list_other_files(folder / name)

@@ -1,10 +1,7 @@
 """`halab drill`: one measured fault, or the same fault with the service on each node."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 import click
 from rich.table import Table
@@ -17,9 +14,10 @@ from halab.drills.lab_lock import lock_lab
 from halab.lab.lab import Lab, current
 from halabctl import chapter_choice
 from halabctl.cli.lab_host_entry import rerun_inside, screen
-
-if TYPE_CHECKING:
-    from halab.drills.drill import DrillResult
+lazy from halab.course import prerequisites
+lazy from halab.drills import drill as drills
+lazy from halab.drills.drill import DrillResult
+lazy from halab.drills.faults.catalogue import FAULTS
 
 
 @click.command()
@@ -55,8 +53,6 @@ def drill(
 
     Example: halab drill power-cut
     """
-    from halab.drills import drill as drills  # slow to import
-
     if fault is None:
         _print_faults(as_json=as_json)
         return 0
@@ -82,8 +78,6 @@ def drill(
 
 
 def _require_the_page(lab: Lab) -> None:
-    from halab.course import prerequisites
-
     reached = prerequisites.reached(lab)
     if reached < len(chapter_choice.up_to(manifests.with_service().name)):
         raise UsageError(
@@ -117,8 +111,6 @@ def _print_table(fault: str, results: dict[str, DrillResult | None], *, as_json:
 
 def _print_faults(*, as_json: bool) -> None:
     """Print the name of each fault, and what it breaks."""
-    from halab.drills.faults.catalogue import FAULTS
-
     faults = {name: fault.about for name, fault in FAULTS.items()}
     if as_json:
         click.echo(json.dumps(faults, indent=1))

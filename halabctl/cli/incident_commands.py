@@ -28,6 +28,9 @@ from halabctl.cli.lab_host_entry import (
     started_host,
 )
 from halabctl.run import exchange
+lazy from halab.core import manifests
+lazy from halab.course import chapters, incident_files
+lazy from halabctl.run import booting, reset, snapshots
 
 ADVICE = """Find the cause, and repair it. Then run `halab incident check`.
 
@@ -64,8 +67,6 @@ def inside(command: Callable[..., None]) -> Callable[..., int]:
 def _resume_practice(lab: Lab) -> None:
     """Boot an incident's cluster, if the machine was rebooted meanwhile."""
     if clusters.in_practice(lab) and saved_clusters.stopped(lab.settings.paths).exists():
-        from halabctl.run import booting
-
         booting.resume(lab, printer())
 
 
@@ -101,11 +102,9 @@ def _tell(text: str) -> None:
 @click.option("--json", "as_json", is_flag=True, help="print JSON")
 def list_(as_json: bool) -> int:
     """List the incidents, with their levels, their symptoms and your results in this lab."""
-    from halab.course.incident_files import catalogue
-
     states = {one.name: one.state for one in record.attempts(current().settings.paths)}
     rows = []
-    for one in sorted(catalogue().values(), key=lambda one: (one.after, one.level)):
+    for one in sorted(incident_files.catalogue().values(), key=lambda one: (one.after, one.level)):
         state = states.get(one.name, "")
         rows.append({"name": one.name, "level": one.level, "after": one.after, "state": state})
         rows[-1]["summary"] = one.summary
@@ -129,17 +128,13 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
     prefers one that you have not tried.
     """
-    from halab.course import chapters
-    from halab.course.incident_files import find
-    from halabctl.run import reset, snapshots
-
     lab, line = current(), printer()
     if name and level:
         raise UsageError("an incident has its level", fix="give either NAME or --level")
     name = name or _draw(lab, level, seed)
     seed = random.randrange(10_000) if seed is None else seed
     confined = lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths)
-    after = _ask(lab, "after", name) if confined else find(name).after
+    after = _ask(lab, "after", name) if confined else incident_files.find(name).after
     chapter_choice.require_nodes(chapters.possible([after], lab.settings), lab.settings.nodes)
     chapter_choice.refuse_strangers_folder()
     way = chapter_choice.up_to(after)
@@ -171,11 +166,12 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
 
 
 def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
-    from halab.core import manifests
-    from halab.course.incident_files import catalogue
-
     chapter_manifests = manifests.read_all()
-    fit = [one for one in catalogue().values() if not chapter_manifests[one.after].optional]
+    fit = [
+        one
+        for one in incident_files.catalogue().values()
+        if not chapter_manifests[one.after].optional
+    ]
     names = [one.name for one in fit if level in (None, one.level)]
     if seed is None:
         tried = [one.name for one in record.attempts(lab.settings.paths)]

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NoReturn
 
 import click
+lazy from jupyter_core.paths import jupyter_data_dir
 
 from halab.access import network_guard, terminal
 from halab.core.errors import HalabError, UsageError
@@ -40,6 +41,8 @@ from halabctl.migrations import labs
 from halabctl.root_side import ending, lent_folders
 from halabctl.root_side.images import package_requests
 from halabctl.run import batch_reports
+lazy from halabctl.jupyter.kernel import relay
+lazy from halabctl.run import booting
 
 #: Options after a command's first argument belong to the program that it starts.
 VERBATIM = {"ignore_unknown_options": True, "allow_interspersed_args": False}
@@ -78,8 +81,6 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
     whole = False
     with lab_lock.lock_lab(lab, "`halab up`"):
         if saved_clusters.stopped(lab.settings.paths).exists():
-            from halabctl.run import booting  # slow to import
-
             with narrated("waiting for the nodes to boot"):
                 whole = booting.resume(lab, printer())
         # `lab.up` replaces the student's own rule for NAT, so a whole lab does without.
@@ -346,10 +347,6 @@ def _kernel(install: bool) -> int:
 
     Example: halab kernel && papermill notebooks/01-environment.ipynb build/01.ipynb
     """
-    from jupyter_core.paths import jupyter_data_dir
-
-    from halabctl.jupyter.kernel import relay
-
     if install:
         spec = json.loads((TEMPLATES / "kernel.json").read_text())
         spec["argv"][0] = sys.executable

@@ -42,6 +42,7 @@ from halabctl.root_side.images.machine_disk import MachineImage
 from halabctl.root_side.images.root_file_system import Image
 from halabctl.root_side.isolation import cgroups
 from halabctl.root_side.startup import start
+lazy from halabctl.root_side.engines import ssh_admission
 
 #: The exit code of a command that a person interrupted (bash(1): 128 + SIGINT).
 INTERRUPTED = 130
@@ -301,9 +302,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     elif golden:
         facts = _prepare(host, golden)
     else:
-        from halabctl.root_side.engines.ssh_admission import admit  # slow to import
-
-        facts = admit(settings, printer(), agreed=agreed)
+        facts = ssh_admission.admit(settings, printer(), agreed=agreed)
     start(host, golden, caller(), facts)
 
 

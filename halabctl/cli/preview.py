@@ -1,14 +1,10 @@
 """What `halab grade --dry-run` prints."""
 
-from __future__ import annotations
-
 import json
-from typing import TYPE_CHECKING
 
 import click
 
-if TYPE_CHECKING:
-    from halabctl.classroom.hand_ins.matching import Planned
+lazy from halabctl.classroom.hand_ins.matching import Planned
 
 
 def show(planned: list[Planned], *, as_json: bool) -> None:

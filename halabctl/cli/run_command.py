@@ -1,14 +1,11 @@
 """`halab run`: on the machine it prepares, and inside a lab host it executes the chapters."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from rich.table import Table
@@ -46,10 +43,9 @@ from halabctl.migrations import taken_folders
 from halabctl.root_side import lent_folders
 from halabctl.root_side.broker import snapshot_cache
 from halabctl.run import branching, folders, other_labs, outcomes, page
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halabctl.run.chain import Run
+lazy from halab.lab.lab import Lab
+lazy from halabctl.run import booting, chain, reset, snapshots
+lazy from halabctl.run.chain import Run
 
 #: Seconds in which a run's page must be written.
 PAGE_DEADLINE = 300
@@ -160,8 +156,6 @@ def _outside(lab: Lab, request: Request, names: list[str]) -> int:
 
 def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
     """Run a branch in a new lab. If the run was killed, nobody else would remove that lab."""
-    from halabctl.run import snapshots
-
     code, run = INTERRUPTED, os.getppid()
     try:
         host, options = _started(request)
@@ -217,9 +211,6 @@ def _new_folder() -> Path:
 
 def _inside(lab: Lab, request: Request, names: list[str]) -> int:
     """Run the chapters `names` in turn, and print the verdicts."""
-    from halabctl.run import booting, chain
-    from halabctl.run.reset import reset_to
-
     part, line = request.part, printer()
     _name_left_out(lab, request.asked, names)
     alone = lab_lock.lock_lab(lab, lab_lock.BRANCH, reentrant=False) if part else only_run(lab)
@@ -232,15 +223,15 @@ def _inside(lab: Lab, request: Request, names: list[str]) -> int:
                 if first not in names:  # No chapter makes the nodes.
                     lab.up(line)
             elif part and part.reset:
-                reset_to(lab, first, line)
+                reset.reset_to(lab, first, line)
             else:
                 booting.resume(lab, line)
                 # A student's notebooks never get our solutions: `halab grade` confines that lab.
                 if not request.notebooks and clusters.is_empty(lab):
-                    reset_to(lab, names[0], line)
+                    reset.reset_to(lab, names[0], line)
         run = chain.Run(lab, names, folder=request.folder, notebooks=request.notebooks)
         run.keeps_disks = part.keeps_disks if part else anew
-        run.on_branch = lambda chapter: reset_to(lab, chapter, line)
+        run.on_branch = lambda chapter: reset.reset_to(lab, chapter, line)
         if part:
             run.on_cell = partial(_tell_the_run, run)
             return run.execute(line)

@@ -1,19 +1,14 @@
 """How far `halab run` is: on a terminal a bar for each chapter that runs, and lines in a log."""
 
-from __future__ import annotations
-
 import textwrap
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
 
 from halabctl.cli.lab_host_entry import printer, screen
-
-if TYPE_CHECKING:
-    from halabctl.cli.side_by_side import SideBySide
-    from halabctl.run.chain import Run
+lazy from halabctl.cli.side_by_side import SideBySide
+lazy from halabctl.run.chain import Run
 
 #: Least seconds between two lines about the cells of a chapter.
 EVERY = 30

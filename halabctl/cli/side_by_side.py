@@ -4,8 +4,6 @@ Each branch is a `halab run` of its own, a *part*: in the user's lab, or in a la
 for this branch. `halabctl.run.branching` says which.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal
@@ -14,7 +12,6 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ValidationError
 
@@ -27,10 +24,8 @@ from halabctl.cli.lab_host_entry import as_owner
 from halabctl.file_trees import remove_tree
 from halabctl.root_side import lent_folders
 from halabctl.run import other_labs
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
-    from halabctl.run.branching import Branch, Schedule
+lazy from halab.host.lab_host import Host
+lazy from halabctl.run.branching import Branch, Schedule
 
 #: The lab of a branch: the number of its first chapter, and the id of the run's process.
 NAME = re.compile(r"branch-[0-9]{2}-pid([0-9]{1,7})")

@@ -11,6 +11,7 @@ from halabctl.cli.lab_host_entry import end, printer, screen, waiting
 from halabctl.root_side.broker import snapshot_cache
 from halabctl.root_side.images.root_file_system import Image
 from halabctl.run import other_labs
+lazy from halabctl.run import snapshots
 
 
 def fill_cache(host: Host, chapter: str) -> None:
@@ -18,8 +19,6 @@ def fill_cache(host: Host, chapter: str) -> None:
 
     If the second lab fails, for example for lack of memory, the first one runs the chapters.
     """
-    from halabctl.run import snapshots  # slow to import
-
     before = chapter_choice.up_to(chapter)[:-1]
     if not before or not host.settings.capabilities.private_host:
         return

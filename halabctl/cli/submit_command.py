@@ -1,12 +1,9 @@
 """The command for a student's hand-in: `halab submit`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import tempfile
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,9 +13,15 @@ from halab.core.errors import FULL, LabError, StudentError, UsageError
 from halab.core.files import write_bytes
 from halab.lab.lab import current
 from halabctl import chapter_choice
-
-if TYPE_CHECKING:
-    from halabctl.editions.submission import Manifest
+lazy from halab.course import chapters
+lazy from halabctl.classroom.hand_ins import archives, choosing, copies, missing_files
+lazy from halabctl.classroom.hand_ins.search import HandIn, Notebook
+lazy from halabctl.classroom.records import results
+lazy from halabctl.classroom.records.results import Results
+lazy from halabctl.cli.replay import failed_cells, replay
+lazy from halabctl.editions import maximum_points, submission
+lazy from halabctl.editions.submission import Manifest
+lazy from halabctl.jupyter import last_replay
 
 #: What `halab grade` says about a class, and about a folder that `--check` removes.
 FOR_TEACHERS = ("students: ", "the points are in ", "chapters that count: ")
@@ -58,10 +61,6 @@ def submit(
 
     Example: halab submit --student ada
     """
-    from halab.course import chapters
-    from halabctl.classroom.records.results import folder_name
-    from halabctl.editions import submission
-
     if not student.strip() or student == "YOUR-ID":
         raise UsageError("--student has no id", fix="write your id in the course after --student")
     if check and no_replay:
@@ -77,7 +76,7 @@ def submit(
     chosen = chapters.names() if every else chapter_choice.from_list(None, last, listed)
     manifest, notebooks = _look(folder, student.strip(), chosen, every=every)
     write = write_bytes if out else _write_beside_notebooks
-    out = out or folder / f"{folder_name(manifest.student)}.zip"
+    out = out or folder / f"{results.folder_name(manifest.student)}.zip"
     if out.suffix != ".zip":
         raise UsageError(f"--out {out} is no zip file", fix="end its name with .zip")
     try:
@@ -88,10 +87,8 @@ def submit(
         raise UsageError(message, fix=f"{fix} another --out") from None
     click.echo(f"hand in this file: {out.absolute()}")
     if check:
-        return _check(out, list(notebooks), folder_name(manifest.student), folder)
+        return _check(out, list(notebooks), results.folder_name(manifest.student), folder)
     if not no_replay:
-        from halabctl.cli.replay import replay  # slow to import
-
         replay(packed, folder, list(notebooks))
     return 0
 
@@ -105,10 +102,6 @@ def _look(
     folder: Path, student: str, chosen: list[str], *, every: bool
 ) -> tuple[Manifest, dict[str, Path]]:
     """Choose the notebooks as a teacher's halab will, and print what they lack."""
-    from halabctl.classroom.hand_ins import archives, choosing, copies, missing_files
-    from halabctl.classroom.hand_ins.search import HandIn, Notebook
-    from halabctl.editions.submission import Manifest
-
     backups = filter(Path.is_file, folder.glob(f"{archives.CHECKPOINTS}/*.ipynb"))
     kept = tuple(Notebook(PurePosixPath(path), path.read_bytes) for path in backups)
     files = [
@@ -145,11 +138,6 @@ def _look(
 
 def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
     """Grade a hand-in with `halab grade`, and show the verdicts. Returns the exit code."""
-    from halabctl.classroom.records.results import Results
-    from halabctl.cli.replay import failed_cells
-    from halabctl.editions import maximum_points
-    from halabctl.jupyter import last_replay
-
     with tempfile.TemporaryDirectory(prefix="halab-submit-", dir="/var/tmp") as name:
         # No notebook can read these. The file's name becomes the heading of the page.
         copy, out = Path(name, f"{student}.zip"), Path(name, "results")

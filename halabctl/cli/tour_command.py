@@ -12,6 +12,7 @@ from halabctl import chapter_choice
 from halabctl.cli.incident_commands import _alone
 from halabctl.cli.lab_host_entry import _run_and_publish, started_host
 from halabctl.run import exchange
+lazy from halabctl.run import reset
 
 
 @click.command()
@@ -23,8 +24,6 @@ def tour(end: bool) -> int:
 
     Example: halab tour && halab drill power-cut
     """
-    from halabctl.run import reset
-
     lab, last = current(), manifests.with_service().name
     if not lab.settings.capabilities.makes_nodes:
         raise UsageError("the tour needs nodes that halab makes", fix="begin with chapter 02")

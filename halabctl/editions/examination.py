@@ -17,6 +17,7 @@ from halabctl.checker import runner
 from halabctl.checker.slips import FIX, Harmless, misspelt
 from halabctl.editions import maximum_points, needed_files, picture_files
 from halabctl.editions.maximum_points import Checks
+lazy from halabctl.checker import source_slips
 
 CALL = re.compile(r"""(?m)^[^#\n]*halab\.(begin|tools|check|points)\(\s*["']([^"']+)["']""")
 
@@ -63,7 +64,6 @@ def examine_checks(names: list[str], more: Path | None = None) -> None:
 
     `more` is a folder of held-back checks.
     """
-    from halabctl.checker import source_slips  # it imports pytest, which a run does not need
 
     def modules(chosen: list[str]) -> list[Path]:
         held_back = [

@@ -7,8 +7,6 @@ show them its processes. So a small root process waits outside, for as long as t
     python -m halabctl.root_side.replays SOCKET                   gives it our stdin
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket
@@ -16,13 +14,10 @@ import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.core.command import python
 from halab.core.process import pidfd_open
-
-if TYPE_CHECKING:
-    from halab.core.settings import Settings
+lazy from halab.core.settings import Settings
 
 #: The socket in a lab's folder, and the folder in the cache with each lab's last replay.
 SOCKET, FOLDER = "replay.sock", "halab-replays"

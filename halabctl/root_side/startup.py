@@ -1,7 +1,5 @@
 """Start a new or a stopped lab host, or repair one that runs. Needs root."""
 
-from __future__ import annotations
-
 import grp
 import os
 import platform
@@ -13,7 +11,8 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from importlib import metadata
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
+lazy from collections.abc import Callable
 
 from halab.core.command import python, run_here
 from halab.core.errors import DeadlinePassed, ImageError, LabError, UsageError
@@ -25,11 +24,7 @@ from halab.host.host_record import REVISION, HostRecord
 from halab.host.lab_host import PROXY, RESTART, START_AFRESH
 from halab.host.user_ids import STUDENTS
 from halabctl.root_side import ending
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 #: MiB without which nodes do not even boot (`halab doctor` asks for what the chapters need).
 ROOM = 64

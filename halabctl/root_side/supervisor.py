@@ -24,6 +24,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from halab.access import http
 from halab.core.command import python, run_here
 from halab.core.errors import DeadlinePassed, HalabError, LabError
 from halab.core.paths import MARK, LabPaths
@@ -222,8 +223,6 @@ def repair(paths: LabPaths) -> None:
 
     Outside the lab host, this process first goes there, and into its cgroups.
     """
-    from halab.access.http import listens  # takes long, and a start can do without
-
     record, settings = recorded(paths)
     if os.environ.get(INSIDE) != settings.name:
         cgroups.enter(settings.name)
@@ -246,9 +245,9 @@ def repair(paths: LabPaths) -> None:
     switched = settings.bridge_type == "openvswitch"
     if switched and not _answers("ovs-appctl", "--timeout=5", "version"):
         daemons.openvswitch()
-    if not listens("127.0.0.1", 80):
+    if not http.listens("127.0.0.1", 80):
         daemons.packages(record.image)
-    if not all(listens(settings.outside_address, port) for port in (80, 53)):
+    if not all(http.listens(settings.outside_address, port) for port in (80, 53)):
         daemons.outside()
 
 

@@ -1,10 +1,7 @@
 """Boot a cluster that was stopped or replaced, and wait until a chapter can go on with it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from halab.cluster import fencing, pacemaker
 from halab.core import progress_events
@@ -17,10 +14,10 @@ from halab.host import saved_clusters
 from halab.host.broker import Client
 from halab.lab.fence_device import FenceDevice
 from halabctl.root_side.broker.cluster_keeper import Resumed
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.drills import take_back
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
+lazy from halabctl.migrations import experiments
 
 #: For a node's saved CIB. A node that is late for this short election must not be fenced.
 SHORT_ELECTION = """crm_attribute --name startup-fencing --update false
@@ -42,8 +39,6 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
     """
     if not saved_clusters.stopped(lab.settings.paths).exists():
         return False
-    from halabctl.migrations import experiments  # slow to import, and every command loads us
-
     line("resuming your lab")
     done = Client(lab.settings.paths.broker).ask("resume_cluster", Resumed)
     for note in done.notes:
@@ -75,14 +70,12 @@ def _short_election(lab: Lab) -> Iterator[None]:
     Each change raises the version of a node's CIB, so all must have the same one, or an older CIB
     might win. The settings come back after the block, even after a kill.
     """
-    from halab.drills.take_back import noted  # slow to import
-
     seen = list(lab.each(lambda node: node.run(_DELAYED)).values())
     if not all(seen) or len({one.stdout for one in seen}) > 1:
         yield
         return
     undo = f"pidof pacemaker-based || {_SAVED}\n{AS_BEFORE}"
-    with noted(lab, "a boot"), ExitStack() as stack:
+    with take_back.noted(lab, "a boot"), ExitStack() as stack:
         for node in lab:
             stack.enter_context(undone_by(node, undo, seen[0].stdout.splitlines()[-1]))
         lab.each(lambda node: node.run(f"pidof corosync && exit; {_SAVED}\n{SHORT_ELECTION}"))

@@ -6,8 +6,6 @@ to the newest run. Each chapter finds out from the lab itself what the chapters 
 there.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -15,13 +13,15 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import papermill
 from jupyter_client.manager import AsyncKernelManager
 from jupyter_client.utils import run_sync
 from nbclient.exceptions import CellTimeoutError, DeadKernelError
 from papermill.exceptions import PapermillExecutionError
+lazy from jupyter_client.asynchronous import AsyncKernelClient
+lazy from nbformat import NotebookNode
 
 from halab.core.errors import HalabError, LabError, StudentError
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
@@ -34,12 +34,8 @@ from halabctl import chapter_choice
 from halabctl.editions import lessons, student_edition
 from halabctl.run import folders, health, papermill_engine, snapshots
 from halabctl.run.outcomes import OUT_OF_TIME
-
-if TYPE_CHECKING:
-    from jupyter_client.asynchronous import AsyncKernelClient
-    from nbformat import NotebookNode
-
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
+lazy from halabctl.run.failure_cause import CellFailure
 
 #: Seconds that one cell may take.
 CELL_DEADLINE = 300
@@ -207,8 +203,6 @@ class Run:
 
     def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
         """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
-        from halabctl.run.failure_cause import CellFailure  # slow to import
-
         end = CellFailure(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
         kind = end.error
         # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.

@@ -1,9 +1,5 @@
 """Exchange the lab's cluster for a kept one, by the rules of `halab.course.clusters`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from halab.core import progress_events
 from halab.core.errors import UsageError
 from halab.course.clusters import (
@@ -17,9 +13,7 @@ from halab.course.clusters import (
 )
 from halab.host import saved_clusters
 from halabctl.run import booting
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
 
 
 def end_practice(lab: Lab, line: Line) -> None:

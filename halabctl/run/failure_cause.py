@@ -4,11 +4,8 @@ The class of the error cannot tell: a wait ends in the same way on an overloaded
 cluster that an answer has broken. So we look at the machine, and the checks look at the cluster.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING
 
 import nbformat
 
@@ -29,10 +26,8 @@ from halab.course.begin import NotThere
 from halab.grading import client, settled
 from halab.grading.report import Report
 from halabctl.checker import runner
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 #: A kernel sends only the name of an error. Any other name comes from what the cell says.
 ERRORS: dict[str, type[HalabError]] = {

@@ -1,9 +1,5 @@
 """Wait until a lab is at the end of a chapter, without running that chapter's checks."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from halab.cluster import pacemaker
 from halab.core.errors import HalabError
 from halab.core.timeouts import eventually
@@ -11,10 +7,8 @@ from halab.course import chapters, prerequisites
 from halab.drills.node_repair import CORES, cib_file_problem
 from halab.grading import settled
 from halab.grading.expect import describe
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 
 def missing_results(lab: Lab, chapter: str) -> list[str]:

@@ -1,19 +1,14 @@
 """What became of each chapter of a run, read from the run's folder."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ValidationError
+lazy import nbformat
 
 from halab.core.files import read_text
 from halab.grading.report import OUTCOMES, Chapter, Check, Report
-
-if TYPE_CHECKING:
-    import nbformat
 
 #: What a run adds to the output of a cell that it has interrupted.
 OUT_OF_TIME = "this cell ran out of time, so halab interrupted it"
@@ -75,8 +70,6 @@ class Outcome:
 
 def read(folder: Path, chapter: Chapter) -> Outcome:
     """The outcome of a chapter with these verdicts. Points never come from its notebook."""
-    import nbformat  # slow to import
-
     outcome = Outcome(chapter)
     with suppress(OSError):
         outcome.error = read_text(folder / f"{chapter.name}.error").strip()

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+lazy from nbconvert import HTMLExporter
+
 from halab.core.files import read_text, write_text
 from halab.core.paths import APPLICATION
 from halab.core.template import render
@@ -66,8 +68,6 @@ def _write_chapters(
     folder: Path, found: list[outcomes.Outcome], line: Callable[[str], None]
 ) -> list[str]:
     """Convert the executed notebooks. Returns the names of those that have a page now."""
-    from nbconvert import HTMLExporter  # slow to import
-
     template = (APPLICATION / "templates" / "run_chapter.html.j2").read_text()
     exporter = HTMLExporter(raw_template=template)
     written = []

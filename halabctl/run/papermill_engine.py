@@ -9,22 +9,17 @@ cell it calls `on_cell`, with the number of the cells that are done and of all c
 heading it calls `on_section`.
 """
 
-from __future__ import annotations
-
 import re
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from collections.abc import Callable
 
 from nbformat.v4 import new_output
 from papermill.engines import NBClientEngine, NotebookExecutionManager, papermill_engines
+lazy from nbformat import NotebookNode
 
 from halab.core.long_texts import shortened
 from halabctl.run.outcomes import OUT_OF_TIME
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nbformat import NotebookNode
 
 #: The name under which papermill knows this engine.
 NAME = "halab"

@@ -1,12 +1,9 @@
 """Bring a lab to the start of a chapter: do the chapters before it again, or restore a snapshot."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.core import progress_events
 from halab.core.errors import HalabError, LabError
@@ -15,9 +12,7 @@ from halab.course import bookmarks, chapters, clusters
 from halab.host.lab_host import RESTART
 from halabctl import chapter_choice
 from halabctl.run import chain, snapshots
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
 
 #: Bring a machine that halab did not make to the start of chapter 02: with no cluster on it.
 FORGET = (

@@ -9,14 +9,11 @@ running: their clocks would go on during a pause, and the members of the cluster
 other.
 """
 
-from __future__ import annotations
-
 import secrets
 import shutil
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.cluster import corosync, fencing, pacemaker
 from halab.core import manifests, progress_events
@@ -28,10 +25,9 @@ from halab.host.broker import Client
 from halab.lab.fence_device import FenceDevice
 from halabctl import course_digest
 from halabctl.run import booting, health
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
-    from halab.lab.lab import Lab
+lazy from halab.host.lab_host import Host
+lazy from halab.lab.lab import Lab
+lazy from halabctl.root_side.broker.verbs import ROOM
 
 #: A virtual machine without this file unpacks its keys again
 #: (`halabctl.root_side.images.machine_disk`).
@@ -72,8 +68,6 @@ def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
 
 def has_room(host: Host) -> bool:
     """True if the broker would keep disks in this lab."""
-    from halabctl.root_side.broker.verbs import ROOM
-
     return shutil.disk_usage(host.settings.state).free >= ROOM
 
 

@@ -1,19 +1,14 @@
 """What an administrator does to a cluster. It is no fault, but it is undone in the same way."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from halab.drills.drill_notes import record_undo
 from halab.drills.heal import run_with_quorum
 from halab.drills.measure import SERVICE
 from halab.drills.node_repair import repair_after
 from halab.lab.node import Node
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
+lazy from halab.lab.lab import Lab
 
 
 @contextmanager

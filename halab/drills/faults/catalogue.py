@@ -1,20 +1,16 @@
 """The faults that `halab drill` and `make drills` inject, each by its name."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from halab.core.errors import unknown
 from halab.drills import faults
 from halab.drills.faults import Fault
 from halab.drills.node_repair import PACEMAKER
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 
 @dataclass(frozen=True)

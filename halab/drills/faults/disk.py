@@ -1,10 +1,7 @@
 """Faults of what is on a node's disk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from halab.cluster.pacemaker import SAVED
 from halab.drills.node_repair import (
@@ -16,9 +13,7 @@ from halab.drills.node_repair import (
     repair_after,
     repair_cib_file,
 )
-
-if TYPE_CHECKING:
-    from halab.lab.node import Node
+lazy from halab.lab.node import Node
 
 #: Copies a folder into a file system of its own with a little free space, mounts it over the
 #: folder, and fills it to the last block. The mount cannot simply be moved there: systemd shares

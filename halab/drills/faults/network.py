@@ -4,21 +4,17 @@ Faults of the network act on the lab host's end of the cables (`halab.host.netwo
 can neither see nor undo them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from halab.access.addresses import Sight
 from halab.cluster import pacemaker
 from halab.core.errors import MachineLacks, UsageError
 from halab.drills.heal import address_resource, run_with_quorum
 from halab.drills.node_repair import remove_address, repair_after
-
-if TYPE_CHECKING:
-    from halab.lab.lab import Lab
-    from halab.lab.node import Node
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
 
 
 @contextmanager

@@ -9,17 +9,12 @@
 The node is also repaired if the block raises, or if you interrupt it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from halab.core.errors import LabError, unknown
 from halab.drills.node_repair import DAEMONS, repair_after
-
-if TYPE_CHECKING:
-    from halab.lab.node import Node
+lazy from halab.lab.node import Node
 
 
 @contextmanager

@@ -6,25 +6,21 @@ the method below, which raises one clear UsageError. What all engines on libvirt
 named in `halabctl.root_side.engines.selection`.
 """
 
-from __future__ import annotations
-
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from halab.access import console
 from halab.access.hypervisor import Hypervisor
 from halab.core.capabilities import Capabilities, NodeState, refused
 from halab.core.errors import LabError, UsageError
 from halab.lab.disk_files import disk_files
-
-if TYPE_CHECKING:
-    from halab.access.addresses import Place
-    from halab.core.settings import Identity
-    from halab.host.lab_host import Host
+lazy from halab.access.addresses import Place
+lazy from halab.core.settings import Identity
+lazy from halab.host.lab_host import Host
 
 
 class Engine(ABC):

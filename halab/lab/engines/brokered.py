@@ -5,14 +5,11 @@ Every method that touches a node asks the broker for the verb of the same name
 question.
 """
 
-from __future__ import annotations
-
 import base64
 import socket
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from halab.access.addresses import Place
 from halab.access.hypervisor import Hypervisor
@@ -24,10 +21,8 @@ from halab.host.broker import Client
 from halab.host.lab_host import LIBVIRT_READ_ONLY
 from halab.lab.engines.base import Engine
 from halab.lab.engines.domains import DOMAINS
-
-if TYPE_CHECKING:
-    from halab.core.settings import Identity
-    from halab.host.lab_host import Host
+lazy from halab.core.settings import Identity
+lazy from halab.host.lab_host import Host
 
 
 class Brokered(Engine):

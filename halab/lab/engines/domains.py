@@ -3,19 +3,14 @@
 Notebooks show both, and the engines in `halabctl.root_side.engines` build the nodes from them.
 """
 
-from __future__ import annotations
-
 import platform
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
 from halab.core.errors import MachineLacks
 from halab.core.template import render
-
-if TYPE_CHECKING:
-    from halab.core.settings import Identity
 from halab.host import user_ids
 from halab.host.lab_host import Host
+lazy from halab.core.settings import Identity
 
 #: The kernel's command line. Kernel messages go to the screen and to the serial console; the last
 #: `console=` is /dev/console (the kernel's admin guide, "serial-console"). The mitigations protect

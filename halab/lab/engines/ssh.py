@@ -7,12 +7,9 @@ the node's own, and ARP is asked on the machines' network. A silent machine is *
 fence agent says that it is off.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from halab.access import arp
 from halab.access.addresses import Place, parse_addresses
@@ -23,12 +20,10 @@ from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
 from halab.core.timeouts import eventually, seconds
 from halab.host.network import LabNetwork
 from halab.lab.engines.base import Engine
-
-if TYPE_CHECKING:
-    from halab.access.ssh import Ssh
-    from halab.core.command import Result
-    from halab.core.settings import Identity
-    from halab.host.lab_host import Host
+lazy from halab.access.ssh import Ssh
+lazy from halab.core.command import Result
+lazy from halab.core.settings import Identity
+lazy from halab.host.lab_host import Host
 
 #: The exit status of a fence agent's `status` for a machine that is off (FenceAgentAPI, "Agent
 #: Operations and Return Values").
@@ -122,8 +117,6 @@ class ExistingMachines(Engine):
     def _link(self, node: Identity) -> Ssh:
         """The connection for observations, kept until the machine is silent."""
         if node.name not in self._links:
-            from halab.access.ssh import Ssh  # slow to import
-
             keys = Keys(self.host.settings.paths.keys)
             known = keys.known_hosts(self.host.settings.identities)
             self._links[node.name] = Ssh(node, keys.private_key(node), known)

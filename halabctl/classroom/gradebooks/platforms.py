@@ -16,6 +16,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+lazy import nbgrader.api
+
 from halab.core.errors import UsageError, unknown
 from halab.grading.export import into_gradebook
 from halab.grading.report import CREDIT
@@ -247,8 +249,6 @@ def enter_into_nbgrader(grades: list[Grade], path: Path) -> list[str]:
     """Enter the points of a class into nbgrader's gradebook. Returns what to tell the teacher."""
     # A new gradebook is made with `alembic`, which is beside our Python.
     os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    import nbgrader.api
-
     notes = []
     with nbgrader.api.Gradebook(f"sqlite:///{path}") as gradebook:
         for one in grades:

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+lazy import openpyxl
+
 from halab.core.errors import UsageError
 from halabctl.classroom.hand_ins import decoding
 
@@ -126,8 +128,6 @@ def _separated(text: str, separator: str) -> Rows:
 
 
 def _workbook(data: bytes) -> list[Rows]:
-    import openpyxl  # slow to import
-
     try:
         book = openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=True)
         return [_limited(sheet.iter_rows(max_col=1000, values_only=True)) for sheet in book]

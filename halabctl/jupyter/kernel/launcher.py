@@ -3,9 +3,9 @@
 import os
 import sys
 
+lazy from halabctl.jupyter.kernel import relay
+
 if __name__ == "__main__":
     if "HALAB_INSIDE" in os.environ:
         os.execv(sys.executable, [sys.executable, "-m", "ipykernel_launcher", *sys.argv[1:]])
-    from halabctl.jupyter.kernel.relay import main
-
-    main()
+    relay.main()

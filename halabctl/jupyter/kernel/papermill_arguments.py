@@ -8,6 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+lazy import yaml
+lazy from papermill.cli import papermill
+
 from halab.core.errors import UsageError
 from halab.core.settings import PREFIX, load
 from halab.host.lab_host import Host
@@ -21,16 +24,12 @@ def parsed(command: Sequence[str]) -> dict[str, Any]:
     names = [Path(word).name for word in command[:3]]  # Python and its `-m` may come first
     if "papermill" not in names or not names[0].startswith(("python", "papermill")):
         return {}
-    from papermill.cli import papermill  # slow to import
-
     words = list(command[names.index("papermill") + 1 :])
     return papermill.make_context("papermill", words, resilient_parsing=True).params
 
 
 def _parameters(given: dict[str, Any]) -> dict[str, object]:
     """The notebook's parameters. A later source overrides an earlier one, as in papermill."""
-    import yaml
-
     found: dict[str, object] = {}
     with suppress(OSError, ValueError, TypeError, yaml.YAMLError):  # papermill reports these
         texts = [b64decode(text) for text in given["parameters_base64"] or ()]

@@ -22,6 +22,8 @@ from tempfile import TemporaryFile
 from typing import Any
 
 import psutil
+lazy from ipykernel.ipkernel import IPythonKernel
+lazy from ipykernel.kernelapp import IPKernelApp
 
 from halab.access import network_guard
 from halab.core.command import python
@@ -186,9 +188,6 @@ def _user_behind(link: socket.socket) -> int | None:
 
 def _refuse(error: HalabError) -> None:
     """Be a kernel that runs no code, and fails each cell: most clients hide a kernel's stderr."""
-    from ipykernel.ipkernel import IPythonKernel
-    from ipykernel.kernelapp import IPKernelApp
-
     lines = error._render_traceback_()
     problem = {"ename": type(error).__name__, "evalue": str(error), "traceback": lines}
 

@@ -4,8 +4,6 @@ Runs in the lab's broker, as root. `halab.host.saved_clusters` describes the fil
 `halab.course.clusters` decides which clusters are set aside.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket
@@ -13,7 +11,6 @@ import threading
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel
 
@@ -30,9 +27,7 @@ from halab.lab import incident_record
 from halabctl.file_trees import remove_tree
 from halabctl.root_side.broker.fence_daemon import KEY, FenceDaemon
 from halabctl.root_side.isolation import student_namespaces
-
-if TYPE_CHECKING:
-    from halab.lab.engines.base import Engine
+lazy from halab.lab.engines.base import Engine
 
 #: Seconds between two records. A crash loses what changed on the lab host during this time.
 EVERY = 5

@@ -6,19 +6,14 @@ runs as a dedicated user without any privilege. `halabctl.root_side.broker.power
 that user may ask of libvirt. Notebooks reach the daemon through `halab.lab.fence_device`.
 """
 
-from __future__ import annotations
-
 import shlex
-from typing import TYPE_CHECKING
 
 from halab.access.hypervisor import Hypervisor
 from halab.core.command import python
 from halab.core.timeouts import eventually
 from halab.host.user_ids import BASE
 from halab.lab.fence_config import FOLDER, KEY, SOCKET, STRANGER, fence_virt_conf
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 CONF = f"{FOLDER}/fence_virt.conf"
 OTHER = f"{FOLDER}/other.xml"

@@ -3,19 +3,14 @@
 The lab's broker watches the free space while it runs. `node.resume()` lets the node run on.
 """
 
-from __future__ import annotations
-
 import shutil
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError
-
-if TYPE_CHECKING:
-    from halab.core.settings import Identity
-    from halab.lab.engines.base import Engine
+lazy from halab.core.settings import Identity
+lazy from halab.lab.engines.base import Engine
 
 #: Bytes that the nodes leave to the machine; half of what is free at the start, where that is less.
 LEFT = 256 << 20

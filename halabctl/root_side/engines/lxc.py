@@ -5,8 +5,6 @@ nodes; the upper layer is an empty folder that takes all writes. Root in a node 
 the machine (`halabctl.root_side.isolation.idmap`).
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -15,7 +13,6 @@ import textwrap
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING
 
 import libvirt
 import libvirt_lxc
@@ -32,9 +29,7 @@ from halab.lab.engines.domains import ContainerDomains
 from halabctl.root_side import inotify
 from halabctl.root_side.engines import diagnosis, lxc_observer
 from halabctl.root_side.isolation import cgroups, idmap
-
-if TYPE_CHECKING:
-    from halab.core.settings import Identity
+lazy from halab.core.settings import Identity
 
 #: Ends a file's text in the script that writes it.
 END = "--- end of the file ---"

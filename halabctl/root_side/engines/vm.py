@@ -6,13 +6,12 @@ guest agent reports what the machine's kernel holds, over a virtual serial line:
 a network and connects no two nodes.
 """
 
-from __future__ import annotations
-
 import io
 import tarfile
 from collections.abc import Callable, Mapping
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
+
+lazy import PIL.Image
 
 from halab.access.addresses import Place, parse_addresses
 from halab.core.capabilities import NodeState
@@ -24,11 +23,9 @@ from halab.lab.engines.domains import MachineDomains, architecture
 from halabctl.root_side.engines import diagnosis, guest_agent
 from halabctl.root_side.images import accelerator
 from halabctl.root_side.images.machine_disk import MachineImage
-
-if TYPE_CHECKING:
-    from halab.access.hypervisor import Hypervisor
-    from halab.core.settings import Identity
-    from halabctl.root_side.images.root_file_system import Image
+lazy from halab.access.hypervisor import Hypervisor
+lazy from halab.core.settings import Identity
+lazy from halabctl.root_side.images.root_file_system import Image
 
 #: Seconds in which a guest agent answers, if its machine is alive.
 ANSWER_TIMEOUT = 5
@@ -221,8 +218,6 @@ class Vm(MachineDomains, Engine):
 
     def screenshot(self, node: Identity) -> bytes:
         """Return the machine's screen as a PNG; QEMU's own format is PPM."""
-        import PIL.Image
-
         ppm = io.BytesIO(self.hypervisor.screenshot(node.name))
         png = io.BytesIO()
         with PIL.Image.open(ppm) as picture:

@@ -1,12 +1,9 @@
 """Download the packages that a notebook requests (`halab.course.optional_packages`)."""
 
-from __future__ import annotations
-
 import os
 import select
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halab.core import manifests
 from halab.core.errors import HalabError, MachineLacks
@@ -14,9 +11,7 @@ from halab.core.files import write_text
 from halab.core.process import pidfd_open
 from halab.course.optional_packages import FAILED, SERVED
 from halabctl.root_side.images import chapter_packages
-
-if TYPE_CHECKING:
-    from halab.host.lab_host import Host
+lazy from halab.host.lab_host import Host
 
 
 def serve(host: Host) -> None:
