@@ -12,13 +12,13 @@ from importlib import import_module
 lazy from importlib import metadata
 
 lazy from halab.access.addresses import Sight
-lazy from halab.core.errors import StudentError, UsageError
+lazy from halab.core.errors import StudentError, UsageError  # noqa: F401
 lazy from halab.course import incident
 lazy from halab.course.begin import begin, remove_nodes, reset, tools
 lazy from halab.course.checking import check, points, solution
 lazy from halab.course.questions import predict
 lazy from halab.desk import figures, tour
-lazy from halab.desk.extension import load as load_ipython_extension
+lazy from halab.desk.extension import load as load_ipython_extension  # noqa: F401
 lazy from halab.drills import faults, until
 lazy from halab.drills.drill import run as run_drill
 lazy from halab.drills.probe import Probe

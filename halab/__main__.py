@@ -1,8 +1,8 @@
 """The entry point of the command `halab`, and of `python -m halab`."""
 
+import os
+import signal
 import sys
-lazy import os
-lazy import signal
 
 lazy from halab._program import collect_less
 lazy from halabctl.cli.main import main as command

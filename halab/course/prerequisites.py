@@ -1,7 +1,7 @@
 """What each chapter needs: the result of the chapters that it builds on (`halab.course.begin`).
 
-A chapter's manifest names its result, and the function `missing` in its code looks for it. Looking at
-all of them takes a fraction of a second when nothing is missing.
+A chapter's manifest names its result, and the function `missing` in its code looks for it. Looking
+at all of them takes a fraction of a second when nothing is missing.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""`--watch LABEL` in a notebook: its variables, and its output. See `halab.experiments.run_experiment`."""
+"""`--watch LABEL` in a notebook: the variables and the output of an experiment's cell."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

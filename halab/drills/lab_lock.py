@@ -32,10 +32,10 @@ _own: list[Path] = []
 def lock_lab(
     lab: Lab, command: str, *, shared: bool = False, reentrant: bool = True
 ) -> Iterator[None]:
-    """Hold the lab for the block. Raises UsageError, with its name, if another command holds it.
+    """Hold the lab for the block. Raises UsageError if another command holds it.
 
-    `command` names this command. Several may hold the lab if each only `shared`. A block that `reentrant`
-    may be a part of the command that holds the lab, as a check in a notebook of a run is.
+    `command` is the name that others see. Several commands may hold a `shared` lock. A `reentrant`
+    block may be a part of the command that holds the lab, as a check in a notebook of a run is.
     """
     paths = lab.settings.paths
     name = name_file(paths)

@@ -16,6 +16,12 @@ from importlib.machinery import PathFinder
 from importlib.util import module_from_spec
 from pathlib import Path
 
+lazy import pytest
+
+# Lazy, because `main` first decides which copy of our packages is imported.
+lazy from halab import our_checks
+lazy from halabctl.checker import collection, evidence, judging, listing, plugin
+
 #: What pytest and the checks import later. Imported early, these modules need not be compiled.
 PRELOADED = ("halab.access.ssh", "halab.cluster.effective", "unittest")
 
@@ -27,11 +33,9 @@ def main() -> int:
     gc.disable()  # imports make no garbage, and looking for it takes a fifth of their time
     for package in ("halab", "halabctl"):
         _import_ours(package)
-    import pytest
-
-    from halab import our_checks
-    from halabctl.checker import collection, evidence, judging, listing, plugin
-
+    # These lazy imports must load now, while Python still reads compiled modules.
+    run_pytest = pytest.main
+    plugins: list[object] = [collection, listing, plugin, evidence, judging]
     for name in PRELOADED:
         import_module(name)
     gc.freeze()
@@ -39,8 +43,7 @@ def main() -> int:
     our_checks.offer_bare_names(*(Path(os.path.abspath(folder)) for folder in folders))
     # From here on Python compiles each module itself: a .pyc file may not match its source.
     sys.pycache_prefix = os.devnull
-    plugins: list[object] = [collection, listing, plugin, evidence, judging]
-    return pytest.main(arguments, plugins=plugins)
+    return run_pytest(arguments, plugins=plugins)
 
 
 def _import_ours(package: str) -> None:
