@@ -57,7 +57,9 @@ def is_lower(
     `earned` is the earlier result of the same check, and `passed` names the exercises that passed.
     """
     if earned and not exercise:
-        return (graded.points, not graded.exit_code) < (earned.points, not earned.exit_code)
+        now, before = (graded.points, not graded.exit_code), (earned.points, not earned.exit_code)
+        if now < before:
+            return True
     for asked in [exercise] if exercise else exercises.of_chapter(graded.name):
         if asked.name in passed and not hand_in_note.passed(graded, asked):
             return True
