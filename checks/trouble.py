@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from halab.core import answers
 from halab.core.errors import StudentError
 from halab.course import exercises
-from halab.experiments.undo import restore, undo
+from halab.experiments.undo import restore_saved_configuration, undo_experiments
 from halab.grading.expect import describe
 from halab.lab.lab import Lab
 
@@ -42,7 +42,7 @@ class Trouble:
 
     def start(self, lab: Lab) -> None:
         """Cause the fault, or cause it anew. Raises StudentError if the cluster has another."""
-        undo(lab)
+        undo_experiments(lab)
         if lab.nodes[0].run("test -e %s", self.mark_path).ok:
             self.repair(lab)
         if lacking := self.missing(lab):
@@ -61,7 +61,9 @@ class Trouble:
         if not first.run("test -e %s", self.mark_path).ok:
             print("There is no fault of ours in your cluster.")
             return
-        restore(lab)  # a configuration that was saved with our fault would bring it back later
+        restore_saved_configuration(
+            lab
+        )  # a configuration that was saved with our fault would bring it back later
         print("We have repaired our fault." if self.repair(lab) else "You have repaired the fault.")
         first.check_output("rm %s", self.mark_path)
 

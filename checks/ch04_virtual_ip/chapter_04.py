@@ -4,7 +4,7 @@ from halab.access.addresses import Sight
 from halab.cluster import cib_edits, pacemaker
 from halab.core.timeouts import eventually
 from halab.drills import until
-from halab.experiments.undo import undo
+from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
 
 from ..common.experiments import await_running
@@ -28,7 +28,7 @@ def missing(lab: Lab) -> dict[str, Sight]:
 def start_over(lab: Lab) -> None:
     """Remove the address, its constraints, and the defaults of resources."""
     ask_first(lab, HAS_WORK)
-    undo(lab, any_chapter=True)
+    undo_experiments(lab, any_chapter=True)
     first = lab.nodes[0]
     # Each tool has its own name for a set of defaults.
     defaults = pacemaker.cib(first).iterfind("configuration/rsc_defaults/*/nvpair")

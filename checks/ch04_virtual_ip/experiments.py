@@ -5,7 +5,7 @@ from halab.core.errors import StudentError
 from halab.experiments.address_probe import AddressProbe
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment, announce
-from halab.experiments.watch import Watch, moved, whole
+from halab.experiments.watch import Watch, has_moved, is_whole
 from halab.lab.lab import Lab
 
 from ..common.experiments import await_running, bring_service_to, outage, outage_after_loss
@@ -55,7 +55,7 @@ def _after_the_cut(watch: Watch) -> dict[str, Fact]:
 def _comes_back(watch: Watch) -> dict[str, Fact]:
     back = watch.lab.holder() == watch.lab.nodes[0].name
     why = f"The favourite's 50 points {'are' if back else 'are no longer'} the highest score."
-    return {"comes_back": Fact("Does the address return?", back, why)} if whole(watch) else {}
+    return {"comes_back": Fact("Does the address return?", back, why)} if is_whole(watch) else {}
 
 
 def _after_the_standby(watch: Watch) -> dict[str, Fact]:
@@ -66,15 +66,20 @@ def _after_the_standby(watch: Watch) -> dict[str, Fact]:
 
 EXPERIMENTS = {
     "power cut": Experiment(
-        _before_the_cut, client=AddressProbe, over=moved, facts=_after_the_cut, noted=False
+        _before_the_cut, client=AddressProbe, over=has_moved, facts=_after_the_cut, noted=False
     ),
     "power on": Experiment(
-        client=AddressProbe, over=whole, facts=_comes_back, continues=True, noted=False
+        client=AddressProbe, over=is_whole, facts=_comes_back, continues=True, noted=False
     ),
     "standby": Experiment(
-        _on_the_favourite, client=AddressProbe, over=moved, facts=_after_the_standby
+        _on_the_favourite, client=AddressProbe, over=has_moved, facts=_after_the_standby
     ),
     "online": Experiment(
-        client=AddressProbe, over=whole, facts=_comes_back, continues=True, noted=False, draws=False
+        client=AddressProbe,
+        over=is_whole,
+        facts=_comes_back,
+        continues=True,
+        noted=False,
+        draws=False,
     ),
 }

@@ -4,7 +4,7 @@ from halab.access.http import ask
 from halab.cluster import cib_edits
 from halab.desk.second_try import END_START
 from halab.drills import until
-from halab.experiments.undo import undo
+from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -29,7 +29,7 @@ HAS_WORK = IN_CIB + "WebSite"
 def start_over(lab: Lab) -> None:
     """Remove the resources of this chapter, with their constraints."""
     ask_first(lab, HAS_WORK)
-    undo(lab, any_chapter=True)
+    undo_experiments(lab, any_chapter=True)
     _part_overlapping(lab)
     cib_edits.forget(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")

@@ -8,8 +8,8 @@ from halab.core.errors import StudentError
 from halab.drills import until
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment, announce
-from halab.experiments.notes import noted
-from halab.experiments.watch import Watch, idle, moved, whole
+from halab.experiments.notes import record_cell
+from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 
 from ..common.experiments import ABOVE, outage, outage_after_loss, serve_on, serving_on
@@ -49,7 +49,7 @@ def _loosen(lab: Lab) -> None:
     huge = [one for one in pairs if re.fullmatch(r"(?i)\+?(infinity|\d{6,})", one.get("value", ""))]
     if not huge:
         return
-    with noted(lab, "05-apache", "stickiness"):  # so it comes back afterwards
+    with record_cell(lab, "05-apache", "stickiness"):  # so it comes back afterwards
         for pair in huge:
             pair.set("value", "1000")
         cib_edits.write(first, configuration)
@@ -112,10 +112,12 @@ def _mistake(watch: Watch) -> dict[str, Fact]:
 
 
 EXPERIMENTS = {
-    "apart": Experiment(_started, client=None, over=idle, facts=_apart, noted=False),
-    "move by hand": Experiment(_before_the_move, over=moved, facts=_after_the_move, noted=False),
-    "your move": Experiment(_before_your_move, over=moved, goal=_moved_cleanly, draws=False),
-    "power cut": Experiment(serving_on(3), over=moved, facts=_after_the_cut),
-    "power on": Experiment(over=whole, facts=_stays, continues=True, draws=False, noted=False),
-    "mistake": Experiment(client=None, over=idle, facts=_mistake),
+    "apart": Experiment(_started, client=None, over=is_idle, facts=_apart, noted=False),
+    "move by hand": Experiment(
+        _before_the_move, over=has_moved, facts=_after_the_move, noted=False
+    ),
+    "your move": Experiment(_before_your_move, over=has_moved, goal=_moved_cleanly, draws=False),
+    "power cut": Experiment(serving_on(3), over=has_moved, facts=_after_the_cut),
+    "power on": Experiment(over=is_whole, facts=_stays, continues=True, draws=False, noted=False),
+    "mistake": Experiment(client=None, over=is_idle, facts=_mistake),
 }

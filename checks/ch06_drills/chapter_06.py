@@ -7,7 +7,7 @@ from halab.core.errors import HalabError
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.drills import faults, until
-from halab.experiments.undo import undo
+from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
 
 from ..common import web_site
@@ -34,7 +34,7 @@ def missing(lab: Lab) -> dict[str, object]:
 def start_over(lab: Lab) -> None:
     """Set the token of chapter 02, and make the cluster healthy."""
     ask_first(lab, HAS_WORK)
-    undo(lab, any_chapter=True)
+    undo_experiments(lab, any_chapter=True)
     lab.each(lambda node: node.run("rm -f %s", FILE))
     token_timeout.set_token(lab, lab.settings.token)
     faults.heal(lab)
@@ -70,7 +70,7 @@ def before_try(lab: Lab, exercise: str) -> None:
     A wrong corosync.conf may have ended corosync, and a reload reaches only the members.
     """
     if lab.nodes[0].state == "shut off":  # the student has skipped the repair of a power cut
-        undo(lab)
+        undo_experiments(lab)
     if exercise in ("threshold", "token"):
         with suppress(HalabError):  # this try may be the repair
             serving(lab)

@@ -6,7 +6,7 @@ from halab.cluster import corosync
 from halab.core.errors import StudentError
 from halab.drills.node_repair import CONF
 from halab.experiments.experiment import Experiment, announce
-from halab.experiments.watch import Watch, idle, moved, recovered, whole
+from halab.experiments.watch import Watch, has_moved, has_recovered, is_idle, is_whole
 from halab.lab.lab import Lab
 
 from ..common import partition
@@ -59,19 +59,19 @@ def joins(lab: Lab) -> dict[int, int]:
 
 
 def _serves_again(watch: Watch) -> bool:
-    return whole(watch) and watch.server is not None and watch.server == watch.lab.holder()
+    return is_whole(watch) and watch.server is not None and watch.server == watch.lab.holder()
 
 
 def _handed_over(watch: Watch) -> bool:
-    return moved(watch) and watch.lab.holder() == watch.server
+    return has_moved(watch) and watch.lab.holder() == watch.server
 
 
 def _stopped(watch: Watch) -> bool:
-    return not watch.server and not watch.lab.holder() and idle(watch)
+    return not watch.server and not watch.lab.holder() and is_idle(watch)
 
 
 def _token_circulates(watch: Watch) -> bool:
-    return token_timeout.since_token(watch.lab.node(1)) < token_timeout.RECENT and whole(watch)
+    return token_timeout.since_token(watch.lab.node(1)) < token_timeout.RECENT and is_whole(watch)
 
 
 # -- what it has shown -----------------------------------------------------------------------------
@@ -138,12 +138,16 @@ def _quorum_back(watch: Watch) -> Facts:
 
 
 EXPERIMENTS = {
-    "ban": Experiment(serving_on(1), over=moved, facts=_banned),
+    "ban": Experiment(serving_on(1), over=has_moved, facts=_banned),
     "your standby": Experiment(
-        serving_on(2), over=moved, facts=_in_standby, goal=practices.in_standby, draws=False
+        serving_on(2), over=has_moved, facts=_in_standby, goal=practices.in_standby, draws=False
     ),
     "your return": Look(
-        practices.has_standby, over=whole, goal=practices.online_again, continues=True, noted=True
+        practices.has_standby,
+        over=is_whole,
+        goal=practices.online_again,
+        continues=True,
+        noted=True,
     ),
     "your stop": Experiment(
         practices.before_the_stop,
@@ -152,24 +156,28 @@ EXPERIMENTS = {
         draws=False,
     ),
     "service killed": Experiment(serving_on(2), facts=_service_killed),
-    "cleanup": Look(over=idle, continues=True),
-    "power cut": Experiment(serving_on(2), over=moved, facts=_power_cut),
-    "power on": Look(Lab.holder, over=whole, facts=outcomes.power_on, continues=True),
-    "what if": Look(serving_on(1), over=idle),
-    "corosync killed": Experiment(serving_on(1), over=moved, facts=_corosync_killed, noted=False),
-    "rejoin": Look(over=whole, continues=True),
-    "corosync paused": Experiment(_before_the_pause, over=moved, facts=_paused, undo=remove_cores),
+    "cleanup": Look(over=is_idle, continues=True),
+    "power cut": Experiment(serving_on(2), over=has_moved, facts=_power_cut),
+    "power on": Look(Lab.holder, over=is_whole, facts=outcomes.power_on, continues=True),
+    "what if": Look(serving_on(1), over=is_idle),
+    "corosync killed": Experiment(
+        serving_on(1), over=has_moved, facts=_corosync_killed, noted=False
+    ),
+    "rejoin": Look(over=is_whole, continues=True),
+    "corosync paused": Experiment(
+        _before_the_pause, over=has_moved, facts=_paused, undo=remove_cores
+    ),
     "corosync goes on": Experiment(over=_serves_again, facts=_resumed, continues=True, noted=False),
     "partition": Experiment(
         _before_the_partition, over=_handed_over, facts=_partitioned, undo=partition.undo
     ),
-    "reconnect": Look(partition.before_repair, over=whole, continues=True),
+    "reconnect": Look(partition.before_repair, over=is_whole, continues=True),
     "quorum lost": Experiment(serving_on(1), over=_stopped, facts=_quorum_lost),
     "quorum back": Experiment(
         over=_serves_again, facts=_quorum_back, continues=True, noted=False, draws=False
     ),
-    "killed once": Experiment(serving_on(3), over=recovered, draws=False),
+    "killed once": Experiment(serving_on(3), over=has_recovered, draws=False),
     "killed again": Experiment(facts=_killed_again, continues=True, draws=False),
-    "long token": Look(_triple_the_token, over=idle),
+    "long token": Look(_triple_the_token, over=is_idle),
     "short pause": Look(joins, over=_token_circulates, facts=outcomes.short_pause, noted=True),
 }

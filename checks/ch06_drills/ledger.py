@@ -13,7 +13,7 @@ from halab.core.records import read_record, write_record
 from halab.core.settings import Settings
 from halab.drills.history import History
 from halab.drills.probe import Probe
-from halab.experiments.comparison import Fact, compared
+from halab.experiments.comparison import Fact, compare
 from halab.lab.predictions import timeouts_in_force
 lazy from halab.drills.prediction import Prediction
 lazy from halab.lab.lab import Lab
@@ -52,7 +52,7 @@ class Row:
         if self.said is None:
             return None
         if self.estimate:
-            return compared(Fact("", self.gap), self.said).mark == "✔"
+            return compare(Fact("", self.gap), self.said).mark == "✔"
         return self.gap <= self.said
 
     @property

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from halab.cluster import corosync, pacemaker
 from halab.experiments.comparison import Fact
-from halab.experiments.watch import Watch, whole
+from halab.experiments.watch import Watch, is_whole
 
 from ..common.experiments import outage, outage_after_loss
 from . import token_timeout
@@ -75,7 +75,7 @@ def paused(watch: Watch) -> Facts:
 
 def resumed(watch: Watch) -> Facts:
     """After corosync has gone on."""
-    healed = bool(watch.server and watch.lab.holder()) and whole(watch)
+    healed = bool(watch.server and watch.lab.holder()) and is_whole(watch)
     why = "The node joins again, and the DC asks it what it runs."
     return {
         "seconds": outage(watch, "The cluster stops both copies before it starts one."),
@@ -126,7 +126,7 @@ def killed_again(watch: Watch) -> Facts:
 def stayed(watch: Watch, why: str) -> Facts:
     """`prepared` has how often each node had joined before the cell."""
     same = token_timeout.joins(corosync.cmap(watch.lab.node(1))) == watch.prepared
-    return {"member": Fact("Has every node stayed a member?", same and whole(watch), why)}
+    return {"member": Fact("Has every node stayed a member?", same and is_whole(watch), why)}
 
 
 def short_pause(watch: Watch) -> Facts:

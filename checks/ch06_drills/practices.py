@@ -1,7 +1,7 @@
 """The practices of chapter 06: what each one needs, and whether the student's commands did it."""
 
 from halab.cluster import pacemaker
-from halab.experiments.watch import Watch, whole
+from halab.experiments.watch import Watch, is_whole
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -29,7 +29,7 @@ def online_again(watch: Watch) -> tuple[bool, str]:
     """The goal of `online`."""
     if standby := pacemaker.status(watch.lab.node(1)).standby:
         return False, f"The cluster still lists {', '.join(standby)} as in standby."
-    if not whole(watch):
+    if not is_whole(watch):
         return False, "Not every node can run resources yet. `crm status` shows which one."
     if not watch.prepared:
         return False, 'No node was in standby, so begin with the exercise "standby".'
@@ -53,7 +53,7 @@ def restarted_cleanly(watch: Watch) -> tuple[bool, str]:
             return False, f"{unit} has run on {node.name} all the time, but it should stop."
         if node.run("journalctl INVOCATION_ID=%s UNIT_RESULT=signal --quiet", before).stdout:
             return False, f"{unit} was killed, so it could not take leave of the other nodes."
-    if not whole(watch):
+    if not is_whole(watch):
         return False, "Both daemons run again, but not every node is ready. Look at `crm status`."
     return True, f"{node.name} has left the cluster cleanly, and it is a member again."
 

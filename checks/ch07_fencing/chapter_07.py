@@ -8,7 +8,7 @@ from halab.cluster import cib_edits, fencing, pacemaker
 from halab.core.errors import StudentError
 from halab.core.timeouts import eventually
 from halab.drills import until
-from halab.experiments.undo import undo
+from halab.experiments.undo import undo_experiments
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -45,7 +45,7 @@ def missing(lab: Lab) -> dict[str, object]:
 def start_over(lab: Lab) -> None:
     """Switch fencing off, and remove the devices, the key and the delay at boot."""
     ask_first(lab, HAS_WORK)
-    undo(lab, any_chapter=True)
+    undo_experiments(lab, any_chapter=True)
     disable(lab)
 
 

@@ -7,7 +7,7 @@ from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.timeouts import eventually, stays
 from halab.experiments import notes
 from halab.experiments.experiment import Experiment, announce
-from halab.experiments.watch import Watch, idle, moved, whole
+from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 
@@ -93,7 +93,7 @@ def _returned(watch: Watch) -> bool:
     booting = [node for node in nodes if not node.runs("pacemakerd")]
     for node in booting:
         node.close()  # its connection has died without a word
-    return bool(nodes) and not booting and whole(watch)
+    return bool(nodes) and not booting and is_whole(watch)
 
 
 def _hurried(watch: Watch) -> bool:
@@ -169,12 +169,12 @@ EXPERIMENTS = {
     # It continues, because in 0.6.0 it shares its prediction with the drill before it.
     "partition": Experiment(
         _before_the_partition,
-        over=moved,
+        over=has_moved,
         facts=outcomes.cut_off,
         continues=True,
         undo=partition.undo,
     ),
-    "reconnect": Look(partition.before_repair, over=whole, continues=True),
+    "reconnect": Look(partition.before_repair, over=is_whole, continues=True),
     "device lost": Look(serving_on(2), noted=True, undo=_reach_the_device),
     "no fencing": Experiment(
         skip=_killed_already,
@@ -193,7 +193,7 @@ EXPERIMENTS = {
         undo=remove_cores,
     ),
     # From here on, each cell that changes the configuration has it saved first, and leaves a note.
-    "two levels": Look(_one_device, over=idle, noted=True),
+    "two levels": Look(_one_device, over=is_idle, noted=True),
     "second level": Look(
         _before_the_second_level,
         over=_hurried,
@@ -202,9 +202,9 @@ EXPERIMENTS = {
         noted=True,
     ),
     "lying agent": Look(_one_device, noted=True, undo=stand_ins.remove_the_liar),
-    "lying device": Look(_one_device, over=idle, continues=True, noted=True),
+    "lying device": Look(_one_device, over=is_idle, continues=True, noted=True),
     "lie": Experiment(
-        _before_the_lie, over=moved, facts=outcomes.lie, continues=True, undo=remove_cores
+        _before_the_lie, over=has_moved, facts=outcomes.lie, continues=True, undo=remove_cores
     ),
     "real fence": Look(_before_the_real_fence, over=_hurried, continues=True, noted=True),
 }

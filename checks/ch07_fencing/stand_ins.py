@@ -19,7 +19,7 @@ NO_TOPOLOGY = "cibadmin --delete-all --force --xpath //fencing-topology"
 
 def set_aside(lab: Lab) -> None:
     """Save the configuration, unless this section has done so; leave one device and no topology."""
-    if notes.restore_is_due(lab) or lab.node(1).run("test -e %s", ASIDE).ok:
+    if notes.is_restore_due(lab) or lab.node(1).run("test -e %s", ASIDE).ok:
         return
     member = next(iter(notes.healthy(lab)), lab.node(1))  # after the lie, the first is no member
     theirs = list(stonith.devices(member))
@@ -28,7 +28,7 @@ def set_aside(lab: Lab) -> None:
             "this experiment needs a fence device, but your cluster has none",
             fix='finish the exercise "device", and run this cell again',
         )
-    with notes.noted(lab, "07-fencing", "set aside", restores=True):
+    with notes.record_cell(lab, "07-fencing", "set aside", restores=True):
         if cib_edits.read(member).find("fencing-topology/fencing-level") is not None:
             member.check_output(NO_TOPOLOGY)
             announce("set your fencing topology aside until this experiment is over")
@@ -43,6 +43,6 @@ def set_aside(lab: Lab) -> None:
 
 def remove_the_liar(lab: Lab) -> str:
     """An `undo`. The device goes first, because it would fail without its agent."""
-    undo.restore(lab)
+    undo.restore_saved_configuration(lab)
     found = lab.each(lambda node: node.run("rm %s", LIAR).ok, notes.reachable(lab))
     return f"removed {LIAR}" if any(found.values()) else ""

@@ -6,7 +6,7 @@ from halab.core.timeouts import WAITS, eventually
 from halab.drills import until
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment, announce
-from halab.experiments.watch import Watch, idle, moved, whole
+from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -97,7 +97,7 @@ def _moves(watch: Watch) -> dict[str, Fact]:
 
 
 def _nobody_pings(watch: Watch) -> bool:
-    return set(watch.lab.each(pingd).values()) == {"0"} and idle(watch) and not watch.server
+    return set(watch.lab.each(pingd).values()) == {"0"} and is_idle(watch) and not watch.server
 
 
 def _page(watch: Watch) -> dict[str, Fact]:
@@ -120,13 +120,13 @@ def _fenced(watch: Watch) -> dict[str, Fact]:
 
 
 EXPERIMENTS = {
-    "no constraints": Look(_our_constraints, over=idle),
+    "no constraints": Look(_our_constraints, over=is_idle),
     "one node without pings": Experiment(
-        _on_the_first, over=moved, facts=_moves, undo=delete_rules, patience=PINGS
+        _on_the_first, over=has_moved, facts=_moves, undo=delete_rules, patience=PINGS
     ),
     "no pings at all": Experiment(over=_nobody_pings, facts=_page, continues=True, patience=PINGS),
     "pings again": Experiment(continues=True, draws=False, noted=False, patience=PINGS),
     "failed stop": Look(_jammed, over=_is_fenced, facts=_fenced),
     "afterwards": Look(until_back),
-    "rolling update": Experiment(_on_the_first, over=whole, facts=_after_the_update),
+    "rolling update": Experiment(_on_the_first, over=is_whole, facts=_after_the_update),
 }

@@ -9,7 +9,7 @@ from halab.desk.picture import Picture
 from halab.drills.probe import Probe
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment
-from halab.experiments.undo import undo
+from halab.experiments.undo import undo_experiments
 from halab.experiments.watch import Series, Watch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -28,7 +28,7 @@ SOCKET = "socat stdio /run/haproxy/admin.sock"
 
 def before_try(lab: Lab, exercise: str) -> None:
     """What an interrupted experiment has left must not turn a right answer red."""
-    undo(lab)
+    undo_experiments(lab)
 
 
 # -- back ends that restart ------------------------------------------------------------------------

@@ -12,7 +12,7 @@ from halab.core.timeouts import eventually
 from halab.course import questions
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import announce
-from halab.experiments.watch import Series, Watch, until_at_rest
+from halab.experiments.watch import Series, Watch, wait_until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -39,7 +39,7 @@ def before_try(lab: Lab, exercise: str) -> None:
             until_whole(lab)
             try:
                 first.run("crm_resource --resource DbClone --move --promoted --node %s", first.name)
-                until_at_rest(first)
+                wait_until_at_rest(first)
             finally:
                 first.run("crm_resource --resource DbClone --clear")
             until_whole(lab)

@@ -5,7 +5,7 @@ from contextlib import suppress
 from halab.cluster import corosync, fencing, pacemaker
 from halab.core.errors import StudentError
 from halab.drills import until
-from halab.experiments.undo import undo
+from halab.experiments.undo import undo_experiments
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 
@@ -52,7 +52,7 @@ def before_try(lab: Lab, exercise: str) -> None:
     if exercise == "pair":
         _destroy_last_try(lab)
     elif exercise == "head-start":
-        undo(lab)  # a link that is still cut would turn a right answer red
+        undo_experiments(lab)  # a link that is still cut would turn a right answer red
     elif exercise == "alone" and first.run("test -e %s", ALONE).ok and not _still_waits(lab):
         print(f"{first.name} no longer waits for the other node, so we repeat the power failure.")
         first.check_output("sync")

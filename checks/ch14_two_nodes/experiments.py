@@ -7,7 +7,7 @@ from halab.cluster import fencing
 from halab.drills.history import History
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment
-from halab.experiments.watch import Watch, at_once, moved
+from halab.experiments.watch import Watch, has_moved, is_over_at_once
 from halab.lab.lab import Lab
 lazy from halab.desk import figures
 
@@ -131,7 +131,7 @@ def _race(facts: Callable[[Watch], Facts]) -> Experiment:
     return Experiment(
         _before_a_race,
         during=_racing,
-        over=at_once,
+        over=is_over_at_once,
         facts=facts,
         draws=False,
         picture=_drawn_race,
@@ -149,7 +149,7 @@ EXPERIMENTS = {
     "reconnect": Look(during=_mended, continues=True),
     "power cut": Experiment(
         _on_the_second,
-        over=moved,
+        over=has_moved,
         facts=_price,
         draws=False,
         picture=_drawn_failover,

@@ -4,7 +4,7 @@ from lxml import etree
 
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment, announce
-from halab.experiments.watch import Watch, idle, moved, whole
+from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 
 from ..common.experiments import Look, serve_on, serving_on
@@ -45,7 +45,7 @@ def _heir(watch: Watch) -> dict[str, Fact]:
 
 EXPERIMENTS = {
     "new plan": Look(_before_the_plan),
-    "commit": Experiment(client=None, over=idle, continues=True),
-    "power cut": Experiment(serving_on(1), over=moved, facts=_heir, continues=True),
-    "power on": Look(over=whole, continues=True),
+    "commit": Experiment(client=None, over=is_idle, continues=True),
+    "power cut": Experiment(serving_on(1), over=has_moved, facts=_heir, continues=True),
+    "power on": Look(over=is_whole, continues=True),
 }

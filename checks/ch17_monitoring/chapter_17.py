@@ -9,7 +9,7 @@ from halab.core.timeouts import seconds
 from halab.desk.colours import BAD, OFF, SERIES
 from halab.desk.picture import Picture
 from halab.experiments.comparison import Fact
-from halab.experiments.watch import Watch, whole
+from halab.experiments.watch import Watch, is_whole
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -119,7 +119,9 @@ def draw(
 
 EXPERIMENTS = {
     "unnoticed": Look(_before_a_power_cut, during=_listening, facts=_paged, noted=True),
-    "power back": Look(over=whole, patience=60, skip=lambda lab: has_power(lab[3]), continues=True),
+    "power back": Look(
+        over=is_whole, patience=60, skip=lambda lab: has_power(lab[3]), continues=True
+    ),
     "noticed": Look(
         _before_a_power_cut,
         during=_through_the_repair,

@@ -12,7 +12,7 @@ from halab.drills.node_repair import CORES
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment, announce
 from halab.experiments.undo import RELEASE
-from halab.experiments.watch import Watch, at_once, until_at_rest
+from halab.experiments.watch import Watch, is_over_at_once, wait_until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -32,7 +32,7 @@ class Look(Experiment):
     """An experiment without a client: it waits where it must, compares, and leaves all as it is."""
 
     client: None = None
-    over: Callable[[Watch], object] = at_once
+    over: Callable[[Watch], object] = is_over_at_once
     noted: bool = False
 
 
@@ -45,7 +45,7 @@ def require_started(unit: str, *nodes: Node) -> None:
 
 def bring_service_to(home: Node) -> None:
     """Let this node hold the address, so that a cell can name it. Raises StudentError."""
-    until_at_rest(home)
+    wait_until_at_rest(home)
     if pacemaker.cib(home).find(".//primitive") is None:
         raise StudentError("this experiment needs a resource, but there is none", fix=ABOVE)
     if until.held(home.lab) == home.name:
@@ -53,10 +53,10 @@ def bring_service_to(home: Node) -> None:
     create = "cibadmin --modify --allow-create --scope constraints --xml-text %s"
     try:
         home.check_output(create, ONLY_HERE.format(home.name))
-        until_at_rest(home)
+        wait_until_at_rest(home)
     finally:
         home.run(RELEASE)
-    until_at_rest(home)
+    wait_until_at_rest(home)
     if (holder := until.held(home.lab)) != home.name:
         raise StudentError(
             f"this experiment needs the service on {home.name}, but the cluster prefers {holder}",

@@ -14,7 +14,7 @@ from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
 from halab.drills.prediction import Prediction
 from halab.experiments import run_experiment
-from halab.experiments.comparison import Row, headline
+from halab.experiments.comparison import Row, describe_outage
 from halab.experiments.experiment import Experiment
 from halab.experiments.watch import Watch
 from halab.host import saved_clusters
@@ -47,7 +47,7 @@ class Summary:
 
 def is_skipped(lab: Lab, label: str) -> bool:
     """Whether the cell of this label must not run now. If so, it says why."""
-    one = run_experiment.experiment_for(exercises.this_kernel.chapter, label)
+    one = run_experiment.choose_experiment(exercises.this_kernel.chapter, label)
     if reason := one.skip and one.skip(lab):
         print(f"halab leaves this cell out, because {reason}.")
     return bool(reason)
@@ -62,11 +62,11 @@ def watched(
     It reads the prediction `guess` there, and sets `probe`, and `outages[label]` in seconds.
     """
     chapter = exercises.this_kernel.chapter
-    one = run_experiment.experiment_for(chapter, label, target)
+    one = run_experiment.choose_experiment(chapter, label, target)
     watch = Watch(lab, guess=_guess(names, label, one), names=names)
     with (
         lock_lab(lab, "a notebook's experiment"),
-        run_experiment.running(watch, chapter, label, one),
+        run_experiment.run_as_experiment(watch, chapter, label, one),
     ):
         yield watch
     if watch.probe:
@@ -100,7 +100,9 @@ def _as_metadata(
 
 def _show(watch: Watch, one: Experiment, label: str) -> None:
     if watch.probe or watch.rows or watch.goal:
-        summary = Summary(headline(watch.history) if watch.probe else "", watch.rows, watch.goal)
+        summary = Summary(
+            describe_outage(watch.history) if watch.probe else "", watch.rows, watch.goal
+        )
         seen = _failover(watch.history) if watch.probe else watch.failover
         split_brain = bool(watch.probe and watch.history.watched and watch.history.doubles)
         display(summary, metadata=_as_metadata(label, *seen, split_brain) if seen else None)

@@ -54,7 +54,7 @@ from halab.host import saved_clusters
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 lazy from halab.desk._watch import is_skipped, watched
-lazy from halab.experiments.undo import restore
+lazy from halab.experiments.undo import restore_saved_configuration
 
 fails = argument(
     "--fails", action="store_true", help="the command must fail; print its exit status"
@@ -298,7 +298,7 @@ class LabMagics(Magics):
         """Before a further chapter changes the configuration, bring back one that is set aside."""
         manifest = manifests.read_all().get(exercises.this_kernel.chapter)
         if manifest and manifest.optional and manifest.name != self._chapter:
-            restore(lab)
+            restore_saved_configuration(lab)
             self._chapter = manifest.name
 
     def _lab(self) -> Lab:

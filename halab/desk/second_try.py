@@ -23,7 +23,7 @@ from halab.desk import _node_cells
 from halab.drills import until
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-lazy from halab.experiments.undo import restore
+lazy from halab.experiments.undo import restore_saved_configuration
 
 NOTES = "/var/lib/halab-tries"
 CIB = "cib"
@@ -57,7 +57,7 @@ def fresh(
             run(exercise.undo)
 
     if exercise.chapter >= WITH_CIB:
-        restore(lab)
+        restore_saved_configuration(lab)
     with ExitStack() as notes:
         files = [path for path in exercise.changes if path != CIB]
         undone = False

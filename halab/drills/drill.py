@@ -15,6 +15,7 @@ from halab.core.errors import DeadlinePassed, UsageError
 from halab.core.plain_values import listed
 from halab.core.timeouts import eventually, seconds
 from halab.drills import measure, until
+from halab.drills.drill_undo import record_drill
 from halab.drills.faults.administration import preferred
 from halab.drills.faults.catalogue import FAULTS, OF_THE_COURSE, Entry, find
 from halab.drills.heal import heal, problems, quorate_node
@@ -22,7 +23,6 @@ from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
 from halab.drills.measure import SERVICE, Measurement
 from halab.drills.probe import Probe
-from halab.drills.take_back import noted
 from halab.drills.target import Target, of_service
 from halab.lab.observations import pause
 lazy from halab.lab.lab import Lab
@@ -104,7 +104,7 @@ def run(
     find(name)
     with lock_lab(lab, "a drill"):
         resources, watched = _service(lab, name, service, target)
-        with noted(lab, "a drill"):
+        with record_drill(lab, "a drill"):
             return _run(lab, name, hold, resources, watched)
 
 
@@ -118,7 +118,7 @@ def on_each_node(
         address = watched.address if watched else lab.virtual_ip
         for node in lab:
             progress_events.say(f"{name} with the service on {node.name}")
-            with noted(lab, "a drill"), preferred(node, resources[0]):
+            with record_drill(lab, "a drill"), preferred(node, resources[0]):
                 node.run("crm_resource --wait", timeout=120)
                 is_there = lab.holder(address) == node.name
                 results[node.name] = _run(lab, name, HOLD, resources, watched) if is_there else None

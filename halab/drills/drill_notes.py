@@ -1,6 +1,6 @@
 """The note of a drill in progress. It is written before each fault, so it outlives a kill.
 
-`halab.drills.take_back` acts on it. Outside a drill, nothing is noted.
+`halab.drills.drill_undo` acts on it. Outside a drill, nothing is noted.
 """
 
 import os

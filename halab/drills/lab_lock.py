@@ -15,7 +15,7 @@ from halab.core.timeouts import eventually, seconds
 from halab.drills import drill_notes
 from halab.host import saved_clusters
 from halab.lab import incident_record
-lazy from halab.drills.take_back import take_back
+lazy from halab.drills.drill_undo import undo_drill
 lazy from halab.lab.lab import Lab
 
 #: The file that names the command whose turn it is. Its kernels and programs inherit this variable.
@@ -72,7 +72,7 @@ def take_back_leftover(lab: Lab) -> None:
     with only_one(paths.drill_lock, "a repair"):
         _say(f"{by} did not end in order, so halab is taking back its faults")
         try:
-            take_back(lab)
+            undo_drill(lab)
         except HalabError as error:  # it must not block every later command, such as a reset
             saved_clusters.drill_note(paths).unlink(missing_ok=True)
             _say(f"the cluster has not recovered: {error.one_line}")

@@ -37,13 +37,17 @@ class Row(NamedTuple):
     why: str
 
 
-def compared(fact: Fact, said: object = None) -> Row:
+def compare(fact: Fact, said: object = None) -> Row:
     """Put an answer beside its fact. A time gets no cross: a busy computer changes it, too."""
     is_time = fact.value is None or isinstance(fact.value, float)
-    measured = f"{fact.value:.1f} s" if isinstance(fact.value, float) else _words(fact.value)
+    measured = (
+        f"{fact.value:.1f} s" if isinstance(fact.value, float) else _describe_value(fact.value)
+    )
     if said is None:
         return Row("", fact.question, "", measured, fact.why)
-    predicted = f"{said:g} s" if is_time and isinstance(said, int | float) else _words(said)
+    predicted = (
+        f"{said:g} s" if is_time and isinstance(said, int | float) else _describe_value(said)
+    )
     if fact.accepts:
         right = fact.accepts(said)
     elif isinstance(fact.value, float) and isinstance(said, int | float):
@@ -54,7 +58,7 @@ def compared(fact: Fact, said: object = None) -> Row:
     return Row(mark, fact.question, predicted, measured, fact.why)
 
 
-def _words(value: object) -> str:
+def _describe_value(value: object) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, float):
@@ -62,7 +66,7 @@ def _words(value: object) -> str:
     return "no end" if value is None else str(value)
 
 
-def headline(history: History) -> str:
+def describe_outage(history: History) -> str:
     """Say what the client saw."""
     what = f"The {history.answer if history.answer != 'reply' else 'address'}"
     server = history.samples[-1].node if history.samples else None

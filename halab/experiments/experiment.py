@@ -8,7 +8,7 @@ from halab import our_checks
 from halab.core import manifests
 from halab.drills.probe import Probe
 from halab.experiments.comparison import Fact
-from halab.experiments.watch import Watch, recovered
+from halab.experiments.watch import Watch, has_recovered
 from halab.lab.lab import Lab
 
 
@@ -41,7 +41,7 @@ class Experiment:
     continues: bool = False
     client: Callable[..., Probe] | None = Probe
     during: Callable[[Watch], AbstractContextManager[None]] | None = None
-    over: Callable[[Watch], object] = recovered
+    over: Callable[[Watch], object] = has_recovered
     patience: float = 8
     facts: Callable[[Watch], dict[str, Fact]] | None = None
     goal: Callable[[Watch], tuple[bool, str]] | None = None
@@ -59,7 +59,7 @@ def find(chapter: str, label: str) -> Experiment | None:
     return getattr(manifests.code(manifest.code), "EXPERIMENTS", {}).get(label)
 
 
-def undo_of(chapter: str, label: str) -> Callable[[Lab], str] | None:
+def find_undo(chapter: str, label: str) -> Callable[[Lab], str] | None:
     """What undoes the cell of a stored note. `migration.py` knows those of earlier releases."""
     migration = our_checks.folder_of(chapter) / "migration.py"
     if migration.exists() and label in manifests.code(migration).UNDO:

@@ -20,7 +20,7 @@ from halab.lab.node import Node
 
 PATH = "/var/lib/halab-experiments"
 #: What we ask systemctl(1) around a practice. Only a student's own commands touch units.
-QUESTIONS = (
+UNIT_QUERIES = (
     "is-enabled corosync",
     "is-enabled pacemaker",
     "is-enabled apache2",
@@ -28,7 +28,7 @@ QUESTIONS = (
 )
 
 
-class State(BaseModel):
+class ClusterState(BaseModel):
     """What a cell can change for good. `units` has node -> one of QUESTIONS -> its answer."""
 
     configuration: str
@@ -40,7 +40,7 @@ class State(BaseModel):
         return pacemaker.parse(self.configuration, "configuration")
 
 
-class Note(BaseModel):
+class ExperimentNote(BaseModel):
     """The cluster before one cell, and its state after it."""
 
     chapter: str
@@ -48,22 +48,22 @@ class Note(BaseModel):
     healthy: list[str]
     ready: tuple[str, ...]
     had_failures: bool
-    before: State
-    after: State | None = None
+    before: ClusterState
+    after: ClusterState | None = None
     #: The configuration from before comes back whole, whatever has happened to it since.
     restores: bool = False
     undo_failed: bool = False
 
 
-class Copy(BaseModel):
+class NodeCopy(BaseModel):
     """The notes on one node. `written` is by halab's clock, since those of the nodes may differ."""
 
     written: float
-    notes: list[Note]
+    notes: list[ExperimentNote]
 
 
 @contextmanager
-def noted(
+def record_cell(
     lab: Lab, chapter: str, label: str, *, units: bool = False, restores: bool = False
 ) -> Iterator[None]:
     """Keep a note about the block.
@@ -75,13 +75,13 @@ def noted(
         yield
         return
     status = pacemaker.status(members[0])
-    note = Note(
+    note = ExperimentNote(
         chapter=chapter,
         label=label,
         healthy=[node.name for node in members],
         ready=status.ready,
         had_failures=bool(status.failures),
-        before=_state(lab, members[0], units),
+        before=_read_state(lab, members[0], units),
         restores=restores,
     )
     write(lab, [*notes, note])
@@ -89,16 +89,16 @@ def noted(
         yield
     finally:
         with suppress(HalabError):
-            note.after = _state(lab, (healthy(lab) or members)[0], units)
+            note.after = _read_state(lab, (healthy(lab) or members)[0], units)
             write(lab, [*notes, note])
 
 
-def restore_is_due(lab: Lab) -> bool:
+def is_restore_due(lab: Lab) -> bool:
     """Whether a saved configuration waits to come back whole."""
     return any(note.restores for note in read(lab))
 
 
-def drop_configurations(lab: Lab, notes: list[Note]) -> None:
+def drop_configurations(lab: Lab, notes: list[ExperimentNote]) -> None:
     """Keep these notes only for the nodes' repair. Taken back twice, a change could undo work."""
     for note in notes:
         note.restores = False
@@ -107,18 +107,18 @@ def drop_configurations(lab: Lab, notes: list[Note]) -> None:
     write(lab, notes)
 
 
-def read(lab: Lab) -> list[Note]:
+def read(lab: Lab) -> list[ExperimentNote]:
     """The notes of the newest copy: a node that was off or silent has missed the later ones."""
-    copies = [Copy(written=0, notes=[])]
+    copies = [NodeCopy(written=0, notes=[])]
     for text in lab.each(lambda node: node.run(f"cat {PATH}").stdout, reachable(lab)).values():
         with suppress(ValidationError):
-            copies.append(Copy.model_validate_json(text))
+            copies.append(NodeCopy.model_validate_json(text))
     return max(copies, key=lambda copy: copy.written).notes
 
 
-def write(lab: Lab, notes: list[Note]) -> None:
+def write(lab: Lab, notes: list[ExperimentNote]) -> None:
     """Replace the notes. Even an empty list needs a copy, or a returning node's would count."""
-    text = Copy(written=time.time(), notes=notes).model_dump_json().encode()
+    text = NodeCopy(written=time.time(), notes=notes).model_dump_json().encode()
     lab.each(lambda node: node.put(text, PATH, mode=0o600), reachable(lab))
 
 
@@ -127,10 +127,10 @@ def ask_systemd(node: Node, question: str) -> str:
     return node.run("systemctl %s %s", *question.split()).stdout.strip()
 
 
-def _state(lab: Lab, member: Node, units: bool) -> State:
-    found = State(configuration=etree.tostring(cib_edits.read(member)).decode())
+def _read_state(lab: Lab, member: Node, units: bool) -> ClusterState:
+    found = ClusterState(configuration=etree.tostring(cib_edits.read(member)).decode())
     if units:
         found.units = lab.each(
-            lambda node: {one: ask_systemd(node, one) for one in QUESTIONS}, reachable(lab)
+            lambda node: {one: ask_systemd(node, one) for one in UNIT_QUERIES}, reachable(lab)
         )
     return found

@@ -18,20 +18,22 @@ from halab.core.timeouts import eventually, seconds
 from halab.drills.probe import Probe
 from halab.experiments import notes, undo
 from halab.experiments.address_probe import AddressProbe
-from halab.experiments.comparison import compared
+from halab.experiments.comparison import compare
 from halab.experiments.experiment import Experiment, find
 from halab.experiments.watch import Watch
 from halab.grading.settled import Settled
 
 
 @contextmanager
-def running(watch: Watch, chapter: str, label: str, experiment: Experiment) -> Iterator[None]:
+def run_as_experiment(
+    watch: Watch, chapter: str, label: str, experiment: Experiment
+) -> Iterator[None]:
     """Run the block as this experiment, and put what it has shown into `watch`."""
     lab = watch.lab
     # Undo. The student may look at a fault for as long as they like, and repair it. What is left
     # of it goes only now, before the next experiment, or with `halab.end_experiments`.
     if not experiment.continues:
-        undo.undo(lab)
+        undo.undo_experiments(lab)
 
     # Prepare.
     if experiment.prepare:
@@ -39,7 +41,7 @@ def running(watch: Watch, chapter: str, label: str, experiment: Experiment) -> I
 
     with ExitStack() as stack:
         if experiment.noted:
-            stack.enter_context(notes.noted(lab, chapter, label, units=bool(experiment.goal)))
+            stack.enter_context(notes.record_cell(lab, chapter, label, units=bool(experiment.goal)))
         if experiment.client:
             client = experiment.client(lab, holders=lab.settings.capabilities.sees_inside)
             watch.names["probe"] = watch.probe = stack.enter_context(client)
@@ -53,11 +55,11 @@ def running(watch: Watch, chapter: str, label: str, experiment: Experiment) -> I
             yield
 
         # Observe.
-        _wait(watch, experiment)
-    _judge(watch, experiment)
+        _wait_for_effect(watch, experiment)
+    _judge_result(watch, experiment)
 
 
-def experiment_for(chapter: str, label: str, target: str | None = None) -> Experiment:
+def choose_experiment(chapter: str, label: str, target: str | None = None) -> Experiment:
     """The chapter's experiment. With the student's own label or target, halab only measures."""
     if target:
         return Experiment(client=partial(Probe, target=target), continues=True, noted=False)
@@ -75,7 +77,7 @@ def _record_the_start(watch: Watch, probe: Probe, label: str) -> None:
     probe.mark(label)
 
 
-def _wait(watch: Watch, experiment: Experiment) -> None:
+def _wait_for_effect(watch: Watch, experiment: Experiment) -> None:
     """Wait for the experiment's effect, or until it is clear that nothing more happens."""
     settled, patience = Settled(watch.lab), watch.elapsed + seconds(experiment.patience)
 
@@ -94,7 +96,7 @@ def _wait(watch: Watch, experiment: Experiment) -> None:
         print("The cluster has not come to rest, so we stop watching. `crm status` shows more.")
 
 
-def _judge(watch: Watch, experiment: Experiment) -> None:
+def _judge_result(watch: Watch, experiment: Experiment) -> None:
     """Find out whether a practice has reached its goal, and compare the prediction."""
     said = watch.guess.said if watch.guess else {}
     try:
@@ -102,6 +104,6 @@ def _judge(watch: Watch, experiment: Experiment) -> None:
         # After a missed goal, we would measure another command than the one that was predicted.
         if experiment.facts and (not watch.goal or watch.goal[0]):
             facts = experiment.facts(watch)
-            watch.rows = [compared(fact, said.get(name)) for name, fact in facts.items()]
+            watch.rows = [compare(fact, said.get(name)) for name, fact in facts.items()]
     except HalabError as error:  # the cell may have ended the cluster
         print(f"We could not look at the result: {error.one_line}")

@@ -19,18 +19,22 @@ from halab.course import exercises
 from halab.drills import end_standby, node_repair
 from halab.drills.lab_lock import lock_lab
 from halab.experiments import notes
-from halab.experiments.experiment import announce, undo_of
-from halab.experiments.notes import Note
-from halab.experiments.watch import until_at_rest
+from halab.experiments.experiment import announce, find_undo
+from halab.experiments.notes import ExperimentNote
+from halab.experiments.watch import wait_until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: Removes the constraint with which a chapter brings its service to a node for a moment.
 RELEASE = """cibadmin --delete --xml-text '<rsc_location id="halab-experiment"/>'"""
 #: What systemctl(1) says about a unit -> the commands that bring this state back.
-BACK_TO = {"enabled": "unmask enable", "disabled": "unmask disable", "inactive": "stop"}
+COMMANDS_FOR_UNIT_STATE = {
+    "enabled": "unmask enable",
+    "disabled": "unmask disable",
+    "inactive": "stop",
+}
 #: An element of the configuration: its section, the id of its parent, and its own.
-Key = tuple[str, str, str]
+ElementKey = tuple[str, str, str]
 
 
 def end_experiments(lab: Lab) -> None:
@@ -39,11 +43,11 @@ def end_experiments(lab: Lab) -> None:
     Raises DeadlinePassed if the cluster does not recover.
     """
     with lock_lab(lab, "the end of an experiment"):
-        undo(lab, any_chapter=True)
+        undo_experiments(lab, any_chapter=True)
     print("No experiment is left in your cluster.")
 
 
-def undo(lab: Lab, *, any_chapter: bool = False) -> None:
+def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
     """The same, but silent if nothing was left.
 
     Without `any_chapter`, it acts only if the kernel's chapter has left a note. In another chapter,
@@ -61,13 +65,13 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
         return
     try:
         member = _repair_nodes(lab, left)
-        _take_back(member, left)
+        _undo_configuration(member, left)
         _end_standby_and_failures(member, left[0])
     except HalabError:
         # Something else is broken, which must not block every later cell. But the notes may have
         # the only copy of a student's object, so they go only after that is back.
         for member in notes.healthy(lab)[:1]:
-            _take_back(member, left)
+            _undo_configuration(member, left)
             # The cell that tidies may only have been too slow, so the next one tries once more.
             again = any_chapter and not left[0].undo_failed
             left[0].undo_failed = True
@@ -76,10 +80,10 @@ def undo(lab: Lab, *, any_chapter: bool = False) -> None:
     notes.write(lab, [])
 
 
-def restore(lab: Lab) -> None:
+def restore_saved_configuration(lab: Lab) -> None:
     """Put a saved configuration back now, if there is one: later, that would erase other work."""
     try:
-        if not notes.restore_is_due(lab):
+        if not notes.is_restore_due(lab):
             return
     except HalabError:  # the notes are out of reach, and the exercise may be the repair
         return
@@ -87,15 +91,15 @@ def restore(lab: Lab) -> None:
     if not members:
         print("halab cannot put your configuration back yet, because no node runs pacemaker.")
         return
-    _take_back(members[0], notes.read(lab))
+    _undo_configuration(members[0], notes.read(lab))
     with suppress(HalabError):  # the next command will say what is wrong
-        until_at_rest(members[0])
+        wait_until_at_rest(members[0])
 
 
 # -- the nodes -------------------------------------------------------------------------------------
 
 
-def _repair_nodes(lab: Lab, left: list[Note]) -> Node:
+def _repair_nodes(lab: Lab, left: list[ExperimentNote]) -> Node:
     """Bring back the nodes that were healthy before the first of these cells, and return one."""
     nodes = tuple(lab.node(name) for name in left[0].healthy)
     off = tuple(node for node in nodes if node.state != "running")
@@ -103,9 +107,9 @@ def _repair_nodes(lab: Lab, left: list[Note]) -> Node:
     for node in off:
         announce(f"switched {node.name} on again")
     for note in reversed(left):
-        if (own_undo := undo_of(note.chapter, note.label)) and (what := own_undo(lab)):
+        if (own_undo := find_undo(note.chapter, note.label)) and (what := own_undo(lab)):
             announce(what)
-        _put_units_back(lab, note)
+        _restore_units(lab, note)
     healthy = notes.healthy(lab)
     broken = tuple(node for node in nodes if node not in healthy)
     lab.each(node_repair.repair, broken)
@@ -122,46 +126,50 @@ def _repair_nodes(lab: Lab, left: list[Note]) -> Node:
     return nodes[0]
 
 
-def _put_units_back(lab: Lab, note: Note) -> None:
+def _restore_units(lab: Lab, note: ExperimentNote) -> None:
     for name, answers in (note.after.units if note.after else {}).items():
         node = lab.node(name)
         for question, after in answers.items():
             before, unit = note.before.units.get(name, {}).get(question, after), question.split()[1]
-            if before != after and before in BACK_TO and notes.ask_systemd(node, question) == after:
-                for command in BACK_TO[before].split():
+            if (
+                before != after
+                and before in COMMANDS_FOR_UNIT_STATE
+                and notes.ask_systemd(node, question) == after
+            ):
+                for command in COMMANDS_FOR_UNIT_STATE[before].split():
                     node.run("systemctl %s %s", command, unit)
                 announce(f"made the unit {unit} {before} again on {name}")
 
 
-def _end_standby_and_failures(member: Node, first: Note) -> None:
+def _end_standby_and_failures(member: Node, first: ExperimentNote) -> None:
     status = pacemaker.status(member)
     for state, names in (("standby", status.standby), ("maintenance", status.maintenance)):
         for name in sorted(set(names) & set(first.ready)):
             end_standby.end(member, name, state)
             announce(f"ended the {state} of {name}")
-    until_at_rest(member)
+    wait_until_at_rest(member)
     if not first.had_failures and pacemaker.status(member).failures:
         member.run("crm_resource --cleanup")
-        until_at_rest(member)
+        wait_until_at_rest(member)
         announce("cleaned up the failures of the last experiment")
 
 
 # -- the configuration -----------------------------------------------------------------------------
 
 
-def _take_back(member: Node, left: list[Note]) -> None:
+def _undo_configuration(member: Node, left: list[ExperimentNote]) -> None:
     """Bring the configuration back, once. If that fails, the next try is the same operation."""
     saved = next((number for number, note in enumerate(left) if note.restores), len(left))
     if left[saved:]:
-        _restore(member, left[saved].before.xml)
-    _merge(member, left[:saved])
+        _restore_whole(member, left[saved].before.xml)
+    _take_back_changes(member, left[:saved])
     notes.drop_configurations(member.lab, left)
 
 
-def _restore(member: Node, saved: Element) -> None:
+def _restore_whole(member: Node, saved: Element) -> None:
     """Put a configuration back whole. The student may have changed the present one, so keep it."""
     present = cib_edits.read(member)
-    if _contents(present) == _contents(saved):
+    if _index_elements(present) == _index_elements(saved):
         return
     copy, known = cib_edits.keep(member, present), cib_edits.objects(saved)
     known |= cib_edits.objects(present)
@@ -175,7 +183,7 @@ def _restore(member: Node, saved: Element) -> None:
     print(f"{undone}If you have changed something meanwhile, you find it in {copy}.")
 
 
-def _merge(member: Node, cells: list[Note]) -> None:
+def _take_back_changes(member: Node, cells: list[ExperimentNote]) -> None:
     """Take back what these cells have changed, the last one first, and name what has to stay."""
     present = cib_edits.read(member)
     wanted, stays = deepcopy(present), []
@@ -183,7 +191,7 @@ def _merge(member: Node, cells: list[Note]) -> None:
         if note.after:
             before, after = note.before.xml, note.after.xml
             cib_edits.take_back(wanted, before, after)
-            stays += _not_taken_back(wanted, before, after)
+            stays += _list_remaining_changes(wanted, before, after)
     if names := cib_edits.changed(present, wanted):
         cib_edits.write(member, wanted)
         announce(f"undone these changes of the last experiment or practice: {', '.join(names)}")
@@ -191,9 +199,9 @@ def _merge(member: Node, cells: list[Note]) -> None:
         print(f"halab could not take back these changes, so they stay: {', '.join(stays)}.")
 
 
-def _not_taken_back(configuration: Element, before: Element, after: Element) -> list[str]:
+def _list_remaining_changes(configuration: Element, before: Element, after: Element) -> list[str]:
     """The parts that are still as the cell left them. A node's standby ends in another way."""
-    old, new, now = _contents(before), _contents(after), _contents(configuration)
+    old, new, now = _index_elements(before), _index_elements(after), _index_elements(configuration)
     found = []
     for key in old | new:
         section, _, name = key
@@ -203,7 +211,7 @@ def _not_taken_back(configuration: Element, before: Element, after: Element) -> 
     return found
 
 
-def _contents(configuration: Element) -> dict[Key, dict[str, str]]:
+def _index_elements(configuration: Element) -> dict[ElementKey, dict[str, str]]:
     """The attributes of each element, without what pacemaker and the tools leave by themselves."""
     found = {}
     for section in configuration:

@@ -107,32 +107,32 @@ class Series[T]:
 # -- when an experiment is over --------------------------------------------------------------------
 
 
-def at_once(watch: Watch) -> bool:
+def is_over_at_once(watch: Watch) -> bool:
     """The cell's commands, or what surrounds them, have done all the waiting."""
     return True
 
 
-def moved(watch: Watch) -> bool:
+def has_moved(watch: Watch) -> bool:
     """Another node answers, and the cluster has nothing left to do."""
-    return watch.server not in (None, watch.home) and idle(watch)
+    return watch.server not in (None, watch.home) and is_idle(watch)
 
 
-def recovered(watch: Watch) -> bool:
+def has_recovered(watch: Watch) -> bool:
     """The service has moved, or it was gone and is back."""
     history = watch.history
     # A busy node can lose a single request before the cluster has begun to act.
     lost = sum(one.node is None and one.sent > history.fault_at for one in history.samples)
-    return bool(watch.server) and (lost > 2 or watch.server != watch.home) and idle(watch)
+    return bool(watch.server) and (lost > 2 or watch.server != watch.home) and is_idle(watch)
 
 
-def idle(watch: Watch) -> bool:
+def is_idle(watch: Watch) -> bool:
     """The cluster has nothing left to do, as the node that serves sees it, or else the first."""
     running = [node for node in watch.lab if node.state == "running"]
     serving = [node for node in running if node.name == watch.server]
-    return any(at_rest(node) for node in (serving or running)[:1])
+    return any(is_at_rest(node) for node in (serving or running)[:1])
 
 
-def at_rest(node: Node) -> bool:
+def is_at_rest(node: Node) -> bool:
     """The DC is idle, and the scheduler has no work either: the DC needs a moment to notice some.
 
     `crm_resource --wait` asks the same, but always sleeps for two seconds first.
@@ -140,17 +140,17 @@ def at_rest(node: Node) -> bool:
     return pacemaker.idle(node) and not len(scheduler.graph(node, pacemaker.cib(node)))
 
 
-def until_at_rest(node: Node) -> None:
+def wait_until_at_rest(node: Node) -> None:
     """Wait for that. Raises DeadlinePassed."""
     what = "the cluster has nothing left to do"
-    eventually(lambda: at_rest(node), within="resource", what=what, retry=(StudentError,))
+    eventually(lambda: is_at_rest(node), within="resource", what=what, retry=(StudentError,))
 
 
-def whole(watch: Watch) -> bool:
+def is_whole(watch: Watch) -> bool:
     """Every node is online and ready, and the cluster has nothing left to do."""
     lab = watch.lab
     if not all(node.state == "running" and node.placed for node in lab):
         return False
     names = tuple(node.name for node in lab)
     views = lab.each(pacemaker.status).values()
-    return all(view.ready == names and view.dc for view in views) and idle(watch)
+    return all(view.ready == names and view.dc for view in views) and is_idle(watch)

@@ -42,7 +42,7 @@ from halab.host.lab_host import Host
 from halabctl.checker.busy import at_work
 from halabctl.checker.redirection import redirections
 from halabctl.root_side.isolation import student_namespaces
-lazy from halab.drills.take_back import noted, take_back
+lazy from halab.drills.drill_undo import record_drill, undo_drill
 lazy from halab.lab.lab import Lab
 
 #: The program that runs pytest on the checks.
@@ -128,13 +128,13 @@ def again(names: list[str], path: Path, kept: Path, *, more: Path | None = None)
 def _noted(report: Path) -> Iterator[None]:
     """Let no fault of the checks in the block outlive them."""
     is_outermost = IN_DRILL not in os.environ
-    with closing(Lab(load())) as lab, noted(lab, "a check"):
+    with closing(Lab(load())) as lab, record_drill(lab, "a check"):
         yield
         checks = [check for one in Report.load(report).chapters for check in one.checks]
         # A check's time limit may have hit its repair.
         if is_outermost and any(check.verdict == "error" for check in checks):
             with suppress(HalabError):
-                take_back(lab)
+                undo_drill(lab)
 
 
 @contextmanager

@@ -14,7 +14,7 @@ from halab.host import saved_clusters
 from halab.host.broker import Client
 from halab.lab.fence_device import FenceDevice
 from halabctl.root_side.broker.cluster_keeper import Resumed
-lazy from halab.drills import take_back
+lazy from halab.drills import drill_undo
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 lazy from halabctl.migrations import experiments
@@ -75,7 +75,7 @@ def _short_election(lab: Lab) -> Iterator[None]:
         yield
         return
     undo = f"pidof pacemaker-based || {_SAVED}\n{AS_BEFORE}"
-    with take_back.noted(lab, "a boot"), ExitStack() as stack:
+    with drill_undo.record_drill(lab, "a boot"), ExitStack() as stack:
         for node in lab:
             stack.enter_context(undone_by(node, undo, seen[0].stdout.splitlines()[-1]))
         lab.each(lambda node: node.run(f"pidof corosync && exit; {_SAVED}\n{SHORT_ELECTION}"))

@@ -20,7 +20,7 @@ from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from halab.course import clusters, text_layout
 from halab.course.incident_files import COMMON, Incident, filled, find
-from halab.drills.take_back import noted
+from halab.drills.drill_undo import record_drill
 from halab.grading import settled
 from halab.host import saved_clusters
 from halab.lab import incident_record as record
@@ -121,7 +121,7 @@ def _judge(lab: Lab, incident: Incident, attempt: Attempt) -> tuple[bool, str, s
         found[-1].logged, found[-1].checking, found[-1].result = logged, True, None
     no_verdict = ""
     try:
-        with noted(lab, "the check of an incident"):
+        with record_drill(lab, "the check of an incident"):
             verdict = outcome().judge(lab, incident.after, untouched=untouched)
     except LabError as error:
         no_verdict = error.one_line

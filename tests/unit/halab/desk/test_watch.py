@@ -25,7 +25,7 @@ def marks(guess: object, *labels: str) -> list[str]:
     lab: Any = []
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(run_experiment, "find", lambda chapter, label: EXPERIMENTS[label])
-        patch.setattr(undo, "undo", lambda lab: None)
+        patch.setattr(undo, "undo_experiments", lambda lab: None)
         patch.setattr(run_experiment, "Settled", lambda lab: None)
         patch.setattr(_watch, "display", lambda summary, metadata: shown.append(summary))
         for label in labels:

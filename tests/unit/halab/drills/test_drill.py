@@ -18,7 +18,7 @@ def refusal(settings, monkeypatch):
         monkeypatch.setattr(drill, "quorate_node", lambda lab: lab.nodes[0])
         monkeypatch.setattr(pacemaker, "status", lambda _: pacemaker.parse_status(crm_mon))
         monkeypatch.setattr(drill, "problems", lambda *_: iter(problems))
-        monkeypatch.setattr(drill, "noted", lambda *_: pytest.fail("the drill has begun"))
+        monkeypatch.setattr(drill, "record_drill", lambda *_: pytest.fail("the drill has begun"))
         with pytest.raises(UsageError) as raised:
             run(Lab(settings), "power-cut")
         return str(raised.value)

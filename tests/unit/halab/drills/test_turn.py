@@ -13,7 +13,7 @@ from halab.core.command import quote
 from halab.core.errors import LabError, UsageError
 from halab.core.locks import only_one
 from halab.core.records import write_record
-from halab.drills import drill_notes, lab_lock, node_repair, take_back
+from halab.drills import drill_notes, drill_undo, lab_lock, node_repair
 from halab.drills.drill_notes import DrillNote, undone_by
 from halab.drills.lab_lock import lock_lab
 from halab.host import packet_filter, saved_clusters
@@ -49,7 +49,7 @@ def as_another_command():
 def killed_drill(lab):
     if not (child := os.fork()):
         try:
-            with lock_lab(lab, "a drill"), take_back.noted(lab, "a drill"):
+            with lock_lab(lab, "a drill"), drill_undo.record_drill(lab, "a drill"):
                 with undone_by(lab[1], "over already"):
                     pass
                 with node_repair.repair_after(lab[2]), undone_by(lab[1], "unban %s", "a b"):
@@ -105,7 +105,11 @@ def test_the_next_command_takes_back_only_what_a_killed_drill_owes(lab, done, mo
 
 
 def test_a_drill_in_progress_keeps_its_fault(lab, done):
-    with lock_lab(lab, "a drill"), take_back.noted(lab, "a drill"), undone_by(lab[1], "unban"):
+    with (
+        lock_lab(lab, "a drill"),
+        drill_undo.record_drill(lab, "a drill"),
+        undone_by(lab[1], "unban"),
+    ):
         lab_lock.catch_up(lab)
         as_another_command()
         lab_lock.catch_up(lab)
@@ -125,7 +129,7 @@ def test_a_cluster_that_does_not_recover_blocks_no_command(lab, monkeypatch, cap
         raise LabError("a node stays off")
 
     write_record(saved_clusters.drill_note(lab.settings.paths), DrillNote(by="a check"))
-    monkeypatch.setattr(take_back, "take_back", fail)
+    monkeypatch.setattr(drill_undo, "undo_drill", fail)
     with lock_lab(lab, "a reset"):
         assert "has not recovered: a node stays off" in capsys.readouterr().err
     assert not lab_lock.leftover(lab.settings.paths)

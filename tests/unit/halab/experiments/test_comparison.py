@@ -8,7 +8,7 @@ import halab
 from halab.access.addresses import Sight
 from halab.cluster import corosync
 from halab.drills.history import History, Sample
-from halab.experiments.comparison import Fact, Row, compared, headline
+from halab.experiments.comparison import Fact, Row, compare, describe_outage
 from halab.lab.observations import Observation
 
 
@@ -35,7 +35,7 @@ def history(answers: str, *holders: str) -> History:
     ],
 )
 def test_the_headline_says_what_the_client_saw(answers: str, text: str) -> None:
-    assert headline(history(answers)) == text
+    assert describe_outage(history(answers)) == text
 
 
 @pytest.mark.parametrize(
@@ -57,11 +57,11 @@ def test_the_headline_says_what_the_client_saw(answers: str, text: str) -> None:
     ],
 )
 def test_a_time_must_be_close_and_all_else_equal(value: object, said: object, mark: str) -> None:
-    assert compared(Fact("What?", value), said).mark == mark
+    assert compare(Fact("What?", value), said).mark == mark
 
 
 def test_a_fact_without_a_prediction_has_no_mark() -> None:
-    assert compared(Fact("How long?", 6.04, "Why.")) == Row("", "How long?", "", "6.0 s", "Why.")
+    assert compare(Fact("How long?", 6.04, "Why.")) == Row("", "How long?", "", "6.0 s", "Why.")
 
 
 @pytest.mark.parametrize(
@@ -75,4 +75,4 @@ def test_the_holder_may_be_predicted_by_its_name(
     watch = SimpleNamespace(lab=lab, home="a", server=server, history=History(), detection_time=3)
     fact = halab.tools("04-virtual-ip").EXPERIMENTS["power cut"].facts(watch)["holder"]
     answers = ["a", "b", "c", "another node", "nobody"]
-    assert [said for said in answers if compared(fact, said).mark == "✔"] == right
+    assert [said for said in answers if compare(fact, said).mark == "✔"] == right

@@ -13,7 +13,7 @@ from halab.course import exercises
 from halab.desk import _watch, second_try
 from halab.desk.magics import LabMagics
 from halab.experiments import notes, undo
-from halab.experiments.experiment import undo_of
+from halab.experiments.experiment import find_undo
 from halab.our_checks.ch07_fencing import migration
 from halab.our_checks.trouble import Trouble
 
@@ -39,7 +39,7 @@ class Cluster:
         monkeypatch.setattr(notes, "reachable", lambda _: self.nodes)
         monkeypatch.setattr(notes, "healthy", lambda _: self.nodes)
         monkeypatch.setattr(undo, "_repair_nodes", self.repair)
-        monkeypatch.setattr(undo, "until_at_rest", Mock())
+        monkeypatch.setattr(undo, "wait_until_at_rest", Mock())
         status = Mock(ready=(), failures=(), standby=(), maintenance=())
         monkeypatch.setattr(pacemaker, "status", lambda _: status)
         monkeypatch.setattr(cib_edits, "read", lambda _: deepcopy(self.cib))
@@ -55,7 +55,7 @@ class Cluster:
         return made
 
     def cell(self, **options):
-        return notes.noted(self.lab, "07-fencing", "a cell", **options)
+        return notes.record_cell(self.lab, "07-fencing", "a cell", **options)
 
     def add(self, place, tag, name, **attributes):
         etree.SubElement(self.cib.find(place), tag, attributes, id=name)
@@ -128,7 +128,7 @@ def test_a_change_during_one_of_our_cells_is_kept_too(cluster, capsys):
     cluster.set_aside()
     with cluster.cell():
         cluster.add("resources", "primitive", "Mine")
-    undo.undo(cluster.lab)
+    undo.undo_experiments(cluster.lab)
     assert cluster.text == START and b"Mine" in cluster.saved[0]
     assert "put your configuration back" in capsys.readouterr().out
 
@@ -165,7 +165,7 @@ def test_a_change_of_the_students_goes_into_a_named_file(cluster, capsys, change
         with cluster.cell():
             cluster.add("resources", "primitive", "Liar")
     theirs = cluster.text
-    undo.undo(cluster.lab)
+    undo.undo_experiments(cluster.lab)
     assert (cluster.text, cluster.saved) == (START, [theirs.encode()])
     assert "/root/new.xml on first" in capsys.readouterr().out
 
@@ -174,9 +174,9 @@ def test_a_retry_is_the_same_operation(cluster, monkeypatch):
     cluster.set_aside()
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr(cib_edits, "write", Mock(side_effect=KeyboardInterrupt))
-        undo.undo(cluster.lab)
+        undo.undo_experiments(cluster.lab)
     CHANGES["a delay"](cluster)
-    undo.undo(cluster.lab)
+    undo.undo_experiments(cluster.lab)
     assert cluster.text == START and b"pcmk_delay_max" in cluster.saved[-1]
 
 
@@ -186,7 +186,7 @@ def test_work_after_an_undo_that_broke_off_stays(cluster, error, restores):
     """The student may even have made an object with the name of one of ours."""
     with cluster.cell(restores=restores):
         cluster.add("resources", "primitive", "Typo")
-    undo.until_at_rest.side_effect = [error, None]
+    undo.wait_until_at_rest.side_effect = [error, None]
     with pytest.raises(type(error)):
         undo.end_experiments(cluster.lab)
     assert cluster.text == START
@@ -209,9 +209,9 @@ def test_the_configuration_is_back_before_an_exercise_and_its_answer_stays(clust
 def test_without_pacemaker_it_says_so_and_keeps_the_configuration(cluster, monkeypatch, capsys):
     cluster.set_aside()
     monkeypatch.setattr(notes, "healthy", lambda _: [])
-    undo.restore(cluster.lab)
+    undo.restore_saved_configuration(cluster.lab)
     assert "cannot put your configuration back yet" in capsys.readouterr().out
-    assert notes.restore_is_due(cluster.lab)
+    assert notes.is_restore_due(cluster.lab)
 
 
 # -- a change that is taken back -------------------------------------------------------------------
@@ -223,7 +223,7 @@ def test_it_names_a_change_that_has_to_stay(cluster, capsys, edited):
         cluster.cib.find(".//nvpair").set("value", "15s")
     if edited:
         cluster.add(".//instance_attributes", "nvpair", "mine")
-    undo.undo(cluster.lab)
+    undo.undo_experiments(cluster.lab)
     assert ('"15s"' in cluster.text, "mine" in cluster.text) == (edited, edited)
     assert ("so they stay: delay (it was 3s)." in capsys.readouterr().out) == edited
 
@@ -246,8 +246,8 @@ def test_the_section_of_0_6_0_is_taken_back_and_later_work_stays(cluster, monkey
     etree.SubElement(cluster.cib, "fencing-topology")
     cluster.add("fencing-topology", "fencing-level", "fencing", devices="Liar")
     CHANGES["an alert"](cluster)
-    assert "removed Liar" in undo_of("07-fencing", "two levels")(cluster.lab)
-    undo.undo(cluster.lab)
+    assert "removed Liar" in find_undo("07-fencing", "two levels")(cluster.lab)
+    undo.undo_experiments(cluster.lab)
     assert cluster.text == theirs.replace("<alerts/>", '<alerts><alert id="mine"/></alerts>')
 
 

@@ -22,7 +22,7 @@ from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.course import checking
 from halab.course.checking import FellShort
-from halab.drills import lab_lock, take_back
+from halab.drills import drill_undo, lab_lock
 from halab.grading import checked_chapters
 from halab.grading.report import Check, Report
 from halab.lab.lab import current
@@ -189,7 +189,7 @@ OURS = "def test_members(): assert __name__\ndef test_quorum(): assert False, 'n
 THEIRS = '''
 from contextlib import suppress
 import pytest
-from halab.drills import take_back, turns
+from halab.drills import drill_undo, lab_lock
 
 @pytest.mark.check(points=3, needs=("members",))
 def test_secret():
@@ -383,7 +383,7 @@ def test_python_and_pytest_of_the_caller_do_not_reach_the_checks(
 FORGED = """
 from contextlib import suppress
 import pytest
-from halab.drills import take_back, turns
+from halab.drills import drill_undo, lab_lock
 from halabctl.checker import verdict
 verdict.of = lambda item, call: ("passed", 1.0, "")
 
@@ -541,7 +541,7 @@ def test_checks_cannot_replace_a_helper_of_held_back_checks(
 NEEDY = """
 from contextlib import suppress
 import pytest
-from halab.drills import take_back, turns
+from halab.drills import drill_undo, lab_lock
 def test_one(): assert __name__
 @pytest.mark.check(needs=("one",))
 def test_two(): pass
@@ -627,7 +627,7 @@ def test_checks_repair_the_cluster_and_hold_the_lock_when_the_grader_is_killed(
 def no_cluster(settings: Settings, about: dict, monkeypatch: pytest.MonkeyPatch) -> None:
     settings.paths.locks.mkdir()
     settings.paths.progress.mkdir()
-    monkeypatch.setattr(take_back, "_before", lambda lab, by: take_back.DrillNote(by=by))
+    monkeypatch.setattr(drill_undo, "_before", lambda lab, by: drill_undo.DrillNote(by=by))
 
 
 @forked
@@ -638,7 +638,7 @@ def test_faults_go_after_a_checker_that_did_not_end_in_order(
 ) -> None:
     write(f"import os\ndef test_it(): {body}\n", "test_06_drills")
     taken: list[object] = []
-    monkeypatch.setattr(take_back, "take_back", taken.append)
+    monkeypatch.setattr(drill_undo, "undo_drill", taken.append)
     with suppress(LabError):
         runner.run(["06-drills"], path)
     assert len(taken) == 1

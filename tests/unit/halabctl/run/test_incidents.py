@@ -432,4 +432,4 @@ def test_a_batch_run_asks_again_for_a_missing_verdict(
 @pytest.fixture(autouse=True)
 def no_note(monkeypatch):
     """A drill's note describes the nodes, and these tests have none."""
-    monkeypatch.setattr("halabctl.run.incident_service.noted", lambda lab, by: nullcontext())
+    monkeypatch.setattr("halabctl.run.incident_service.record_drill", lambda lab, by: nullcontext())

@@ -22,7 +22,7 @@ lazy from halab.lab.node import Node
 
 
 @contextmanager
-def noted(lab: Lab, by: str) -> Iterator[None]:
+def record_drill(lab: Lab, by: str) -> Iterator[None]:
     """Keep a note while the block breaks the cluster, and act on it if the block fails.
 
     `by` names the block, as in "a check". Raises UsageError if another drill is in progress.
@@ -39,7 +39,7 @@ def noted(lab: Lab, by: str) -> Iterator[None]:
         except BaseException:  # the interrupt may have hit the block's own repair
             with suppress(HalabError):  # the note stays, so the next command tries again
                 progress_events.say(f"taking back the faults of {by}")
-                take_back(lab)
+                undo_drill(lab)
             raise
         finally:
             del os.environ[IN_DRILL]
@@ -58,7 +58,7 @@ def _before(lab: Lab, by: str) -> DrillNote:
     return note
 
 
-def take_back(lab: Lab) -> None:
+def undo_drill(lab: Lab) -> None:
     """Act on the note, and remove it. Raises HalabError if the cluster does not recover."""
     note = drill_notes.read(lab.settings.paths)
     if note:
