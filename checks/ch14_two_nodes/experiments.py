@@ -124,7 +124,7 @@ def _drawn_race(watch: Watch) -> object:
 
 
 def _drawn_failover(watch: Watch) -> object:
-    return _timeline(watch.lab, watch.explained())
+    return _timeline(watch.lab, watch.explain_history())
 
 
 def _race(facts: Callable[[Watch], Facts]) -> Experiment:

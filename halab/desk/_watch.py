@@ -110,6 +110,6 @@ def _show(watch: Watch, one: Experiment, label: str) -> None:
     if not (draws or one.picture) or saved_clusters.is_grading_lab(watch.lab.settings.paths):
         return  # a grade needs no picture
     if draws:
-        display(figures.timeline(watch.explained()))
+        display(figures.timeline(watch.explain_history()))
     if one.picture:
         display(one.picture(watch))

@@ -72,7 +72,7 @@ class Watch:
         """Token + consensus in seconds. It asks no node without power, for which SSH would wait."""
         return sum(timeouts_in_force(node for node in self.lab if node.state == "running"))
 
-    def explained(self) -> History:
+    def explain_history(self) -> History:
         """The history with the phases of the gap, if corosync had to notice a loss."""
         if self.probe and self.home and self.server and self.history.holders[-1:] != [self.home]:
             with suppress(HalabError, ClockStepped):

@@ -402,7 +402,7 @@ def test_a_diagnosis_with_the_name_of_ours_belongs_to_its_own_chapter(desk, monk
     desk.save()
     exercises.this_kernel.chapter = "50-motd"
     monkeypatch.setattr(trouble.answers.recording, "check", "")
-    monkeypatch.setattr(trouble, "undo", lambda lab: None)
+    monkeypatch.setattr(trouble, "undo_experiments", lambda lab: None)
     node = MagicMock(state="running")
     lab = Some(nodes=[node])
     trouble.Trouble("forgotten", lambda lab: {}, MagicMock(), MagicMock()).start(lab)

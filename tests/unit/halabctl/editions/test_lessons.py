@@ -49,7 +49,7 @@ def play(about, settings, tmp_path, monkeypatch):
 
         monkeypatch.setattr(chain.papermill, "execute_notebook", execute)
         monkeypatch.setattr(chain.health, "until_healthy", until_healthy)
-        monkeypatch.setattr(chain.checkpoints, "keep", lambda *_: done.append("keep"))
+        monkeypatch.setattr(chain.snapshots, "keep", lambda *_: done.append("keep"))
         code = run.execute(lines.append)
         return SimpleNamespace(code=code, done=" ".join(done), said=lines[-1])
 

@@ -40,14 +40,14 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(reset.clusters, "close_connections", lambda lab: 0)
     monkeypatch.setattr(Client, "ask", lambda *_, **__: [])
     monkeypatch.setattr(chain, "Run", FakeRun)
-    monkeypatch.setattr(reset.checkpoints, "newest", lambda lab, before: lab.there)
+    monkeypatch.setattr(reset.snapshots, "newest", lambda lab, before: lab.there)
 
     def restore(lab, done, line):
         lab.done.append(f"restore {done[-1].stem}")
         if lab.damaged:
             raise LabError("no node answers")
 
-    monkeypatch.setattr(reset.checkpoints, "restore", restore)
+    monkeypatch.setattr(reset.snapshots, "restore", restore)
     return lab
 
 
