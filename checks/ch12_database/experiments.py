@@ -10,9 +10,10 @@ from threading import Event
 from halab.cluster import pacemaker
 from halab.core.timeouts import eventually
 from halab.course import questions
+from halab.drills.recovery import wait_until_at_rest
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import announce
-from halab.experiments.watch import Series, Watch, wait_until_at_rest
+from halab.experiments.watch import Series, Watch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 

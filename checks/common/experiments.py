@@ -9,10 +9,11 @@ from halab.cluster import pacemaker
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.drills import faults, until
 from halab.drills.node_repair import CORES
+from halab.drills.recovery import wait_until_at_rest
 from halab.experiments.comparison import Fact
 from halab.experiments.experiment import Experiment, announce
 from halab.experiments.undo import RELEASE
-from halab.experiments.watch import Watch, is_over_at_once, wait_until_at_rest
+from halab.experiments.watch import Watch, is_over_at_once
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 

@@ -1,7 +1,7 @@
-"""Take back the faults of a drill that did not end in order.
+"""Note what a drill or a check is about to break, and undo it if that does not end in order.
 
-One rule covers all drills: what was well before gets well again, and each noted command runs. So
-unlike `heal`, this leaves every fault, standby and ban that somebody else has made.
+`halab.drills.recovery` does the repair. It leaves each fault, standby and ban that somebody else
+has made.
 """
 
 import os
@@ -10,11 +10,11 @@ from contextlib import contextmanager, suppress
 
 from halab.cluster import pacemaker
 from halab.core import progress_events
-from halab.core.errors import HalabError, StudentError
+from halab.core.errors import HalabError
 from halab.core.locks import only_one
 from halab.core.records import write_record
-from halab.core.timeouts import eventually, stays
-from halab.drills import drill_notes, heal, node_repair
+from halab.core.timeouts import eventually
+from halab.drills import drill_notes, node_repair, recovery
 from halab.drills.drill_notes import IN_DRILL, REPAIR, DrillNote
 from halab.host import packet_filter, saved_clusters
 lazy from halab.lab.lab import Lab
@@ -59,33 +59,45 @@ def _before(lab: Lab, by: str) -> DrillNote:
 
 
 def undo_drill(lab: Lab) -> None:
-    """Act on the note, and remove it. Raises HalabError if the cluster does not recover."""
+    """Undo what the drill's note lists, and remove it. Raises HalabError if that fails."""
     note = drill_notes.read(lab.settings.paths)
     if note:
-        # A notebook can write the note, so root takes no name from it.
-        victims = {node.name for node in lab if (node.name, REPAIR) in note.owed}
-        _repair_network(lab, note, victims)
-        lab.each(node_repair.bring_up, tuple(node for node in lab if node.name in note.reachable))
-        for name, command in note.before_joining:
-            _until_done(lab.node(name), command)
-        members = [node for node in lab if node.name in note.healthy]
-        victims |= {node.name for node in set(members) - set(node_repair.healthy(lab))}
-        broken = tuple(node for node in lab if node.name in victims)
-        try:
-            lab.each(node_repair.repair, broken)
-            for member in members[:1]:
-                _await_members(member, note)
-        finally:  # a node that stays broken is no reason to leave a ban
-            for name, command in reversed(note.owed):
-                if command != REPAIR:
-                    lab.node(name).run(command)
-        for member in members[:1]:
-            _tidy(member, note, broken)
+        recovery.recover(
+            lab,
+            _make_baseline(note),
+            undo_on_nodes=lambda: _run_before_joining(lab, note),
+            undo_in_cluster=lambda: _run_undo_commands(lab, note),
+        )
     saved_clusters.drill_note(lab.settings.paths).unlink(missing_ok=True)
 
 
-def _until_done(node: Node, command: str) -> None:
-    """The cluster may still be about to fence the node, or to replace its service."""
+def _make_baseline(note: DrillNote) -> recovery.Baseline:
+    # Somebody else's partition may keep nodes away, and cause failures of its own.
+    return recovery.Baseline(
+        reachable=note.reachable,
+        members=note.healthy,
+        online=() if note.tables else note.healthy,
+        damaged=[name for name, command in note.owed if command == REPAIR],
+        had_failures=note.had_failures or bool(note.tables),
+        repairs_network=True,
+        foreign_tables=note.tables,
+        reprobes=True,
+    )
+
+
+def _run_before_joining(lab: Lab, note: DrillNote) -> None:
+    for name, command in note.before_joining:
+        _repeat_until_done(lab.node(name), command)
+
+
+def _run_undo_commands(lab: Lab, note: DrillNote) -> None:
+    for name, command in reversed(note.owed):
+        if command != REPAIR:
+            lab.node(name).run(command)
+
+
+def _repeat_until_done(node: Node, command: str) -> None:
+    """Repeat a command until it succeeds: the cluster may still be about to fence the node."""
 
     def attempt() -> bool:
         node_repair.bring_up(node)
@@ -93,44 +105,3 @@ def _until_done(node: Node, command: str) -> None:
 
     what = f"{node.name} is ready to join the cluster"
     eventually(attempt, within="boot", every=1, what=what, retry=(HalabError,))
-
-
-def _repair_network(lab: Lab, note: DrillNote, victims: set[str]) -> None:
-    if not lab.settings.capabilities.owns_network:
-        return
-    if not note.tables:
-        lab.network.heal(victims)
-    packet_filter.heal(lab.host, but=note.tables)
-
-
-def _await_members(member: Node, note: DrillNote) -> None:
-    def is_whole() -> bool:
-        node_repair.restart_if_down(member)
-        status = pacemaker.status(member)
-        # Somebody else's partition may keep the others away.
-        return bool(status.dc and (note.tables or set(note.healthy) <= set(status.online)))
-
-    what = f"{', '.join(note.healthy)} are online again"
-    eventually(is_whole, within="election", every=0.5, what=what, retry=(HalabError,))
-
-
-def _tidy(member: Node, note: DrillNote, broken: tuple[Node, ...]) -> None:
-    """Remove what the faults have caused: a damaged CIB file, failures and a second address."""
-
-    def until_idle() -> None:
-        eventually(
-            lambda: stays(lambda: pacemaker.idle(member), samples=2, every=1),
-            within="resource",
-            what="the cluster has nothing left to do",
-            retry=(StudentError,),
-        )
-
-    for node in broken:
-        node_repair.repair_cib_file(node)
-    until_idle()
-    if not note.had_failures and not note.tables:
-        member.run("crm_resource --refresh")  # unlike a cleanup, it finds what nobody has noticed
-        until_idle()
-        if broken:
-            placed = pacemaker.status(member).resources.get(heal.address_resource(member), ())
-            heal._remove_stray_addresses(member, placed)

@@ -11,14 +11,11 @@ from halab.access.http import ask
 from halab.cluster import corosync, pacemaker
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, as_lab_errors
 from halab.core.timeouts import eventually, seconds, stays
-from halab.drills import end_standby
+from halab.drills import end_standby, recovery
 from halab.drills.node_repair import (
     CORES,
     cib_file_problem,
     daemon_problem,
-    remove_address,
-    repair,
-    repair_cib_file,
     restart,
     restart_if_down,
     status_if_healthy,
@@ -36,9 +33,7 @@ _in_force: set[tuple[str, str, str]] = set()
 
 
 @as_lab_errors()
-def heal(
-    lab: Lab, *, settings: bool = True, bans: bool | None = None, target: Target | None = None
-) -> None:
+def heal(lab: Lab, *, settings: bool = True, target: Target | None = None) -> None:
     """Bring the cluster back to health.
 
     Afterwards every fault is undone, all nodes are members and ready, no failure is left, and one
@@ -48,21 +43,28 @@ def heal(
         lab: the lab of the cluster.
         settings: also undo what may be the student's own setting: the constraints that `move` and
             `ban` left, and values of corosync that differ from its file. A check leaves them.
-        bans: another name for `settings`.
         target: what must answer in place of the course's page.
 
     Raises LabError with what is still wrong after the daemons were restarted: on the nodes that
     have a problem, or on all nodes if none has one (then a DC that stays busy for minutes may be to
     blame)."""
-    settings = settings if bans is None else bans
-    lab.network.heal(node.name for node in lab)
-    lab.each(repair)
-    for node in lab:  # one at a time: a node fetches the CIB from the others
-        repair_cib_file(node)
-    with suppress(HalabError):  # the verification reports what could not be cleaned up
-        _clean_up(lab, settings=settings, target=target)
+    names = [node.name for node in lab]
+    all_is_well = recovery.Baseline(
+        reachable=names, members=names, online=names, damaged=names, repairs_network=True
+    )
+
+    def undo_administration() -> None:
+        with suppress(HalabError):  # the verification tries again
+            node = quorate_node(lab)
+            _undo_administration(node, pacemaker.status(node), settings=settings)
+
+    patience = 60  # seconds
     try:
-        _verify(lab, 60, settings=settings, target=target)
+        recovery.recover(lab, all_is_well, undo_in_cluster=undo_administration)
+    except DeadlinePassed:  # it has waited long enough, and the verification says what is wrong
+        patience = 0
+    try:
+        _verify(lab, patience, settings=settings, target=target)
     except LabError:
         broken = tuple(node for node in lab if daemon_problem(node))
         lab.each(restart, broken or lab.nodes)
@@ -176,16 +178,7 @@ def _clean_up(lab: Lab, *, settings: bool, target: Target | None) -> None:
     ):
         # Something ended and nobody noticed: find it now, not at the next monitor.
         node.run("crm_resource --refresh")
-    _remove_stray_addresses(node, status.resources.get(address_resource(node), ()))
-
-
-def address_resource(node: Node) -> str:
-    """The name of the resource that manages the virtual IP; empty if there is none."""
-    path = f"instance_attributes/nvpair[@name='ip'][@value='{node.lab.virtual_ip}']"
-    for primitive in pacemaker.cib(node).iter("primitive"):
-        if primitive.find(path) is not None:
-            return primitive.get("id", "")
-    return ""
+    recovery.remove_stray_addresses(node)
 
 
 def _undo_administration(node: Node, status: pacemaker.Status, *, settings: bool) -> None:
@@ -201,20 +194,6 @@ def _undo_administration(node: Node, status: pacemaker.Status, *, settings: bool
         for constraint in pacemaker.constraints(cib):
             if constraint.get("id", "").startswith("cli-"):
                 node.check_output("crm_resource --clear --resource %s", constraint["rsc"])
-
-
-def _remove_stray_addresses(node: Node, placed_on: tuple[str, ...]) -> None:
-    """Remove the virtual IP from nodes where the cluster did not place it, while the DC is idle.
-
-    `placed_on` are the nodes where `node` sees it placed. Without any, no address is removed.
-    """
-    if not placed_on:
-        return
-    for other in node.lab:
-        if other.name in placed_on:
-            continue
-        if node.lab.sight(other) is Sight.HELD and pacemaker.idle(node):
-            remove_address(other)
 
 
 def _stays_idle(node: Node) -> bool:

@@ -13,15 +13,13 @@ from copy import deepcopy
 
 from halab.cluster import cib_edits, pacemaker
 from halab.cluster.pacemaker import Element
-from halab.core.errors import HalabError, StudentError
-from halab.core.timeouts import eventually
+from halab.core.errors import HalabError
 from halab.course import exercises
-from halab.drills import end_standby, node_repair
+from halab.drills import node_repair, recovery
 from halab.drills.lab_lock import lock_lab
 from halab.experiments import notes
 from halab.experiments.experiment import announce, find_undo
 from halab.experiments.notes import ExperimentNote
-from halab.experiments.watch import wait_until_at_rest
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -48,7 +46,7 @@ def end_experiments(lab: Lab) -> None:
 
 
 def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
-    """The same, but silent if nothing was left.
+    """Undo what experiments have left. Print nothing if there is none.
 
     Without `any_chapter`, it acts only if the kernel's chapter has left a note. In another chapter,
     the student may have stopped or removed a node on purpose.
@@ -57,25 +55,37 @@ def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
     if all(node.state == "shut off" for node in lab):
         lab.each(node_repair.bring_up)
         announce("switched all nodes on")
-    for node in notes.reachable(lab)[:1]:  # a kernel that died in that moment has left it
-        node.run(f"grep -qs halab-experiment {pacemaker.SAVED} && {RELEASE}")
-    left = notes.read(lab)
+    if reachable := notes.reachable(lab):  # a kernel that dies during a move leaves its constraint
+        reachable[0].run(f"grep -qs halab-experiment {pacemaker.SAVED} && {RELEASE}")
+    cell_notes = notes.read(lab)
     chapter = "" if any_chapter else exercises.this_kernel.chapter
-    if not any(chapter in ("", note.chapter) for note in left):
+    if not any(chapter in ("", note.chapter) for note in cell_notes):
         return
+    first = cell_notes[0]
+    baseline = recovery.Baseline(
+        reachable=first.healthy,
+        members=first.healthy,
+        online=first.ready,
+        ready=first.ready,
+        had_failures=first.had_failures,
+    )
     try:
-        member = _repair_nodes(lab, left)
-        _undo_configuration(member, left)
-        _end_standby_and_failures(member, left[0])
+        recovery.recover(
+            lab,
+            baseline,
+            undo_on_nodes=lambda: _undo_on_nodes(lab, cell_notes),
+            undo_in_cluster=lambda: _undo_configuration(lab.node(first.healthy[0]), cell_notes),
+            announce=announce,
+        )
     except HalabError:
         # Something else is broken, which must not block every later cell. But the notes may have
         # the only copy of a student's object, so they go only after that is back.
-        for member in notes.healthy(lab)[:1]:
-            _undo_configuration(member, left)
+        if members := notes.healthy(lab):
+            _undo_configuration(members[0], cell_notes)
             # The cell that tidies may only have been too slow, so the next one tries once more.
-            again = any_chapter and not left[0].undo_failed
-            left[0].undo_failed = True
-            notes.write(lab, left if again else [])
+            gets_another_try = any_chapter and not first.undo_failed
+            first.undo_failed = True
+            notes.write(lab, cell_notes if gets_another_try else [])
         raise
     notes.write(lab, [])
 
@@ -93,65 +103,36 @@ def restore_saved_configuration(lab: Lab) -> None:
         return
     _undo_configuration(members[0], notes.read(lab))
     with suppress(HalabError):  # the next command will say what is wrong
-        wait_until_at_rest(members[0])
+        recovery.wait_until_at_rest(members[0])
 
 
 # -- the nodes -------------------------------------------------------------------------------------
 
 
-def _repair_nodes(lab: Lab, left: list[ExperimentNote]) -> Node:
-    """Bring back the nodes that were healthy before the first of these cells, and return one."""
-    nodes = tuple(lab.node(name) for name in left[0].healthy)
-    off = tuple(node for node in nodes if node.state != "running")
-    lab.each(node_repair.bring_up, off)
-    for node in off:
-        announce(f"switched {node.name} on again")
-    for note in reversed(left):
-        if (own_undo := find_undo(note.chapter, note.label)) and (what := own_undo(lab)):
-            announce(what)
+def _undo_on_nodes(lab: Lab, cell_notes: list[ExperimentNote]) -> None:
+    """Run each experiment's own undo, and restore its units. The last cell comes first."""
+    for note in reversed(cell_notes):
+        undo = find_undo(note.chapter, note.label)
+        if undo and (action := undo(lab)):
+            announce(action)
         _restore_units(lab, note)
-    healthy = notes.healthy(lab)
-    broken = tuple(node for node in nodes if node not in healthy)
-    lab.each(node_repair.repair, broken)
-    for node in broken:
-        if node not in off:
-            announce(f"brought {node.name} back into the cluster")
-    eventually(
-        lambda: pacemaker.status(nodes[0]),
-        lambda seen: seen.dc and set(left[0].ready) <= set(seen.online),
-        within="election",
-        what="the nodes are online again after the last experiment",
-        retry=(StudentError,),
-    )
-    return nodes[0]
 
 
 def _restore_units(lab: Lab, note: ExperimentNote) -> None:
-    for name, answers in (note.after.units if note.after else {}).items():
-        node = lab.node(name)
-        for question, after in answers.items():
-            before, unit = note.before.units.get(name, {}).get(question, after), question.split()[1]
-            if (
-                before != after
-                and before in COMMANDS_FOR_UNIT_STATE
-                and notes.ask_systemd(node, question) == after
-            ):
+    """Give each unit its state from before the cell, unless somebody has changed it since."""
+    if not note.after:
+        return
+    for name, states in note.after.units.items():
+        node, states_before = lab.node(name), note.before.units.get(name, {})
+        for query, after in states.items():
+            before = states_before.get(query, after)
+            if before == after or before not in COMMANDS_FOR_UNIT_STATE:
+                continue
+            if notes.ask_systemd(node, query) == after:
+                unit = query.split()[1]
                 for command in COMMANDS_FOR_UNIT_STATE[before].split():
                     node.run("systemctl %s %s", command, unit)
                 announce(f"made the unit {unit} {before} again on {name}")
-
-
-def _end_standby_and_failures(member: Node, first: ExperimentNote) -> None:
-    status = pacemaker.status(member)
-    for state, names in (("standby", status.standby), ("maintenance", status.maintenance)):
-        for name in sorted(set(names) & set(first.ready)):
-            end_standby.end(member, name, state)
-            announce(f"ended the {state} of {name}")
-    wait_until_at_rest(member)
-    if not first.had_failures and pacemaker.status(member).failures:
-        member.run("crm_resource --cleanup")
-        wait_until_at_rest(member)
-        announce("cleaned up the failures of the last experiment")
 
 
 # -- the configuration -----------------------------------------------------------------------------

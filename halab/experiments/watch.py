@@ -5,17 +5,16 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from halab.cluster import pacemaker, scheduler
+from halab.cluster import pacemaker
 from halab.cluster.clock import ClockStepped
-from halab.core.errors import HalabError, StudentError
-from halab.core.timeouts import eventually
+from halab.core.errors import HalabError
 from halab.drills.history import History
 from halab.drills.measure import explain
 from halab.drills.prediction import Prediction
 from halab.drills.probe import Probe
+from halab.drills.recovery import is_at_rest
 from halab.experiments.comparison import Row
 from halab.lab.lab import Lab
-from halab.lab.node import Node
 from halab.lab.predictions import timeouts_in_force
 
 
@@ -130,20 +129,6 @@ def is_idle(watch: Watch) -> bool:
     running = [node for node in watch.lab if node.state == "running"]
     serving = [node for node in running if node.name == watch.server]
     return any(is_at_rest(node) for node in (serving or running)[:1])
-
-
-def is_at_rest(node: Node) -> bool:
-    """The DC is idle, and the scheduler has no work either: the DC needs a moment to notice some.
-
-    `crm_resource --wait` asks the same, but always sleeps for two seconds first.
-    """
-    return pacemaker.idle(node) and not len(scheduler.graph(node, pacemaker.cib(node)))
-
-
-def wait_until_at_rest(node: Node) -> None:
-    """Wait for that. Raises DeadlinePassed."""
-    what = "the cluster has nothing left to do"
-    eventually(lambda: is_at_rest(node), within="resource", what=what, retry=(StudentError,))
 
 
 def is_whole(watch: Watch) -> bool:

@@ -11,8 +11,9 @@ from typing import Literal
 from halab.access.addresses import Sight
 from halab.cluster import pacemaker
 from halab.core.errors import MachineLacks, UsageError
-from halab.drills.heal import address_resource, run_with_quorum
+from halab.drills.heal import run_with_quorum
 from halab.drills.node_repair import remove_address, repair_after
+from halab.drills.recovery import find_address_resource
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -106,7 +107,7 @@ def address_removed(node: Node) -> Iterator[None]:
         # knows that a resource runs (Pacemaker Explained, "Resource Meta-Attributes").
         if set(node.lab.holders().values()) == {Sight.NOT_HELD} and pacemaker.idle(node):
             run_with_quorum(
-                node.lab, "crm_resource --refresh --resource %s", address_resource(node)
+                node.lab, "crm_resource --refresh --resource %s", find_address_resource(node)
             )
 
 
@@ -122,7 +123,7 @@ def address_added(node: Node) -> Iterator[None]:
             node.check_output("ip addr add %s dev eth0", f"{address}/{prefix}")
             yield
     finally:
-        if node.lab.where(address_resource(node)) != node.name:
+        if node.lab.where(find_address_resource(node)) != node.name:
             remove_address(node)
 
 

@@ -12,6 +12,7 @@ from halab.core.errors import DeadlinePassed
 from halab.course import exercises
 from halab.desk import _watch, second_try
 from halab.desk.magics import LabMagics
+from halab.drills import node_repair, recovery
 from halab.experiments import notes, undo
 from halab.experiments.experiment import find_undo
 from halab.our_checks.ch07_fencing import migration
@@ -34,12 +35,15 @@ class Cluster:
         self.lab.__iter__.return_value = [Mock(state="running")]
         self.nodes = [self.node("first"), self.node("second")]
         self.lab.node.return_value = self.nodes[0]
-        self.repair = Mock(return_value=self.nodes[0])
+        self.repair = Mock(return_value=())
         monkeypatch.setattr(exercises.this_kernel, "chapter", "07-fencing")
         monkeypatch.setattr(notes, "reachable", lambda _: self.nodes)
         monkeypatch.setattr(notes, "healthy", lambda _: self.nodes)
-        monkeypatch.setattr(undo, "_repair_nodes", self.repair)
-        monkeypatch.setattr(undo, "wait_until_at_rest", Mock())
+        monkeypatch.setattr(recovery, "_bring_up_nodes", self.repair)
+        monkeypatch.setattr(recovery, "_select_nodes", lambda _, names: self.nodes[: len(names)])
+        monkeypatch.setattr(recovery, "_wait_until_online", Mock())
+        monkeypatch.setattr(recovery, "wait_until_at_rest", Mock())
+        monkeypatch.setattr(node_repair, "healthy", lambda _: self.nodes)
         status = Mock(ready=(), failures=(), standby=(), maintenance=())
         monkeypatch.setattr(pacemaker, "status", lambda _: status)
         monkeypatch.setattr(cib_edits, "read", lambda _: deepcopy(self.cib))
@@ -186,7 +190,7 @@ def test_work_after_an_undo_that_broke_off_stays(cluster, error, restores):
     """The student may even have made an object with the name of one of ours."""
     with cluster.cell(restores=restores):
         cluster.add("resources", "primitive", "Typo")
-    undo.wait_until_at_rest.side_effect = [error, None]
+    recovery.wait_until_at_rest.side_effect = [error, None]
     with pytest.raises(type(error)):
         undo.end_experiments(cluster.lab)
     assert cluster.text == START
