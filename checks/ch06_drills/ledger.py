@@ -12,8 +12,8 @@ from halab.core.errors import LabError
 from halab.core.records import read_record, write_record
 from halab.core.settings import Settings
 from halab.drills.history import History
+from halab.drills.prediction_rules import is_bound_kept, is_close_estimate
 from halab.drills.probe import Probe
-from halab.experiments.comparison import Fact, compare
 from halab.lab.predictions import timeouts_in_force
 lazy from halab.drills.prediction import Prediction
 lazy from halab.lab.lab import Lab
@@ -52,8 +52,8 @@ class Row:
         if self.said is None:
             return None
         if self.estimate:
-            return compare(Fact("", self.gap), self.said).mark == "✔"
-        return self.gap <= self.said
+            return is_close_estimate(self.said, self.gap)
+        return is_bound_kept(self.said, self.gap)
 
     @property
     def mark(self) -> str:

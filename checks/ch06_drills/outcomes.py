@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from halab.cluster import corosync, pacemaker
+from halab.drills.prediction_rules import is_bound_kept
 from halab.experiments.comparison import Fact
 from halab.experiments.watch import Watch, is_whole
 
@@ -42,7 +43,7 @@ def power_cut(watch: Watch) -> Facts:
     """Here the predicted time is a bound, because the exercise `gap` asks for one."""
 
     def is_kept(bound: float) -> bool:
-        return bool(watch.server) and watch.history.longest <= bound
+        return bool(watch.server) and is_bound_kept(bound, watch.history.longest)
 
     gap = outage_after_loss(watch)
     return {

@@ -12,15 +12,11 @@ import re
 from dataclasses import dataclass
 
 from halab.core.errors import UsageError
+from halab.drills import prediction_rules
 from halab.host.broker import Client
 from halab.lab.lab import current
 
 _NAMED = "write each answer as NAME=VALUE, with the names that the question gives"
-#: A bound that exceeds the measured time by more than this factor is wrong: "an hour" is always
-#: kept, and predicts nothing.
-GENEROUS = 20
-#: A shorter measured time counts as this long (s): nobody predicts tenths of a second.
-SHORT = 1.0
 #: How people write True and False.
 YES_AND_NO = {"yes": True, "true": True, "no": False, "false": False}
 
@@ -97,20 +93,13 @@ class Comparison:
 def _compared(name: str, said: object, seen: object) -> tuple[bool, str]:
     """Whether an answer was right, and the verdict in words."""
     if not _is_time(name):
-        if said == seen or str(said).lower() == str(seen).lower():
+        if prediction_rules.is_same_answer(said, seen):
             return True, f"{_text(name, seen)}, as you predicted"
         return False, f"you predicted {_text(name, said)}, it was {_text(name, seen)}"
     assert isinstance(said, (int, float))
     if not isinstance(seen, (int, float)):
         return False, f"you predicted {_text(name, said)}, it did not happen"
-    if seen > said:
-        took = "just a little" if round(seen, 1) <= said else f"{seen:.1f} s,"
-        return False, f"it took {took} longer than your {said:g} s"
-    if max(seen, SHORT) * GENEROUS < said:
-        return False, f"your {said:g} s are more than {GENEROUS} times too long"
-    if said > 3 * seen + 20:  # the 20 s are for short times, which vary the most
-        return False, f"it took only {seen:.1f} s, so your {said:g} s are far too long"
-    return True, f"it took {seen:.1f} s, within your {said:g} s"
+    return prediction_rules.judge_bound(said, seen)
 
 
 def _meant(value: object) -> object:

@@ -5,9 +5,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from halab.drills.history import History
-
-#: A predicted time is close within this share of the measured one, or within these seconds.
-SHARE, SLACK = 0.35, 2.0
+from halab.drills.prediction_rules import format_answer, is_close_estimate, is_same_answer
 
 
 @dataclass(frozen=True)
@@ -37,33 +35,25 @@ class Row(NamedTuple):
     why: str
 
 
-def compare(fact: Fact, said: object = None) -> Row:
-    """Put an answer beside its fact. A time gets no cross: a busy computer changes it, too."""
-    is_time = fact.value is None or isinstance(fact.value, float)
-    measured = (
-        f"{fact.value:.1f} s" if isinstance(fact.value, float) else _describe_value(fact.value)
-    )
-    if said is None:
+def compare(fact: Fact, answer: object = None) -> Row:
+    """Put a predicted answer beside its fact.
+
+    A wrong time gets ≠ rather than a cross, because a busy computer changes it, too.
+    """
+    measured = f"{fact.value:.1f} s" if isinstance(fact.value, float) else format_answer(fact.value)
+    if answer is None:
         return Row("", fact.question, "", measured, fact.why)
-    predicted = (
-        f"{said:g} s" if is_time and isinstance(said, int | float) else _describe_value(said)
-    )
+    is_time = fact.value is None or isinstance(fact.value, float)
+    is_number = isinstance(answer, int | float)
+    predicted = f"{answer:g} s" if is_time and is_number else format_answer(answer)
     if fact.accepts:
-        right = fact.accepts(said)
-    elif isinstance(fact.value, float) and isinstance(said, int | float):
-        right = abs(said - fact.value) <= max(SLACK, SHARE * fact.value)
+        is_right = fact.accepts(answer)
+    elif isinstance(fact.value, float):
+        is_right = isinstance(answer, int | float) and is_close_estimate(answer, fact.value)
     else:
-        right = predicted.lower() == measured.lower()
-    mark = "✔" if right else "≠" if is_time else "✘"
-    return Row(mark, fact.question, predicted, measured, fact.why)
-
-
-def _describe_value(value: object) -> str:
-    if isinstance(value, bool):
-        return "yes" if value else "no"
-    if isinstance(value, float):
-        return f"{value:g}"
-    return "no end" if value is None else str(value)
+        is_right = is_same_answer(answer, fact.value)
+    wrong_mark = "≠" if is_time else "✘"
+    return Row("✔" if is_right else wrong_mark, fact.question, predicted, measured, fact.why)
 
 
 def describe_outage(history: History) -> str:
