@@ -57,21 +57,22 @@ def compare(fact: Fact, answer: object = None) -> Row:
 
 
 def describe_outage(history: History) -> str:
-    """Say what the client saw."""
-    what = f"The {history.answer if history.answer != 'reply' else 'address'}"
+    """Say in a sentence or two how long the client got no answer, and who serves it now."""
+    subject = "The address" if history.answer == "reply" else f"The {history.answer}"
+    answered = [sample for sample in history.samples if sample.node]
     server = history.samples[-1].node if history.samples else None
     if not history.servers:
-        text = f"{what} was gone before this cell, and it has not come back."
+        text = f"{subject} was gone before this cell, and it has not come back."
     elif not server:
-        gone = history.end - max(one.done for one in history.samples if one.node)
-        text = f"{what} has been gone for {gone:.1f} s, and it has not come back."
-    elif not any(one.node for one in history.samples if one.sent <= history.fault_at):
-        back = min(one.done for one in history.samples if one.node) - history.fault_at
-        text = f"{what} was back after {back:.1f} s, and {server} serves it now."
+        gone = history.end - max(sample.done for sample in answered)
+        text = f"{subject} has been gone for {gone:.1f} s, and it has not come back."
+    elif all(sample.sent > history.fault_at for sample in answered):
+        back = min(sample.done for sample in answered) - history.fault_at
+        text = f"{subject} was back after {back:.1f} s, and {server} serves it now."
     elif history.outages:
-        text = f"{what} was gone for {history.longest:.1f} s, and {server} serves it now."
+        text = f"{subject} was gone for {history.longest:.1f} s, and {server} serves it now."
     else:
-        text = f"{what} was never gone, and {server} serves it now."
+        text = f"{subject} was never gone, and {server} serves it now."
     if history.watched and history.doubles:
         holders = history.observations[-1].holders
         if len(holders) > 1:

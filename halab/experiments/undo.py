@@ -138,30 +138,35 @@ def _restore_units(lab: Lab, note: ExperimentNote) -> None:
 # -- the configuration -----------------------------------------------------------------------------
 
 
-def _undo_configuration(member: Node, left: list[ExperimentNote]) -> None:
-    """Bring the configuration back, once. If that fails, the next try is the same operation."""
-    saved = next((number for number, note in enumerate(left) if note.restores), len(left))
-    if left[saved:]:
-        _restore_whole(member, left[saved].before.xml)
-    _take_back_changes(member, left[:saved])
-    notes.drop_configurations(member.lab, left)
+def _undo_configuration(member: Node, cell_notes: list[ExperimentNote]) -> None:
+    """Undo what these cells have changed in the CIB. It is safe to repeat after a failure."""
+    to_take_back = []
+    for note in cell_notes:
+        if note.restores:  # the saved configuration undoes this cell and all later ones
+            _restore_whole(member, note.before.xml)
+            break
+        to_take_back.append(note)
+    _take_back_changes(member, to_take_back)
+    notes.drop_configurations(member.lab, cell_notes)
 
 
 def _restore_whole(member: Node, saved: Element) -> None:
-    """Put a configuration back whole. The student may have changed the present one, so keep it."""
+    """Load a saved configuration. The present one goes into a file, as it may be the student's."""
     present = cib_edits.read(member)
     if _index_elements(present) == _index_elements(saved):
         return
-    copy, known = cib_edits.keep(member, present), cib_edits.objects(saved)
-    known |= cib_edits.objects(present)
-    names = dict.fromkeys(
-        "the fencing topology" if known[key].tag == "fencing-level" else known[key].get("name", key)
-        for key in cib_edits.changed(saved, present)
-    )
+    backup = cib_edits.keep(member, present)
+    objects = cib_edits.objects(saved) | cib_edits.objects(present)
+    names = []
+    for key in cib_edits.changed(saved, present):
+        is_level = objects[key].tag == "fencing-level"
+        name = "the fencing topology" if is_level else objects[key].get("name", key)
+        if name not in names:
+            names.append(name)
     cib_edits.write(member, saved)
     announce("put your configuration back as it was before the experiment")
     undone = f"This has taken back {', '.join(names)}. " if names else ""
-    print(f"{undone}If you have changed something meanwhile, you find it in {copy}.")
+    print(f"{undone}If you have changed something meanwhile, you find it in {backup}.")
 
 
 def _take_back_changes(member: Node, cells: list[ExperimentNote]) -> None:

@@ -19,7 +19,7 @@ from halab.lab.predictions import timeouts_in_force
 
 
 @dataclass
-class Watch:
+class Watch[Prepared = Any]:
     """What is known about the cell that has just run.
 
     Attributes:
@@ -27,7 +27,7 @@ class Watch:
         probe: the client; None if the experiment has none.
         home: the node that held the virtual IP before the cell; empty unless exactly one did.
         guess: the student's prediction for this experiment, if there is one.
-        prepared: what the experiment's `prepare` returned.
+        prepared: what the experiment's `prepare` returned; a `Watch[Node]` has a node here.
         output: what the cell printed.
         began: when the cell began, on the monotonic clock.
         variables: further variables for the cell's shell. They name a node that we cannot choose.
@@ -41,7 +41,7 @@ class Watch:
     probe: Probe | None = None
     home: str = ""
     guess: Prediction | None = None
-    prepared: object = None
+    prepared: Prepared = None  # type: ignore[assignment]  # `prepare` sets it before the cell
     output: str = ""
     began: float = field(default_factory=time.monotonic)
     variables: dict[str, str] = field(default_factory=dict)
@@ -117,18 +117,23 @@ def has_moved(watch: Watch) -> bool:
 
 
 def has_recovered(watch: Watch) -> bool:
-    """The service has moved, or it was gone and is back."""
+    """Tell whether the service has moved, or was gone and is back, and the cluster is at rest."""
     history = watch.history
-    # A busy node can lose a single request before the cluster has begun to act.
-    lost = sum(one.node is None and one.sent > history.fault_at for one in history.samples)
-    return bool(watch.server) and (lost > 2 or watch.server != watch.home) and is_idle(watch)
+    lost = [
+        sample
+        for sample in history.samples
+        if sample.node is None and sample.sent > history.fault_at
+    ]
+    was_gone = len(lost) > 2  # a busy node can lose single requests before the cluster acts
+    return bool(watch.server) and (was_gone or watch.server != watch.home) and is_idle(watch)
 
 
 def is_idle(watch: Watch) -> bool:
-    """The cluster has nothing left to do, as the node that serves sees it, or else the first."""
+    """Tell whether the cluster is at rest, as the serving node sees it, or else the first one."""
     running = [node for node in watch.lab if node.state == "running"]
     serving = [node for node in running if node.name == watch.server]
-    return any(is_at_rest(node) for node in (serving or running)[:1])
+    witnesses = serving or running
+    return bool(witnesses) and is_at_rest(witnesses[0])
 
 
 def is_whole(watch: Watch) -> bool:
