@@ -8,7 +8,7 @@ from halab.lab.lab import Lab
 
 
 class AddressProbe(Probe):
-    """Knocks at the address. A refused connection proves that a node has it, as a ping would."""
+    """Connects to port 80. Even a refusal proves that a node has the address, as a ping would."""
 
     def __init__(self, lab: Lab, **options: Any) -> None:
         # A kernel replies at once. A longer timeout would hide a handover, which only delays.

@@ -1,4 +1,4 @@
-"""What a watch says at its end: what the client saw, and the prediction beside the measurement."""
+"""The summary of an experiment: what the client saw, and each prediction beside its fact."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

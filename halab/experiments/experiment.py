@@ -1,4 +1,4 @@
-"""What a chapter says about one cell. Its code lists these in `EXPERIMENTS`, by their labels."""
+"""An `Experiment` describes a cell with `--watch`. A chapter lists its own in `EXPERIMENTS`."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -52,7 +52,7 @@ class Experiment:
 
 
 def find(chapter: str, label: str) -> Experiment | None:
-    """The experiment that a chapter has under this label."""
+    """Return the experiment that a chapter has under this label; None if it has none."""
     manifest = manifests.read_all().get(chapter)
     if not manifest or not manifest.code.exists():
         return None
@@ -60,7 +60,11 @@ def find(chapter: str, label: str) -> Experiment | None:
 
 
 def find_undo(chapter: str, label: str) -> Callable[[Lab], str] | None:
-    """What undoes the cell of a stored note. `migration.py` knows those of earlier releases."""
+    """Return the function that undoes the experiment of this label, if it has one.
+
+    A stored note may name an experiment of an earlier release, which the chapter's `migration.py`
+    knows.
+    """
     migration = our_checks.folder_of(chapter) / "migration.py"
     if migration.exists() and label in manifests.code(migration).UNDO:
         return manifests.code(migration).UNDO[label]
@@ -68,6 +72,6 @@ def find_undo(chapter: str, label: str) -> Callable[[Lab], str] | None:
     return experiment.undo if experiment else None
 
 
-def announce(what: str) -> None:
+def announce(action: str) -> None:
     """Tell the student what halab has done to the cluster, such as "switched pacemaker01 on"."""
-    print(f"halab has {what}.")
+    print(f"halab has {action}.")

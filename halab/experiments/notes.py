@@ -29,7 +29,7 @@ UNIT_QUERIES = (
 
 
 class ClusterState(BaseModel):
-    """What a cell can change for good. `units` has node -> one of QUESTIONS -> its answer."""
+    """What a cell can change for good. `units` has node -> a query of systemctl -> its answer."""
 
     configuration: str
     units: dict[str, dict[str, str]] = {}
@@ -66,9 +66,11 @@ class NodeCopy(BaseModel):
 def record_cell(
     lab: Lab, chapter: str, label: str, *, units: bool = False, restores: bool = False
 ) -> Iterator[None]:
-    """Keep a note about the block.
+    """Note the cluster's state before and after the block, so that halab can undo the block.
 
-    Ask for `restores` only in a section without an exercise, because an exercise's cell ends it.
+    With `units`, the note also has the states of systemd's units. With `restores`, the whole
+    configuration comes back later. Use that only in a section without an exercise, because halab
+    restores it as soon as an exercise's cell runs.
     """
     notes, members = read(lab), healthy(lab)
     if not members:  # there is no cluster to bring back
@@ -94,12 +96,15 @@ def record_cell(
 
 
 def is_restore_due(lab: Lab) -> bool:
-    """Whether a saved configuration waits to come back whole."""
+    """Tell whether a saved configuration waits to be loaded again."""
     return any(note.restores for note in read(lab))
 
 
 def drop_configurations(lab: Lab, notes: list[ExperimentNote]) -> None:
-    """Keep these notes only for the nodes' repair. Taken back twice, a change could undo work."""
+    """Store these notes without their changes of the CIB, which halab has just undone.
+
+    Undoing them twice could erase later work. The notes still serve to repair the nodes.
+    """
     for note in notes:
         note.restores = False
         if note.after:
@@ -108,7 +113,7 @@ def drop_configurations(lab: Lab, notes: list[ExperimentNote]) -> None:
 
 
 def read(lab: Lab) -> list[ExperimentNote]:
-    """The notes of the newest copy: a node that was off or silent has missed the later ones."""
+    """Return the notes of the newest copy. A node that was off has missed the later ones."""
     copies = [NodeCopy(written=0, notes=[])]
     for text in lab.each(lambda node: node.run(f"cat {PATH}").stdout, reachable(lab)).values():
         with suppress(ValidationError):
@@ -117,20 +122,23 @@ def read(lab: Lab) -> list[ExperimentNote]:
 
 
 def write(lab: Lab, notes: list[ExperimentNote]) -> None:
-    """Replace the notes. Even an empty list needs a copy, or a returning node's would count."""
+    """Replace the notes on all reachable nodes.
+
+    An empty list is written, too, or the old copy of a returning node would be the newest.
+    """
     text = NodeCopy(written=time.time(), notes=notes).model_dump_json().encode()
     lab.each(lambda node: node.put(text, PATH, mode=0o600), reachable(lab))
 
 
-def ask_systemd(node: Node, question: str) -> str:
-    """The answer to one of QUESTIONS."""
-    return node.run("systemctl %s %s", *question.split()).stdout.strip()
+def ask_systemd(node: Node, query: str) -> str:
+    """Return what systemctl answers to one of UNIT_QUERIES."""
+    return node.run("systemctl %s %s", *query.split()).stdout.strip()
 
 
-def _read_state(lab: Lab, member: Node, units: bool) -> ClusterState:
-    found = ClusterState(configuration=etree.tostring(cib_edits.read(member)).decode())
-    if units:
-        found.units = lab.each(
-            lambda node: {one: ask_systemd(node, one) for one in UNIT_QUERIES}, reachable(lab)
+def _read_state(lab: Lab, member: Node, with_units: bool) -> ClusterState:
+    state = ClusterState(configuration=etree.tostring(cib_edits.read(member)).decode())
+    if with_units:
+        state.units = lab.each(
+            lambda node: {query: ask_systemd(node, query) for query in UNIT_QUERIES}, reachable(lab)
         )
-    return found
+    return state

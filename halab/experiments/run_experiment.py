@@ -1,8 +1,8 @@
-"""The life of an experiment, a cell with `--watch LABEL`: prepare, run, observe, undo.
+"""Run an experiment, a cell with `--watch LABEL`: undo the last one, prepare, run, observe.
 
 The student's own command causes the fault, inside this block:
 
-    >>> with running(watch, chapter, label, experiment_for(chapter, label)):
+    >>> with run_as_experiment(watch, chapter, label, choose_experiment(chapter, label)):
     ...     run_the_cell()
     A client is watching 192.168.100.100.
 """
@@ -60,16 +60,21 @@ def run_as_experiment(
 
 
 def choose_experiment(chapter: str, label: str, target: str | None = None) -> Experiment:
-    """The chapter's experiment. With the student's own label or target, halab only measures."""
+    """Return the chapter's experiment of this label.
+
+    For the student's own label or target, return one that only measures.
+    """
     if target:
         return Experiment(client=partial(Probe, target=target), continues=True, noted=False)
     has_page = not chapter or chapter >= manifests.with_service().name
-    own = Experiment(client=Probe if has_page else AddressProbe, continues=True, noted=False)
-    return find(chapter, label) or own
+    measure_only = Experiment(
+        client=Probe if has_page else AddressProbe, continues=True, noted=False
+    )
+    return find(chapter, label) or measure_only
 
 
 def _record_the_start(watch: Watch, probe: Probe, label: str) -> None:
-    """Let the client record a moment of "before". The service may be gone already."""
+    """Note who holds the address, and let the client record a moment before the fault."""
     watch.home = watch.lab.holder(probe.address) or ""
     with suppress(DeadlinePassed):
         eventually(lambda: probe.now and probe.clock > 0.5, within=2, every=0.05)
@@ -98,12 +103,12 @@ def _wait_for_effect(watch: Watch, experiment: Experiment) -> None:
 
 def _judge_result(watch: Watch, experiment: Experiment) -> None:
     """Find out whether a practice has reached its goal, and compare the prediction."""
-    said = watch.guess.said if watch.guess else {}
+    answers = watch.guess.said if watch.guess else {}
     try:
         watch.goal = experiment.goal(watch) if experiment.goal else None
         # After a missed goal, we would measure another command than the one that was predicted.
         if experiment.facts and (not watch.goal or watch.goal[0]):
             facts = experiment.facts(watch)
-            watch.rows = [compare(fact, said.get(name)) for name, fact in facts.items()]
+            watch.rows = [compare(fact, answers.get(name)) for name, fact in facts.items()]
     except HalabError as error:  # the cell may have ended the cluster
         print(f"We could not look at the result: {error.one_line}")

@@ -91,7 +91,7 @@ def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
 
 
 def restore_saved_configuration(lab: Lab) -> None:
-    """Put a saved configuration back now, if there is one: later, that would erase other work."""
+    """Load a saved configuration now, if one is due. Later, that would erase other work."""
     try:
         if not notes.is_restore_due(lab):
             return
@@ -169,46 +169,54 @@ def _restore_whole(member: Node, saved: Element) -> None:
     print(f"{undone}If you have changed something meanwhile, you find it in {backup}.")
 
 
-def _take_back_changes(member: Node, cells: list[ExperimentNote]) -> None:
+def _take_back_changes(member: Node, cell_notes: list[ExperimentNote]) -> None:
     """Take back what these cells have changed, the last one first, and name what has to stay."""
     present = cib_edits.read(member)
-    wanted, stays = deepcopy(present), []
-    for note in reversed(cells):
+    wanted, remaining = deepcopy(present), []
+    for note in reversed(cell_notes):
         if note.after:
             before, after = note.before.xml, note.after.xml
             cib_edits.take_back(wanted, before, after)
-            stays += _list_remaining_changes(wanted, before, after)
+            remaining += _list_remaining_changes(wanted, before, after)
     if names := cib_edits.changed(present, wanted):
         cib_edits.write(member, wanted)
         announce(f"undone these changes of the last experiment or practice: {', '.join(names)}")
-    if stays:
-        print(f"halab could not take back these changes, so they stay: {', '.join(stays)}.")
+    if remaining:
+        print(f"halab could not take back these changes, so they stay: {', '.join(remaining)}.")
 
 
 def _list_remaining_changes(configuration: Element, before: Element, after: Element) -> list[str]:
-    """The parts that are still as the cell left them. A node's standby ends in another way."""
+    """Name the elements that a cell has changed, and that are still as it left them.
+
+    It skips the section `nodes`, because `recovery.recover` ends a node's standby.
+    """
     old, new, now = _index_elements(before), _index_elements(after), _index_elements(configuration)
-    found = []
+    names = []
     for key in old | new:
         section, _, name = key
         if section != "nodes" and old.get(key) != new.get(key) == now.get(key):
             value = old.get(key, {}).get("value")
-            found.append(f"{name} (it was {value})" if value else name)
-    return found
+            names.append(f"{name} (it was {value})" if value else name)
+    return names
 
 
 def _index_elements(configuration: Element) -> dict[ElementKey, dict[str, str]]:
-    """The attributes of each element, without what pacemaker and the tools leave by themselves."""
-    found = {}
+    """Return the key of each element of a configuration -> its attributes.
+
+    It leaves out what pacemaker and its tools add by themselves, such as bare sets of attributes.
+    """
+    index = {}
     for section in configuration:
-        for one in section.iterfind(".//*[@id]"):
-            parent, name = next(one.iterancestors()), one.get("name")
-            attributes = {str(key): str(value) for key, value in one.items()}
-            is_set = one.tag.endswith(("_attributes", "property_set")) and len(attributes) == 1
-            is_started = (name, one.get("value")) == ("target-role", "Started")
-            if is_set or is_started or name in cib_edits.AUTOMATIC:
+        for element in section.iterfind(".//*[@id]"):
+            parent, name = next(element.iterancestors()), element.get("name")
+            attributes = {str(key): str(value) for key, value in element.items()}
+            is_bare_set = (
+                element.tag.endswith(("_attributes", "property_set")) and len(attributes) == 1
+            )
+            is_started = (name, element.get("value")) == ("target-role", "Started")
+            if is_bare_set or is_started or name in cib_edits.AUTOMATIC:
                 continue
             if parent.tag in ("group", "resource_set"):  # here the order has a meaning
-                attributes["place"] = str(parent.findall(one.tag).index(one))
-            found[section.tag, parent.get("id", ""), attributes["id"]] = attributes
-    return found
+                attributes["place"] = str(parent.findall(element.tag).index(element))
+            index[section.tag, parent.get("id", ""), attributes["id"]] = attributes
+    return index

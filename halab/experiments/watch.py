@@ -1,4 +1,4 @@
-"""What is known about the cell of an experiment, and the conditions that end its wait."""
+"""A `Watch` has what halab knows about an experiment's cell. Conditions on it end the wait."""
 
 import time
 from contextlib import suppress
@@ -68,11 +68,11 @@ class Watch[Prepared = Any]:
 
     @property
     def detection_time(self) -> float:
-        """Token + consensus in seconds. It asks no node without power, for which SSH would wait."""
+        """Token + consensus in seconds, from a running node: SSH would wait for the others."""
         return sum(timeouts_in_force(node for node in self.lab if node.state == "running"))
 
     def explain_history(self) -> History:
-        """The history with the phases of the gap, if corosync had to notice a loss."""
+        """Return the history; after a node's loss, with the journals that explain the outage."""
         if self.probe and self.home and self.server and self.history.holders[-1:] != [self.home]:
             with suppress(HalabError, ClockStepped):
                 history = self.probe.read_journals(self.lab.node(self.home))
@@ -99,7 +99,7 @@ class Series[T]:
         self.results(watch)[title] = result
 
     def results(self, watch: Watch) -> dict[str, T]:
-        """Title -> result, for the cells that have run."""
+        """Return title -> result, for the cells that have run."""
         return watch.names.setdefault(self.variable, {})
 
 
@@ -107,12 +107,12 @@ class Series[T]:
 
 
 def is_over_at_once(watch: Watch) -> bool:
-    """The cell's commands, or what surrounds them, have done all the waiting."""
+    """Return True, for a cell whose own commands do all the waiting."""
     return True
 
 
 def has_moved(watch: Watch) -> bool:
-    """Another node answers, and the cluster has nothing left to do."""
+    """Tell whether another node answers now, and the cluster is at rest."""
     return watch.server not in (None, watch.home) and is_idle(watch)
 
 
@@ -137,7 +137,7 @@ def is_idle(watch: Watch) -> bool:
 
 
 def is_whole(watch: Watch) -> bool:
-    """Every node is online and ready, and the cluster has nothing left to do."""
+    """Tell whether every node sees all nodes online and ready, and the cluster is at rest."""
     lab = watch.lab
     if not all(node.state == "running" and node.placed for node in lab):
         return False
