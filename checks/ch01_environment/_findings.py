@@ -100,9 +100,8 @@ def address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
     sentence = f"{name} has {extra} besides its own address, {own}."
     if resource := _resource_with(lab.node(name), extra.partition("/")[0]):
         return Finding(
-            sentence,
-            f"the resource {resource} adds it: correct its parameter `ip`, because the virtual IP "
-            f"is {lab.virtual_ip}",
+            because(sentence, f"the resource {resource} adds it"),
+            f"set its parameter `ip` to the virtual IP, {lab.virtual_ip}",
             command=f"crm configure show {resource}",
         )
     return Finding(

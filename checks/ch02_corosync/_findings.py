@@ -330,12 +330,12 @@ def slow_link(node: Node, seen: str) -> Finding:
         for option, value in on_disk(node, "totem.interface")
         if option.startswith(("knet_ping", "knet_pong"))
     ]
-    return Finding(
-        f"On {node.name}, {seen} after an interruption, which is too long.",
-        f"delete {listed(timers)} {RELOAD}" if timers else f"shorten `token` {RELOAD}",
-        HOW_TO_RELOAD,
-        "corosync-cmapctl | grep knet_p",
-    )
+    sentence = f"On {node.name}, {seen} after an interruption, which is too long."
+    hint = f"shorten `token` {RELOAD}"
+    if timers:
+        sentence = because(sentence, f"corosync.conf has {listed(timers)}")
+        hint = f"delete the `knet_ping` and `knet_pong` options {RELOAD}"
+    return Finding(sentence, hint, HOW_TO_RELOAD, "corosync-cmapctl | grep knet_p")
 
 
 def link_down(node: Node, number: int, link: int) -> Finding:

@@ -4,7 +4,7 @@ import re
 
 from halab.access.addresses import Sight
 from halab.cluster import effective, pacemaker
-from halab.cluster.ignored_options import find_ignored
+from halab.cluster.ignored_options import IgnoredOption, find_ignored
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, describe, listed
 from halab.lab.lab import Lab
@@ -69,6 +69,12 @@ def not_sticky(node: Node, cib: Element) -> Finding:
     return stickiness(cib, effective.meta(node, "ClusterIP", STICKINESS))
 
 
+def _concerns_address(option: IgnoredOption) -> bool:
+    """Tell whether an ignored option was meant as a default stickiness, or as that of ClusterIP."""
+    _, _, resource = option.place.partition(" of ")
+    return option.meant == STICKINESS and resource in ("", "ClusterIP")
+
+
 def stickiness(cib: Element, value: str) -> Finding:
     """Say where the effective stickiness, `value`, comes from."""
     has = f"a stickiness of {value}" if value else "no stickiness"
@@ -77,7 +83,8 @@ def stickiness(cib: Element, value: str) -> Finding:
     pair = f"nvpair[@name='{STICKINESS}']"
     hint = f"set `{STICKINESS}` in `rsc_defaults` to the task's 100 points"
     more = f"`crm configure rsc_defaults {STICKINESS}=100`"
-    if ignored := [option for option in find_ignored(cib) if option.meant == STICKINESS]:
+    ignored = [option for option in find_ignored(cib) if _concerns_address(option)]
+    if ignored and pacemaker.parse_score(value) < 100:
         sentence, hint = f"{ignored[0].sentence} So ClusterIP has {has}.", ignored[0].hint
     elif value and not re.fullmatch(r"[+-]?(\d+|INFINITY)", value):
         sentence = f"The stickiness `{value}` of ClusterIP is no score, so {effect}."

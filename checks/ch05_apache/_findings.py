@@ -9,6 +9,7 @@ from halab.core.command import quote
 from halab.core.errors import HalabError
 from halab.grading import traffic
 from halab.grading.expect import Finding, holder_names
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -41,7 +42,9 @@ def rival(node: Node, _: object) -> Finding:
     if node.run("systemctl is-enabled apache2").stdout.strip() == "disabled":
         wanting = node.run("systemctl show -P WantedBy,RequiredBy apache2").stdout.split()
         who = wanting[0] if wanting else "another unit"
-        return Finding(sentence, f"it is disabled, but {who} pulls it in: remove that dependency")
+        symptom = f"On {node.name}, the disabled {name} still starts at boot."
+        hint = "remove that dependency, so that only the cluster starts Apache"
+        return Finding(because(symptom, f"{who} pulls it in"), hint)
     return Finding(sentence, "disable the service: a stop lasts only until the next boot", more)
 
 
@@ -129,13 +132,16 @@ def order(cib: Element) -> Finding | None:
 def timeout(cib: Element, seen: object) -> Finding:
     """The default timeout is missing, too short or too long."""
     written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
-    hint = f"correct `timeout={written}` in `op_defaults`; a number without a unit means seconds"
-    sentence = f"The default timeout of operations is {seen}, but the task asks for 240 s."
+    symptom = f"The task asks for a default timeout of 240 s, but operations get {seen}."
     if written is None:
-        hint = "`op_defaults` has no `timeout`: set it there, not for one resource or operation"
+        sentence = because(symptom, "`op_defaults` has no `timeout`")
+        hint = "set it there, not for one resource or operation"
     elif cib.findall(".//op_defaults/*[rule]/nvpair[@name='timeout']"):
         sentence = f"A rule limits `timeout` in `op_defaults`, so the default is {seen}, not 240 s."
         hint = "remove the rule, so that the value always counts"
+    else:
+        sentence = because(symptom, f"`op_defaults` has `timeout={written}`")
+        hint = "correct that value; a number without a unit means seconds"
     return Finding(sentence, hint, "`crm configure op_defaults timeout=240s`")
 
 

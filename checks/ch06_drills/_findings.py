@@ -12,7 +12,7 @@ from halab.lab.node import Node
 from halab.lab.predictions import Registered
 
 from ..common.corosync_conf import on_disk
-from ..common.problem import Problem
+from ..common.problem import Cause, Problem
 from ..common.symptoms import kept_from_booting
 from . import spares
 from .injected import Cut, Injected, Move
@@ -71,44 +71,41 @@ def _constrained(node: Node, sentence: str) -> Finding | None:
     if not quoted:
         return None
     return Finding(
-        sentence,
-        f"delete the constraints that prefer or ban a node; the service has {listed(quoted)}",
+        because(sentence, f"the service has {listed(quoted)}"),
+        "delete the constraints that prefer or ban a node",
         "`crm configure delete ID` deletes a constraint; its id follows the word `location`",
         LOCATIONS,
     )
 
 
-def where_to_set(cib: Element, name: str, value: str) -> str:
-    """A hint for a meta attribute of WebSite whose effective value is wrong, or empty."""
+def where_to_set(cib: Element, name: str, value: str) -> Cause:
+    """Return why a meta attribute of WebSite has this wrong or empty value, and where to set it."""
     pair = f"nvpair[@name='{name}']"
+    step = "set the task's value in `rsc_defaults`"
     if cib.find(f".//primitive[@id='WebSite']/meta_attributes/{pair}") is not None:
-        return (
-            f"the resource's own `{name}={value}` overrides any default; delete it from WebSite, "
-            "and set the task's value in `rsc_defaults`"
-        )
+        clause = f"WebSite's own `{name}={value}` overrides any default"
+        return Cause(clause, f"delete it from WebSite, and {step}")
     if value:
-        return f"the effective value is `{name}={value}`; set the task's value in `rsc_defaults`"
+        return Cause(f"the effective value is `{name}={value}`", step)
     if cib.find(f".//crm_config//{pair}") is not None:
-        return f"`{name}` has no effect as a cluster property; move it to `rsc_defaults`"
-    names = [f"`{one.get('name')}`" for one in cib.iterfind(".//rsc_defaults//nvpair")]
+        return Cause(f"`{name}` has no effect as a cluster property", "move it to `rsc_defaults`")
+    names = [f"`{default.get('name')}`" for default in cib.iterfind(".//rsc_defaults//nvpair")]
     has = f"has only {listed(names)}" if names else "is empty"
-    return f"set `{name}` in `rsc_defaults`, which {has}"
+    return Cause(f"WebSite has no `{name}`", f"set `{name}` in `rsc_defaults`, which {has}")
 
 
 def threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
     """Explain what the scheduler would do with Apache after its first and its second failure."""
     if first != "restarted in place":
-        sentence = f"After one failure, Apache would be {first}, but it must restart in place."
+        sentence = f"After one failure, Apache must restart in place, but it would be {first}."
     else:
-        sentence = f"After two failures, Apache would be {second}, but it must move."
+        sentence = f"After two failures, Apache must move, but it would be {second}."
     if found := _no_recovery(cib, sentence):
         return found
     value = effective.meta(node, "WebSite", "migration-threshold")
     if value != "2":
-        has = f"`migration-threshold={value}`" if value else "no `migration-threshold`"
-        return Finding(
-            f"WebSite has {has}. {sentence}",
-            where_to_set(cib, "migration-threshold", value),
+        return where_to_set(cib, "migration-threshold", value).explain(
+            sentence,
             "`crm configure rsc_defaults migration-threshold=2`",
             DEFAULTS,
         )
@@ -118,16 +115,15 @@ def threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
 def failure_timeout(cib: Element, value: str, longest: float) -> Finding:
     """Explain a wrong `failure-timeout`; `longest` is the longest timeout of an operation, in s."""
     seconds = pacemaker.milliseconds(value) / 1000
-    forgets = f"The cluster forgets a failure of WebSite after {seconds:g} s"
+    forgets = f"the cluster forgets a failure of WebSite after {seconds:g} s"
     if not seconds:
-        sentence = "WebSite has no effective `failure-timeout`, so its failures count for ever."
+        sentence = "The failures of WebSite count for ever."
     elif seconds <= longest:
-        sentence = f"{forgets}, which is too soon: a single operation may take {longest:g} s."
+        sentence = f"A single operation may take {longest:g} s, but {forgets}."
     else:
-        sentence = f"{forgets}, which is more than a day."
-    return Finding(
+        sentence = f"The cluster keeps a failure of WebSite for more than a day ({seconds:g} s)."
+    return where_to_set(cib, "failure-timeout", value).explain(
         sentence,
-        where_to_set(cib, "failure-timeout", value),
         "`crm configure rsc_defaults failure-timeout=10min`; a number without a unit means seconds",
         f"{DEFAULTS} type:op_defaults",
     )
@@ -148,7 +144,8 @@ def token(node: Node, seen: str, low: float, high: float) -> Finding:
     command = f"grep -E 'token|consensus' {corosync.file_read(node)}; {TIMEOUTS}"
     if len(set(files.values())) > 1:
         values = listed(f"{value or 'missing'} on {name}" for name, value in files.items())
-        hint = f"`token` in corosync.conf is {values}; copy the right file to all, and reload"
+        sentence = f"{sentence.rstrip('.')}, and `token` in corosync.conf is {values}."
+        hint = "copy the right file to all nodes, and reload corosync"
         return Finding(sentence, hint, "`scp` the file, then `corosync-cfgtool -R`", command)
     if own and own != cmap.get("totem.token"):
         sentence = because(sentence, f"corosync has not loaded `token: {own}` from its file")
@@ -209,11 +206,11 @@ def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
             "head /var/www/html/index.html; ip rule",
         )
     if "Address already in use" in reason:
-        hint = "another program had Apache's port on that node; stop that program, and disable it"
-        return Finding(sentence, hint, command="ss -ltnp")
+        sentence = because(sentence, "another program had Apache's port on that node")
+        return Finding(sentence, "stop that program, and disable it", command="ss -ltnp")
     step = "raise that operation's `timeout`" if "did not complete" in reason else "repair that"
-    hint = f"that node reported `{reason}`; {step}, and check again"
-    return Finding(sentence, hint, command="journalctl --priority warning")
+    sentence = f"{sentence.rstrip('.')}; that node reported `{reason}`."
+    return Finding(sentence, f"{step}, and check again", command="journalctl --priority warning")
 
 
 def no_takeover(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
@@ -275,15 +272,17 @@ def absent(node: Node, reason: str) -> Finding:
         return found
     command = "grep -rH '^[^#]*PCMK_node_start_state.*standby' /etc/default /etc/systemd/system"
     if node.answers and (lines := node.run(command).stdout.splitlines()):
-        return Finding(sentence, f"remove this line on that node: `{lines[0]}`", "", command)
+        file, _, setting = lines[0].partition(":")
+        sentence = because(sentence, f"{file} has `{setting.strip()}`")
+        return Finding(sentence, "remove that line on that node", command=command)
     return Finding(sentence)
 
 
 def moved_again(node: Node, cut: Cut) -> Finding:
     """Explain why the service did not stay on the successor."""
     sentence = (
-        f"When {cut.measured.victim} was back, the service did not stay on {cut.successor}, "
-        "so clients had a second outage."
+        f"When {cut.measured.victim} was back, clients had a second outage: the service did not "
+        f"stay on {cut.successor}."
     )
     return _constrained(node, sentence) or Finding(sentence)
 

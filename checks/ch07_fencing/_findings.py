@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 
 from halab.cluster import effective, pacemaker
+from halab.cluster.pacemaker import Element
 from halab.grading import redaction, traffic
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import because
@@ -15,6 +16,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import host_maps, stonith
+from ..common.problem import Cause
 from ..common.symptoms import kept_from_booting
 from .chapter_07 import trouble
 from .fence_drill import Drill
@@ -113,11 +115,14 @@ def no_device(node: Node, targets: list[str]) -> Finding:
                 "use the agent `fence_xvm`",
                 command=f"{show}; stonith_admin --list-installed",
             )
-        if ids := [f"`{one}`" for one in effective.locations(node, cib, name)]:
-            hint = (
-                "a node cannot use a device that is banned from it; "
-                f"delete the bans among the location constraints of {name}: {listed(ids)}"
-            )
+        if ids := effective.locations(node, cib, name):
+            hint = "a node cannot use a device that is banned from it, so "
+            if bans := [f"`{ban}`" for ban in ids if _has_negative_score(cib, ban)]:
+                sentence = because(sentence, f"{name} is banned by {listed(bans)}")
+                hint += "delete the ban"
+            else:
+                quoted = listed(f"`{constraint}`" for constraint in ids)
+                hint += f"read the location constraints of {name}: {quoted}"
             return Finding(sentence, hint, command="crm configure show type:location")
     if found := host_maps.wrong_form(devices.values(), targets[0]):
         return found
@@ -147,6 +152,13 @@ def no_device(node: Node, targets: list[str]) -> Finding:
         "the map is `NODE:MACHINE;NODE:MACHINE`, in quotes, because `;` ends a shell command",
         f"crm configure show {' '.join(devices)}; stonith_admin --list {targets[0]}",
     )
+
+
+def _has_negative_score(cib: Element, location: str) -> bool:
+    """Tell whether the location constraint with this id, or one of its rules, scores below 0."""
+    path = f".//rsc_location[@id='{location}']"
+    elements = cib.findall(path) + cib.findall(f"{path}/rule")
+    return any(element.get("score", "").startswith("-") for element in elements)
 
 
 def covers(device: stonith.Device, node: str) -> bool:
@@ -183,15 +195,17 @@ def wrong_machine(lab: Lab, device: stonith.Device, node: str) -> Finding:
     machine = device.port(node)
     hint = "correct `pcmk_host_map`: each `NODE:MACHINE` pairs a node with its own machine"
     more = f"`crm resource param {device.name} set pcmk_host_map …`, with `{node}:{node}` in it"
+    sentence = (
+        f"To fence {node}, the device {device.name} would switch off `{machine}` instead of the "
+        f"machine `{node}`."
+    )
     if device.argument in device.params:
-        hint = (
-            f"`{device.argument}={machine}` names one machine for all targets; "
-            "delete it, and name each node's machine in `pcmk_host_map`"
-        )
+        cause = f"`{device.argument}={machine}` names one machine for all targets"
+        sentence = because(sentence, cause)
+        hint = "delete that parameter, and name each node's machine in `pcmk_host_map`"
         more = f"`crm resource param {device.name} delete {device.argument}`"
     return Finding(
-        f"To fence {node}, the device {device.name} would switch off `{machine}`, "
-        f"but that node's machine is `{node}`.",
+        sentence,
         hint,
         more,
         f"crm configure show {device.name}; fence_xvm -o list",
@@ -254,12 +268,14 @@ def fencing_off(node: Node) -> Finding:
     name = "fencing-enabled" if "fencing-enabled" in options else "stonith-enabled"
     if pacemaker.truth(options.get(name, "true")):
         return Finding(f"{sentence}.", command=PROPERTIES)
-    sentence += f", because `{name}` is `{options[name]}`."
+    cause = f"`{name}` is `{options[name]}`"
     sets = pacemaker.cib(node).findall(f".//crm_config/*/nvpair[@name='{name}']/..")
     hint = "you have a fence device now, so switch this cluster property on"
     if sets[1:]:
         ids = listed(f"`{one.get('id')}`" for one in sets)
-        hint = f"the sets {ids} each have it; switch it on in `cib-bootstrap-options`, which wins"
+        cause += f" in the one that wins among the property sets {ids}"
+        hint = "switch it on in `cib-bootstrap-options`, which wins over the other sets"
+    sentence = because(sentence, cause)
     return Finding(sentence, hint, f"`crm configure property {name}=true`", PROPERTIES)
 
 
@@ -323,11 +339,11 @@ def false_success(node: Node, drill: Drill, sentence: str) -> Finding:
             return Finding(because(sentence, cause), "delete that parameter", command=show)
     if device.agent == "fence_xvm":
         return Finding(sentence, command=show)
-    hint = (
-        f"the agent `{device.agent}` of the device {device.name} reported success while the "
-        "machine still ran; replace that device with one that uses `fence_xvm`"
+    return Finding(
+        because(sentence, f"the agent `{device.agent}` of {device.name} only reported success"),
+        "replace that device with one that uses `fence_xvm`",
+        command=f"{show} type:fencing_topology",
     )
-    return Finding(sentence, hint, command=f"{show} type:fencing_topology")
 
 
 def unfenced(node: Node, drill: Drill) -> Finding:
@@ -345,11 +361,16 @@ def unfenced(node: Node, drill: Drill) -> Finding:
     params = device.params if device else {}
     step, command = "read the agent's error in the journal", "journalctl -t pacemaker-fenced"
     if last.startswith("Couldn't find"):
+        cause = "the fencer found no device for it"
+        if pacemaker.cib(node).find(".//fencing-level") is not None:
+            cause = "the fencer could not use the devices that `fencing_topology` names"
+        sentence = because(sentence, cause)
         step = "let `fencing_topology` name only devices that exist and run, or delete it"
         command = f"{PRIMITIVES} type:fencing_topology"
     elif last.startswith("Delaying"):
         delays = _quoted(_options(node) | params, "pcmk_delay_.*|priority-fencing-delay")
-        step = f"shorten or delete {listed(delays or ['that delay'])}"
+        sentence = because(sentence, f"the fencer waited for {listed(delays or ['a delay'])}")
+        step = "shorten or delete that delay"
         command = f"{PRIMITIVES} type:property"
     return Finding(sentence, f'the fencer wrote "{last}"; {step}', command=command)
 
@@ -376,8 +397,11 @@ def minority(node: Node) -> Finding | None:
     if policy not in ("ignore", "suicide", "fence"):
         return None
     return Finding(
-        "When the check cut a node off, that node fenced, although it had no quorum.",
-        f"`no-quorum-policy={policy}` lets a node without quorum fence; set it back to `stop`",
+        because(
+            "When the check cut a node off, that node fenced without quorum.",
+            f"the cluster has `no-quorum-policy={policy}`",
+        ),
+        "set that property back to `stop`",
         "`crm configure property no-quorum-policy=stop`",
         PROPERTIES,
     )
@@ -408,17 +432,19 @@ def _sleep(shown: dict[str, str]) -> str:
     return f"`{found[0] if found else 'sleep'}`"
 
 
-def why_no_delay(unit: str, shown: dict[str, str]) -> str:
-    """A hint for a unit whose sleep does not delay corosync (systemd.service(5)), or empty."""
+def why_no_delay(unit: str, shown: dict[str, str]) -> Cause | None:
+    """Return why a unit's sleep does not delay corosync (systemd.service(5)), if that is known."""
     if unit == "corosync.service":
         if "sleep" in shown.get("ExecStartPost", ""):
-            return "`ExecStartPost` sleeps only after corosync has started; use `ExecStartPre`"
+            clause = "`ExecStartPost` sleeps only after corosync has started"
+            return Cause(clause, "use `ExecStartPre`")
     elif not shown.get("WantedBy") and not shown.get("RequiredBy"):
-        return f"nothing starts {unit} at boot; enable it, which needs `WantedBy` in `[Install]`"
+        step = "enable it, which needs `WantedBy` in `[Install]`"
+        return Cause(f"nothing starts {unit} at boot", step)
     elif shown.get("Type") != "oneshot" and "sleep" in shown.get("ExecStart", ""):
-        kind = f"`Type={shown.get('Type')}`"
-        return f"with {kind}, systemd does not wait until {unit} has slept; use `Type=oneshot`"
-    return ""
+        clause = f"systemd does not wait for the sleep of {unit} with `Type={shown.get('Type')}`"
+        return Cause(clause, "use `Type=oneshot`")
+    return None
 
 
 def no_return(lab: Lab, drill: Drill, detection: float) -> Finding:
@@ -426,12 +452,14 @@ def no_return(lab: Lab, drill: Drill, detection: float) -> Finding:
     if drill.missing or drill.late is None:
         return not_back(drill.victim, drill.missing or "corosync did not run again")
     sentence = (
-        f"After {drill.victim} was fenced, its corosync started {drill.late:.1f} s into the boot, "
-        f"but the others need {detection:.1f} s to notice its loss."
+        f"The others need {detection:.1f} s to notice the loss of {drill.victim}, but after it was "
+        f"fenced, its corosync started {drill.late:.1f} s into the boot."
     )
     for unit, shown in _sleepers(lab.node(drill.victim)).items():
         command = f"systemctl cat {shlex.quote(unit)}; systemctl is-enabled {shlex.quote(unit)}"
-        return Finding(sentence, why_no_delay(unit, shown), command=command)
+        if cause := why_no_delay(unit, shown):
+            return cause.explain(sentence, command=command)
+        return Finding(sentence, command=command)
     return Finding(sentence)
 
 

@@ -197,8 +197,8 @@ def left_behind(side: Lab, mover: str, finding: str) -> Finding:
     node = _node_at(side, finding.partition(";")[0])
     sentence = f"The address {side.virtual_ip} did not follow HAProxy: {finding}."
     if mover == "pacemaker":
-        hint = clone_findings.colocation_flaw(pacemaker.cib(node), "ClusterIP", "ProxyClone")
-        return Finding(sentence, hint)
+        cause = clone_findings.colocation_flaw(pacemaker.cib(node), "ClusterIP", "ProxyClone")
+        return cause.explain(sentence) if cause else Finding(sentence)
     text, file = _keepalived_text(node), f"on {node.name}, {KEEPALIVED}"
     if not _lines(text, "vrrp_script|vrrp_track_process"):
         return Finding(sentence)

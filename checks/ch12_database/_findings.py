@@ -13,6 +13,7 @@ from halab.lab.node import Node
 
 from ..common import clone_findings
 from ..common.facts import STARTS_CLUSTER, starts_at_boot
+from ..common.problem import Cause
 from . import database, standbys, switchover
 from .database import CONFIG, DATA
 from .writer import PASSWORD, query
@@ -118,7 +119,7 @@ def unwatched(roles: dict[str, bool | str]) -> Finding:
     )
 
 
-def _colocation(cib: Element) -> str:
+def _colocation(cib: Element) -> Cause | None:
     return clone_findings.colocation_flaw(cib, "DbIP", "DbClone", promoted=True)
 
 
@@ -129,37 +130,50 @@ def misplaced(there: Lab, holders: list[str], promoted: list[str]) -> Finding:
     return Finding(sentence, command="crm_mon -1rf; crm configure show")
 
 
-def order_flaw(cib: Element) -> str:
-    """What is wrong with the orders of DbClone and DbIP; empty if nothing obvious is."""
+def order_flaw(cib: Element) -> Cause | None:
+    """Return what is wrong with the orders of DbClone and DbIP, if that is obvious."""
     wanted = {("DbClone:promote", "DbIP:start"), ("DbClone:demote", "DbIP:stop")}
     missing, symmetrical = set(wanted), []
     for order in cib.iter("rsc_order"):
         name, action = order.get("id"), order.get("first-action", "start")
         if order.find(".//resource_ref[@id='DbIP']") is not None:
-            return ""
+            return None
         if "DbIP" not in (order.get("first"), order.get("then")):
             continue
         first = f"{order.get('first')}:{action}"
         then = f"{order.get('then')}:{order.get('then-action', action)}"
         if (first, then) not in wanted:
-            return ""
+            return None
         missing.discard((first, then))
         if pacemaker.truth(order.get("symmetrical", "true")):
             symmetrical.append(name)
-    advice = [f"add an order that puts `{one}` before `{other}`" for one, other in sorted(missing)]
+    clauses, steps = [], []
+    if missing:
+        pairs = " or ".join(f"`{first}` before `{then}`" for first, then in sorted(missing))
+        clauses.append(f"no order puts {pairs}")
+        steps.append("add each missing order")
     if symmetrical:
         names = listed(symmetrical)
-        advice.append(f"add `symmetrical=false` to {names}, or the reverse order applies, too")
-    return "; ".join(advice)
+        clauses.append(f"the cluster also applies the reverse of {names}")
+        steps.append(f"add `symmetrical=false` to {names}")
+    return Cause(", and ".join(clauses), ", and ".join(steps)) if clauses else None
+
+
+def explain_failed_cold_start(cib: Element) -> Finding:
+    """Explain a cluster that would not reach a primary with its address after a full stop."""
+    sentence = "After a stop of all nodes, the cluster would not both promote Db and start DbIP."
+    cause = order_flaw(cib)
+    return cause.explain(sentence) if cause else Finding(sentence)
 
 
 def bad_switch(cib: Element, heir: str, flaw: str) -> Finding:
     """A flaw from `switchover.flaw_of_switch`, and the constraint that causes it."""
     sentence = f"At a switchover to {heir}, {flaw}."
-    if hint := _colocation(cib):
-        return Finding(sentence, hint, command=COLOCATIONS)
-    hint = order_flaw(cib)
-    return Finding(sentence, hint, command=ORDERS if hint else "")
+    if cause := _colocation(cib):
+        return cause.explain(sentence, command=COLOCATIONS)
+    if cause := order_flaw(cib):
+        return cause.explain(sentence, command=ORDERS)
+    return Finding(sentence)
 
 
 def kept_from(node: Node, cib: Element, heir: str) -> Finding:
@@ -180,7 +194,9 @@ def kept_from(node: Node, cib: Element, heir: str) -> Finding:
 
 def on_a_standby(cib: Element) -> Finding:
     """The address would run without a primary."""
-    return Finding("Without a primary, DbIP would run on a standby's node.", _colocation(cib))
+    sentence = "Without a primary, DbIP would run on a standby's node."
+    cause = _colocation(cib)
+    return cause.explain(sentence) if cause else Finding(sentence)
 
 
 # -- replication -----------------------------------------------------------------------------------
@@ -248,10 +264,12 @@ def not_synchronous(node: Node, _: object, *, restarted: bool = False) -> Findin
         hint = f"the running server has a good value, but would lose it at its next start: {step}"
         return Finding(f"{where}, {wrong}.", hint)
     hint = f"{step}, and reload; every node needs that, because each may become the primary"
+    sentence = f"{where}, {wrong}."
     if not database.flaw_of(written, others):
-        hint = "its files have a good value, but the server has not loaded them: reload each server"
+        sentence = because(sentence, "the server has not loaded the good value from its files")
+        hint = "reload each server"
     command = f"psql -h {node.name} -U app -c 'show {NAMES}'"
-    return Finding(f"{where}, {wrong}.", hint, "`select pg_reload_conf()` reloads", command)
+    return Finding(sentence, hint, "`select pg_reload_conf()` reloads", command)
 
 
 def waiting_cause(lab: Lab, sentence: str, *, empty: bool) -> Finding:

@@ -267,10 +267,7 @@ def test_address(lab: Lab, cib: Element) -> None:
         expected="after a stop of the whole cluster: start Db, promote it, start the address",
         observed="the cluster would not get that far",
         command="crm configure show type:order",
-        says=lambda: Finding(
-            "After a stop of all nodes, the cluster would not both promote Db and start DbIP.",
-            _findings.order_flaw(cib),
-        ),
+        says=lambda: _findings.explain_failed_cold_start(cib),
     )
 
 

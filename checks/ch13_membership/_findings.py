@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 
 from halab.cluster import corosync, effective, pacemaker
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -76,16 +77,18 @@ def slow_link(lab: Lab) -> Finding:
     token = corosync.timeouts(values)[0]
     options = corosync_conf.on_disk(lab[1], "totem.interface")
     pings = [f"`{name}: {value}`" for name, value in options if name.startswith("knet_ping")]
-    hint = (
-        f"corosync must notice a dead link well within the token of {token} ms, and corosync.conf "
-        f"has {listed(pings)}; lower or remove the `knet_ping` options, {RELOAD}"
-    )
-    return Finding(
+    sentence = (
         f"When link 0 of {last.name} failed, corosync lost a member instead of going on over "
-        "link 1.",
-        hint if pings else "",
-        command="corosync-cmapctl | grep -E 'knet_ping|totem.token '",
+        "link 1."
     )
+    hint = ""
+    if pings:
+        sentence = because(sentence, f"corosync.conf has {listed(pings)}")
+        hint = (
+            f"corosync must notice a dead link well within the token of {token} ms, so lower or "
+            f"remove the `knet_ping` options, {RELOAD}"
+        )
+    return Finding(sentence, hint, command="corosync-cmapctl | grep -E 'knet_ping|totem.token '")
 
 
 def alone(node: Node, problem: str) -> Finding:
@@ -94,12 +97,13 @@ def alone(node: Node, problem: str) -> Finding:
     rules = {
         one for name in ("ClusterIP", "WebSite") for one in effective.locations(node, cib, name)
     }
-    hint = f"remove the location constraint that keeps it away; it has {listed(sorted(rules))}"
-    return Finding(
-        f"{node.name} could not take over: {problem}.",
-        hint if rules else "",
-        command="crm configure show; crm_simulate -sL",
-    )
+    sentence, hint = f"{node.name} could not take over: {problem}.", ""
+    if rules:
+        kind = "constraints" if len(rules) > 1 else "constraint"
+        names = listed(f"`{name}`" for name in sorted(rules))
+        sentence = because(sentence, f"the site has the location {kind} {names}")
+        hint = "remove each location constraint that keeps the site from a member"
+    return Finding(sentence, hint, command="crm configure show; crm_simulate -sL")
 
 
 def no_vote(lab: Lab) -> Finding | None:

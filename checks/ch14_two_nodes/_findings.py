@@ -112,9 +112,12 @@ def preferences(cib: Element) -> str:
 
 def moves(node: Node, cib: Element) -> Finding:
     return Finding(
-        f"The site would leave {node.name} as soon as {pair.other(node).name} is ready.",
-        f"the stickiness ({_settings(cib, 'resource-stickiness')}) must outweigh the preference "
-        f"({preferences(cib)}); without a score, `prefers` means INFINITY",
+        because(
+            f"The site would leave {node.name} as soon as {pair.other(node).name} is ready.",
+            f"the stickiness ({_settings(cib, 'resource-stickiness')}) does not outweigh the "
+            f"preference ({preferences(cib)})",
+        ),
+        "let the stickiness outweigh the preference; without a score, `prefers` means INFINITY",
         "a group adds up the stickiness of its members",
     )
 

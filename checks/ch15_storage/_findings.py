@@ -12,9 +12,9 @@ from halab.lab.node import Node
 
 from ..common import stonith
 from ..common.pair import members
-from ..common.problem import on_node
+from ..common.problem import Cause, on_node
 from ..trouble import diagnosis_runs
-from . import drbd, shop
+from . import drbd, sbd, shop
 
 DUMP = "drbdadm dump all"
 
@@ -55,21 +55,21 @@ def barred(spare: Node) -> Finding:
     )
 
 
-def _handler_flaw(lab: Lab, script: str, *events: str) -> str:
-    """Why DRBD would not run this script at one of these events; empty if it would."""
+def _handler_flaw(lab: Lab, script: str, *events: str) -> Cause | None:
+    """Return why DRBD would not run this script at one of these events; None if it would."""
     for node in members(lab):
         pattern = rf'(?m)^\s*(?:{"|".join(events)})\s+"?([^\s";]+)'
         programs = re.findall(pattern, node.run(DUMP).stdout)
         if not programs:
-            return f"on {node.name}, DRBD has no handler `{events[0]}`; add one that runs {script}"
+            clause = f"DRBD has no handler `{events[0]}` on {node.name}"
+            return Cause(clause, f"add one that runs {script}")
         if not any(script in program for program in programs):
-            return f"on {node.name}, `{events[0]}` runs {programs[-1]}; let it run {script}"
+            clause = f"`{events[0]}` runs {programs[-1]} on {node.name}"
+            return Cause(clause, f"let it run {script}")
         if not node.run("test -x %s", programs[-1]).ok:
-            return (
-                f"on {node.name}, the handler {programs[-1]} is missing or not executable; restore "
-                "it, or correct its path"
-            )
-    return ""
+            clause = f"the handler {programs[-1]} is missing or not executable on {node.name}"
+            return Cause(clause, "restore it, or correct its path")
+    return None
 
 
 def stale(lab: Lab, problem: str) -> Finding:
@@ -82,7 +82,9 @@ def stale(lab: Lab, problem: str) -> Finding:
                 "write `fencing resource-and-stonith;` in the section `disk`",
                 "drbdsetup show --show-defaults data | grep fencing",
             )
-    return Finding(sentence, _handler_flaw(lab, "crm-fence-peer.sh", "fence-peer"), command=DUMP)
+    if flaw := _handler_flaw(lab, "crm-fence-peer.sh", "fence-peer"):
+        return flaw.explain(sentence, command=DUMP)
+    return Finding(sentence, command=DUMP)
 
 
 def returned(lab: Lab, problem: str) -> Finding:
@@ -90,7 +92,7 @@ def returned(lab: Lab, problem: str) -> Finding:
     sentence = f"The drill did not end with a working secondary: {problem}."
     if all(drbd.mounts(node) for node in members(lab)):
         return Finding(
-            sentence,
+            because(sentence, f"both nodes have mounted a file system on {drbd.FOLDER}"),
             "only the cluster may mount the data, and never the disk below DRBD; remove that mount "
             "from /etc/fstab or the units of the node that has booted",
             command="findmnt; cat /etc/fstab",
@@ -99,7 +101,8 @@ def returned(lab: Lab, problem: str) -> Finding:
     flaw = _handler_flaw(lab, "crm-unfence-peer.sh", "after-resync-target", "unfence-peer")
     if not left or not flaw:
         return Finding(sentence)
-    hint = f"{flaw}. Then delete the constraint `{left[0]}` while both disks are UpToDate"
+    sentence = because(sentence, flaw.clause)
+    hint = f"{flaw.step}. Then delete the constraint `{left[0]}` while both disks are UpToDate"
     return Finding(sentence, hint, command=f"pcs constraint --full; {DUMP}")
 
 
@@ -119,9 +122,29 @@ def loss(lab: Lab, problem: str) -> Finding | None:
     options = pacemaker.nvpairs(pacemaker.cib(first), "crm_config")
     for device in stonith.devices(first).values():
         options |= device.params
+    symptom = "After the power cut, the other node did not take over"
+    hint = "each timeout of a fencing must outlast sbd's `msgwait`"
+    command = "pcs stonith history; journalctl -t pacemaker-fenced -n 20"
+    dump = first.run("sbd -d %s dump", sbd.SHARED).stdout
+    msgwait = re.search(r"\(msgwait\)\s*: (\d+)", dump)
+    if msgwait and (too_short := _list_short_timeouts(options, int(msgwait[1]))):
+        cause = f"its fencing gave up before `msgwait` ({msgwait[1]} s), at {listed(too_short)}"
+        return Finding(because(symptom, cause), f"raise that timeout: {hint}", command=command)
     timeouts = listed(f"`{key}={value}`" for key, value in options.items() if "timeout" in key)
-    return Finding(
-        "After the power cut, the other node did not take over, because its fencing kept failing.",
-        f"each timeout of a fencing must outlast sbd's `msgwait`; you have set {timeouts}",
-        command="pcs stonith history; journalctl -t pacemaker-fenced -n 20",
-    )
+    sentence = because(symptom, "its fencing kept failing")
+    return Finding(sentence, f"{hint}; you have set {timeouts}", command=command)
+
+
+def _list_short_timeouts(options: Mapping[str, str], msgwait: int) -> list[str]:
+    """Quote the cluster options and device parameters that end a fencing within `msgwait` s."""
+    names = ["pcmk_reboot_timeout"]
+    if "pcmk_reboot_timeout" not in options:  # the device's own timeout replaces the cluster's
+        names = ["stonith-timeout", "fencing-timeout"]
+    # Under pacemaker, a fence agent ignores its own timeouts by default (fence_sbd(8)).
+    if not pacemaker.truth(options.get("disable_timeout", "true")):
+        names.append("power_timeout")
+    return [
+        f"`{name}={options[name]}`"
+        for name in names
+        if 0 < pacemaker.milliseconds(options.get(name, "0")) < 1000 * msgwait
+    ]

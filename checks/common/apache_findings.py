@@ -49,9 +49,11 @@ def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding
     port = asked.port or (443 if asked.scheme == "https" else 80)
     if "status page" in said and asked.hostname and (lines := _deaf(node, asked.hostname, port)):
         return Finding(
-            f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
-            "`statusurl` must name /server-status at an address and a port where Apache listens; "
-            f"this URL means port {port} of {asked.hostname}, but {name} has {lines}",
+            because(
+                f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
+                f"this URL means port {port} of {asked.hostname}, but {name} has {lines}",
+            ),
+            "`statusurl` must name /server-status at an address and a port where Apache listens",
             "`statusurl=http://127.0.0.1/server-status` works with `Listen 80` in "
             "/etc/apache2/ports.conf",
             f"{SHOW}; {LISTEN}, on {name}",
@@ -136,8 +138,8 @@ def not_listening(node: Node, sentence: str) -> Finding:
     if not (lines := _deaf(node, node.lab.virtual_ip, 80)):
         return Finding(sentence, f"`ss -ltnp` on {node.name} shows where Apache listens now")
     return Finding(
-        sentence,
-        f"it must listen on port 80 of that address, and its files say {lines}",
+        because(sentence, f"its configuration has only {lines}"),
+        "let Apache listen on port 80 of the virtual IP",
         "`Listen 80` covers every address; Apache reads it at `crm resource restart WebSite`",
         f"{LISTEN}; ss -ltn, on {node.name}",
     )
@@ -160,5 +162,6 @@ def no_page(node: Node, sentence: str, working: Iterable[Node] = ()) -> Finding:
     harmless = [one for other in working for one in _httpd.directives(other)]
     hint = f"{PAGE} is right, so ask Apache which site answers, and read its log"
     if lines := [one for one in _httpd.diverting(_httpd.directives(node)) if one not in harmless]:
-        hint = f"every client must get {PAGE}, so check {listed(lines)}"
+        sentence = because(sentence, f"Apache's configuration has {listed(lines)}")
+        hint = f"correct or remove that setting, so that every client gets {PAGE}"
     return Finding(sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{there}")

@@ -5,24 +5,29 @@ from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding
 from halab.lab.lab import Lab
 
+from .problem import Cause
 
-def colocation_flaw(cib: Element, follower: str, clone: str, *, promoted: bool = False) -> str:
-    """Advice for the colocation of a resource with a clone; empty if it has no obvious flaw."""
+
+def colocation_flaw(
+    cib: Element, follower: str, clone: str, *, promoted: bool = False
+) -> Cause | None:
+    """Return what is wrong with the colocation of a resource with a clone, if that is obvious."""
     target = f"the role `Promoted` of {clone}" if promoted else clone
-    advice = f"no colocation ties {follower} to {target}: add one with the score INFINITY"
-    for one in cib.iter("rsc_colocation"):
-        name, pair = f"the colocation {one.get('id')}", (one.get("rsc"), one.get("with-rsc"))
-        if one.find(f".//resource_ref[@id='{follower}']") is not None:
-            return ""
-        if pair != (follower, clone):
+    flaw = Cause(f"no colocation ties {follower} to {target}", "add one with the score INFINITY")
+    for rule in cib.iter("rsc_colocation"):
+        name, score = f"the colocation {rule.get('id')}", rule.get("score")
+        if rule.find(f".//resource_ref[@id='{follower}']") is not None:
+            return None  # a resource set is too varied to judge here
+        if (rule.get("rsc"), rule.get("with-rsc")) != (follower, clone):
             continue
-        if promoted and one.get("with-rsc-role") not in ("Promoted", "Master"):
-            advice = f"{name} does not name {target}, so a standby satisfies it: add that role"
-        elif pacemaker.parse_score(one.get("score")) != float("inf"):
-            advice = f"{name} has the score {one.get('score')}: make it INFINITY, a strict rule"
+        if promoted and rule.get("with-rsc-role") not in ("Promoted", "Master"):
+            step = "add that role, so that a standby no longer satisfies the colocation"
+            flaw = Cause(f"{name} does not name {target}", step)
+        elif pacemaker.parse_score(score) != float("inf"):
+            flaw = Cause(f"{name} has the score {score}", "make it INFINITY, a strict rule")
         else:
-            return ""
-    return advice
+            return None
+    return flaw
 
 
 def banned(lab: Lab, name: str) -> Finding | None:

@@ -10,6 +10,7 @@ from pathlib import Path
 from halab.cluster import effective, pacemaker, trial_start
 from halab.core.errors import StudentError, with_closest
 from halab.grading.expect import Finding, describe, require_on_every_node
+from halab.grading.finding import because
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -90,8 +91,8 @@ def boot_problem(node: Node, unit: str) -> str:
             return masked(seen, other) if state == "masked" else not_running(seen, EDIT_THE_UNIT)
     if known["RuntimeMaxUSec"] != "infinity":
         seen = f"systemd ends {unit} after {known['RuntimeMaxUSec']}"
-        hint = f"`RuntimeMaxSec` does that: {EDIT_THE_UNIT}"
-        return Problem(seen, hint, command=f"systemctl cat {name}")
+        sentence = because(f"On {node.name}, {seen}", "the unit has `RuntimeMaxSec`")
+        return Problem(seen, EDIT_THE_UNIT, command=f"systemctl cat {name}", sentence=sentence)
     rivals = set(known["ConflictedBy"].split()) - {"shutdown.target"}
     if rivals:
         at_boot = node.run("systemctl list-dependencies --plain --all %s", target).stdout.split()

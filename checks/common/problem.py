@@ -1,7 +1,26 @@
 """A wrong answer that brings its own advice, from the function that has found the cause."""
 
+from dataclasses import dataclass
+
 from halab.grading.expect import Finding
+from halab.grading.finding import because
 from halab.lab.node import Node
+
+
+@dataclass(frozen=True)
+class Cause:
+    """A cause that a check has tested: a `clause` that can follow "because", and the next `step`.
+
+    >>> Cause("Apache has stopped", "start it").explain("The page is gone.").sentence
+    'The page is gone, because Apache has stopped.'
+    """
+
+    clause: str
+    step: str
+
+    def explain(self, symptom: str, more: str = "", command: str = "") -> Finding:
+        """Return a finding whose sentence has the symptom and this cause."""
+        return Finding(because(symptom, self.clause), self.step, more, command)
 
 
 class Problem(str):

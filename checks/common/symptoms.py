@@ -283,8 +283,11 @@ def misplaced(lab: Lab, apache: list[str], held: list[str], others: list[str]) -
         started = pacemaker.status(holder).resources.get("WebSite", ())
         if strays := [name for name in apache if name not in (*started, *held)]:
             return Finding(
-                sentence,
-                f"the Apache on {listed(strays)} is not the cluster's WebSite: stop it there",
+                because(
+                    f"Only {holder.name} has the address, but Apache runs on {where}.",
+                    f"something outside the cluster has started it on {listed(strays)}",
+                ),
+                f"stop Apache on {listed(strays)}, where it is not the cluster's WebSite",
                 "`systemctl disable --now apache2`, or `pkill -x apache2` after a start by hand",
             )
     return Finding(sentence)

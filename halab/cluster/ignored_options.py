@@ -1,5 +1,6 @@
 """Options in a CIB that pacemaker stores but ignores, because they are misspelt or misplaced."""
 
+import re
 from dataclasses import dataclass
 from difflib import get_close_matches
 
@@ -79,20 +80,27 @@ class IgnoredOption:
 
 
 def find_ignored(cib: Element) -> list[IgnoredOption]:
-    """The options that resemble one of pacemaker's, but have no effect.
+    """Return the options that resemble one of pacemaker's, but have no effect.
 
-    A name explains nothing if the option that it resembles is set, too, so it is left out.
+    A name explains nothing if the option that it resembles has the same value in the same place, so
+    it is left out. For a misplaced option, that place is the section where it belongs.
     """
-    found = []
+    candidates = []
     effective = set()
     for pair in cib.iter("nvpair"):
-        name = pair.get("name", "")
+        name, value = pair.get("name", ""), pair.get("value")
         place, known = _place_of(pair)
         if name in known:
-            effective.add(name)
-        elif place and (ignored := _explain(name, place, known)):
-            found.append(ignored)
-    return [option for option in found if option.meant not in effective]
+            effective.add((place, name, value))
+        elif place and (option := _explain(name, place, known)):
+            candidates.append((option, value))
+    sections = [place for place, _ in SECTIONS.values()]
+    ignored = []
+    for option, value in candidates:
+        places = sections if option.right_place else [option.place]
+        if not any((place, option.meant, value) in effective for place in places):
+            ignored.append(option)
+    return ignored
 
 
 def _place_of(pair: Element) -> tuple[str, list[str]]:
@@ -118,6 +126,8 @@ def _explain(name: str, place: str, known: list[str]) -> IgnoredOption | None:
         everything = [option for option in everything if "-" in option or option in known]
     # Before pacemaker 2.0, `default-resource-stickiness` was a cluster option.
     plain = name.lower().removeprefix("default-")
+    if re.search("stick.*nes", plain):  # `stickiness` alone is too short for a close match
+        plain = "resource-stickiness"
     for meant in get_close_matches(plain, everything, n=1, cutoff=0.82):
         home = next(home for home, options in PLACES.items() if meant in options)
         return IgnoredOption(name, place, meant, "" if meant in known else home)

@@ -773,7 +773,7 @@ def a_cloned_device(lab: Lab) -> Iterator[None]:
         yield
 
 
-@mutant("07/device", shows="a node cannot use a device that is banned from it")
+@mutant("07/device", shows="because Fencing is banned by `ban`")
 def a_device_banned_from_one_node(lab: Lab) -> Iterator[None]:
     """The first node may not use the device, so the other nodes serve its requests."""
     with configured(lab, f"crm configure location ban Fencing -inf: {lab[1].name}"):

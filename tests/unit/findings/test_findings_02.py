@@ -42,7 +42,7 @@ def test_the_broken_limit_is_named(values, said):
         ({"LoadState": "masked"}, "", "loaded", "unmask pacemaker.service`"),
         ({}, "multi-user.target", "masked", "unmask corosync.service`"),
         ({}, "multi-user.target", "not-found", "remove that setting"),
-        ({"RuntimeMaxUSec": "1min"}, "multi-user.target", "loaded", "`RuntimeMaxSec`"),
+        ({"RuntimeMaxUSec": "1min"}, "multi-user.target", "loaded", "remove that setting"),
         ({}, "", "loaded", "enable the service"),
     ],
 )

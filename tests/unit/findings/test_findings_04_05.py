@@ -95,6 +95,7 @@ def test_the_node_with_the_rarest_view_comes_first(lab):
         ("crm_config", '<nvpair name="default-resource-stickiness"/>', "", "Pacemaker ignores `d"),
         ("rsc_defaults", '<rule/><nvpair name="resource-stickiness"/>', "", "A rule limits"),
         ("rsc_defaults", '<nvpair name="resource-stickiness"/>', "lots", "The stickiness `lots`"),
+        ("rsc_defaults", '<nvpair name="stickiness"/>', "", "Pacemaker ignores `stickiness`"),
         ("rsc_defaults", "", "", "ClusterIP has no stickiness"),
     ],
 )
@@ -163,7 +164,7 @@ def test_the_port_that_a_status_url_implies_is_named(monkeypatch):
     monkeypatch.setattr(apache_findings, "_deaf", lambda *_: "`Listen 80`")
     parameters = {"statusurl": "https://localhost/server-status"}
     found = apache_findings.not_started(SimpleNamespace(name="a"), parameters, "no status page")
-    assert "means port 443 of 127.0.0.1, but a has `Listen 80`" in found.hint
+    assert "means port 443 of 127.0.0.1, but a has `Listen 80`" in found.sentence
 
 
 def test_listen_is_not_blamed_if_apache_does_not_show_its_configuration(monkeypatch):

@@ -35,7 +35,7 @@ def test_each_fault_of_a_monitor_has_its_advice(monitors, advice):
 def test_the_place_of_an_option_is_named(tag, value, advice):
     pair = "<meta_attributes><nvpair name='x'/></meta_attributes>"
     cib = etree.fromstring(f"<cib><{tag} id='WebSite'>{pair}</{tag}></cib>")
-    assert advice in _findings.where_to_set(cib, "x", value)
+    assert advice in str(_findings.where_to_set(cib, "x", value))
 
 
 @pytest.mark.parametrize("value", ["ignore", "restart"])

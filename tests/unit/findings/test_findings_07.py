@@ -27,7 +27,7 @@ DEVICE = Device("Fencing", "fence_xvm", {"pcmk_host_map": "N1=n3;n2:typo"}, True
     ],
 )
 def test_each_useless_delay_has_its_advice(unit, changed, advice):
-    assert advice in _findings.why_no_delay(f"{unit}.service", UNIT | changed)
+    assert advice in _findings.why_no_delay(f"{unit}.service", UNIT | changed).step
 
 
 def test_a_machine_in_the_map_is_not_taken_for_a_node():

@@ -16,26 +16,26 @@ GOOD = """<constraints>
 </constraints>"""
 
 
-def advice(text):
-    return findings.bad_switch(etree.fromstring(text), "b", "the address would stay behind").hint
+def explain(text):
+    return findings.bad_switch(etree.fromstring(text), "b", "the address would stay behind")
 
 
 def test_good_constraints_are_not_blamed():
-    assert not advice(GOOD)
+    assert not explain(GOOD).hint
 
 
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
         ("INFINITY", "1000", "the score 1000"),
-        ('with-rsc-role="Promoted"', "", "add that role"),
+        ('with-rsc-role="Promoted"', "", "does not name the role `Promoted`"),
         ('"DbIP" with-rsc="DbClone"', '"DbClone" with-rsc="DbIP"', "no colocation ties DbIP"),
-        ('symmetrical="false"', "", "`symmetrical=false` to up and down"),
-        ('rsc_order id="down"', "other", "add an order that puts `DbClone:demote`"),
+        ('symmetrical="false"', "", "the reverse of up and down"),
+        ('rsc_order id="down"', "other", "no order puts `DbClone:demote`"),
     ],
 )
 def test_the_wrong_constraint_is_named(old, new, said):
-    assert said in advice(GOOD.replace(old, new))
+    assert said in explain(GOOD.replace(old, new)).sentence
 
 
 @pytest.mark.parametrize(

@@ -44,5 +44,17 @@ def test_a_name_that_explains_nothing_is_left_out(around, names):
     assert sentences(around, *names.split()) == []
 
 
+@pytest.mark.parametrize(
+    ("typo_in", "right_in", "value", "is_named"),
+    [("A", "A", "2", False), ("A", "A", "3", True), ("A", "B", "2", True)],
+)
+def test_only_the_same_place_and_value_hide_a_typo(typo_in, right_in, value, is_named):
+    resource = '<primitive id="%s"><meta_attributes><nvpair name="%s" value="%s"/>'
+    resource += "</meta_attributes></primitive>"
+    typo = resource % (typo_in, "migration-treshold", "2")
+    right = resource % (right_in, "migration-threshold", value)
+    assert bool(find_ignored(etree.fromstring(f"<cib>{typo}{right}</cib>"))) == is_named
+
+
 def test_the_cluster_of_the_course_has_none(captured):
     assert find_ignored(etree.fromstring(captured("cib.xml").encode())) == []
