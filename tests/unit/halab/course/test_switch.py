@@ -13,6 +13,7 @@ from halab.course import (
     checking,
     exercises,
     outlines,
+    progress,
     questions,
     whose_cluster,
 )
@@ -267,3 +268,9 @@ def test_only_a_failure_on_a_whole_cluster_takes_progress_away(
     _, note = checking._grade_into(tmp_path / f"{checked}.json", outlines.read(FOUR), exercise)
     kept = {Report.load(path).exit_code for path in tmp_path.glob("04-*.json")}
     assert (kept == {0}) == bool(reason) == bool(note) and reason in note
+
+
+def test_an_early_grade_without_points_does_not_expose_later_exercises():
+    early, now = four("failed").chapter(FOUR), four("skipped").chapter(FOUR)
+    assert progress.is_lower(now, None, early, {"stickiness"})
+    assert not progress.is_lower(now, None, early, set())

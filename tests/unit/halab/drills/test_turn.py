@@ -129,7 +129,7 @@ def test_a_cluster_that_does_not_recover_blocks_no_command(lab, monkeypatch, cap
         raise LabError("a node stays off")
 
     write_record(saved_clusters.drill_note(lab.settings.paths), DrillNote(by="a check"))
-    monkeypatch.setattr(drill_undo, "undo_drill", fail)
+    monkeypatch.setattr(lab_lock, "undo_drill", fail)
     with lock_lab(lab, "a reset"):
         assert "has not recovered: a node stays off" in capsys.readouterr().err
     assert not lab_lock.leftover(lab.settings.paths)
