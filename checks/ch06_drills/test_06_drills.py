@@ -8,6 +8,7 @@ import pytest
 from halab.cluster import corosync, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import progress_events
+from halab.core.machine_load import read_load_per_processor
 from halab.core.process import Process
 from halab.core.timeouts import full_waits
 from halab.drills import until
@@ -29,7 +30,6 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
-from ..common.outages import load_average
 from ..common.pair import require_recovery
 from . import _findings, injected, ledger, token_timeout
 from .injected import Cut, Injected, Move
@@ -96,7 +96,7 @@ def _limit(lab: Lab, cut: Injected) -> float:
 
 def _for_load(work: float) -> float:
     """The seconds that a busy machine gets on top of this work: at most as many again."""
-    return work * min(max(load_average() - 1, 0), 1)
+    return work * min(max(read_load_per_processor() - 1, 0), 1)
 
 
 def _longest_timeout(lab: Lab) -> int:

@@ -5,9 +5,10 @@ The configuration says how long the cluster waits, for every node and at the wor
 says how long the cluster then works, and load stretches only that part.
 """
 
-import os
 from dataclasses import dataclass
 from pathlib import Path
+
+from halab.core import machine_load
 
 #: Seconds that we count at least for the cluster's decision and for the start of the site.
 LEAST_WORK = 1.0
@@ -36,9 +37,4 @@ class Outage:
 def load() -> float:
     """How many tasks want each of our processors now (proc_loadavg(5), the fourth field)."""
     runnable = Path("/proc/loadavg").read_text().split()[3].partition("/")[0]
-    return int(runnable) / len(os.sched_getaffinity(0))
-
-
-def load_average() -> float:
-    """The machine's load for each of its processors, as the average of the last minute."""
-    return os.getloadavg()[0] / (os.cpu_count() or 1)
+    return int(runnable) / machine_load.count_processors()

@@ -157,7 +157,7 @@ def power(node: Shell, device: Device, target: str) -> str:
         except DeadlinePassed:  # a request that meets the device's monitor may get lost
             answer = node.run(agent, input=request, timeout=20)
     except DeadlinePassed:  # with a wrong key or address, fence_xvm waits for 30 s
-        if machine_load.overloaded(machine_load.STANDSTILL):
+        if machine_load.is_overloaded():
             raise
         node.run("true", timeout=1)  # if the whole node is slow, the error remains the lab's
         return SILENT

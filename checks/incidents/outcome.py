@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
-from halab.core import manifests, progress_events
+from halab.core import machine_load, manifests, progress_events
 from halab.core.errors import HalabError, LabError
 from halab.core.manifests import AfterIncident, Manifest
 from halab.core.timeouts import full_waits
@@ -30,7 +30,7 @@ from halab.lab.node import Node
 from halab.our_checks import is_ours
 from halabctl.checker import runner
 
-from ..common import outages, story
+from ..common import story
 from ..common.crash_test import PATIENCE, all_ready, crash_each, happens
 from . import lasting
 
@@ -52,8 +52,6 @@ IN_FILES = f"grep -E -s -H -m 2 -e %s {FILES}"
 #: Characters of a log line in a debriefing.
 LONGEST = 260
 NO = ("false", "no", "off", "n", "0")
-#: From this load for each processor on, a missed deadline says nothing about the cluster.
-OVERLOAD = 4
 #: Results of an action that no lack of time explains (OCF Resource Agent API, exit codes).
 REFUSED = re.compile(
     "not (running|installed|configured)|invalid parameter|insufficient privileges", re.IGNORECASE
@@ -221,7 +219,7 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
         checks = _own_checks(chapter)
         doubtful = _with(checks, "failed", "skipped", "error")
         # No longer waits here: they would also relax the limits of the chapter's drills.
-        if doubtful and (_overloaded() or not _with(checks, "failed")):
+        if doubtful and (machine_load.is_overloaded() or not _with(checks, "failed")):
             progress_events.say("running them again, to be sure")
             checks = _own_checks(chapter)
         details = _failures(checks)
@@ -272,12 +270,14 @@ def _complaint(lab: Lab) -> str:
 
 def _down(lab: Lab, *, untouched: bool = False) -> str:
     """The complaint that remains when a repair has had its time. Raises LabError."""
-    within = "http" if untouched and not _overloaded() else "resource"
+    within = "http" if untouched and not machine_load.is_overloaded() else "resource"
     patience = 0 if untouched or _listed_failures(lab) else PATIENCE  # waiting cleans nothing up
     if happens(lambda: not _complaint(lab), within, patience=patience):
         return ""
     seen = _complaint(lab)
-    if seen and _overloaded() and settled.views(lab) is None:  # the cluster is still at work
+    if (
+        seen and machine_load.is_overloaded() and settled.views(lab) is None
+    ):  # the cluster is still at work
         _rule_out_load(lab, seen)
     return seen
 
@@ -290,13 +290,9 @@ def _listed_failures(lab: Lab) -> tuple[str, ...]:
     return ()
 
 
-def _overloaded() -> bool:
-    return outages.load_average() > OVERLOAD
-
-
 def _rule_out_load(lab: Lab, seen: str) -> None:
     """Raise LabError if the machine's load may be why something did not happen in time."""
-    if _overloaded() and not any(map(REFUSED.search, _listed_failures(lab))):
+    if machine_load.is_overloaded() and not any(map(REFUSED.search, _listed_failures(lab))):
         raise LabError(f"no verdict, because this machine is overloaded: {seen}", fix=TRY_AGAIN)
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from halab.core import answers
 from halab.core.errors import DeadlinePassed, HalabError
-from halab.core.machine_load import OVERLOAD, STANDSTILL, overloaded
+from halab.core.machine_load import is_overloaded
 from halab.core.paths import PACKAGE
 from halab.core.timeouts import CHECK_WAITS, seconds
 from halab.grading.expect import Mismatch
@@ -33,7 +33,7 @@ def judged(lab: Lab | None, error: pytest.ExceptionInfo) -> pytest.ExceptionInfo
 
     def is_the_students() -> bool:
         # A user may have shortened the waits, too.
-        slow = overloaded(STANDSTILL if COMMAND in passed.expected else OVERLOAD)
+        slow = is_overloaded()
         return not (slow or seconds(1) < CHECK_WAITS or _waited_for_lab(error)) and _is_well(lab)
 
     try:

@@ -139,7 +139,7 @@ def _await_kernel(node: Node) -> None:
 
 def _is_slow() -> bool:
     """True if the machine is overloaded, or if somebody has shortened the waits."""
-    return machine_load.overloaded() or seconds(1) < 1
+    return machine_load.is_overloaded() or seconds(1) < 1
 
 
 def _at_rest(lab: Lab) -> bool:

@@ -12,7 +12,7 @@ from tests import listing
 )
 def test_the_longest_gap(settings, monkeypatch, load, detection, limit):
     checks = listing.modules()["06-drills"]
-    monkeypatch.setattr(checks, "load_average", lambda: load)
+    monkeypatch.setattr(checks, "read_load_per_processor", lambda: load)
     cut = SimpleNamespace(detection=detection, start=2)
     assert checks._limit(SimpleNamespace(settings=settings), cut) == limit
 
@@ -22,7 +22,7 @@ def test_longer_timeouts_never_shorten_the_gap_nor_excuse_a_long_token(
     settings, monkeypatch, scale
 ):
     checks = listing.modules()["06-drills"]
-    monkeypatch.setattr(checks, "load_average", lambda: 10)
+    monkeypatch.setattr(checks, "read_load_per_processor", lambda: 10)
     slow = SimpleNamespace(settings=settings.model_copy(update={"timeout_scale": scale}))
     assert checks._limit(slow, SimpleNamespace(detection=4.8, start=2)) >= 13
     untouched = 2.2 * (3 * scale + 0.65)  # the chapter triples the token before the exercise

@@ -127,8 +127,8 @@ def lab(monkeypatch):
     monkeypatch.setattr(outcome, "ask", lambda url, timeout: made.page)
     monkeypatch.setattr(outcome, "all_ready", lambda lab: made.ready)
     monkeypatch.setattr(outcome, "happens", made.happens)
-    monkeypatch.setattr(outcome.outages.os, "getloadavg", lambda: (made.load, 0, 0))
-    monkeypatch.setattr(outcome.outages.os, "cpu_count", lambda: 2)
+    monkeypatch.setattr("os.getloadavg", lambda: (made.load, 0, 0))
+    monkeypatch.setattr("os.sched_getaffinity", lambda pid: {0, 1})
     monkeypatch.setattr(outcome.settled, "views", lambda lab: None if made.at_work else {})
     monkeypatch.setattr(outcome.pacemaker, "digest", made.digest)
     monkeypatch.setattr(outcome, "crash_each", made.crash_each)
@@ -297,7 +297,7 @@ def test_a_check_that_needed_a_slow_one_still_finds_the_cause(lab):
     assert not lab.judge()[0] and lab.details == "the cause\n  why the cause"
 
 
-@pytest.mark.parametrize(("load", "solved"), [(1, False), (20, True)])
+@pytest.mark.parametrize(("load", "solved"), [(1, False), (6, False), (6.1, True)])
 def test_a_failed_drill_is_repeated_only_under_load_and_with_the_same_limits(lab, load, solved):
     lab.verdicts, lab.load = {"drill": ["failed", "passed"]}, load
     assert lab.judge(FURTHER)[0] is solved

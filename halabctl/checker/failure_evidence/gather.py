@@ -1,12 +1,11 @@
 """Gather the evidence for a failed check. Nothing here can change its verdict."""
 
-import os
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from threading import Thread
 
-from halab.core import answers
+from halab.core import answers, machine_load
 from halab.core.plain_values import listed
 from halab.core.timeouts import seconds
 from halab.grading import planted_faults, traffic
@@ -48,7 +47,7 @@ def evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidence]:
 
 def _patience() -> float:
     """The nodes share this machine's cores with every process that waits for one."""
-    crowd = os.getloadavg()[0] / len(os.sched_getaffinity(0))
+    crowd = machine_load.read_load_per_processor()
     patience = min(PATIENCE * max(crowd, 1), MOST_PATIENCE)
     return max(patience, seconds(patience))
 

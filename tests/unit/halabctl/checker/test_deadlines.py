@@ -63,9 +63,12 @@ def test_with_a_node_that_is_not_well_it_is_the_labs(flaw):
     assert isinstance(judged(lab_with(**flaw), wait), DeadlinePassed)
 
 
-def test_on_an_overloaded_machine_it_is_the_labs(monkeypatch):
-    monkeypatch.setattr("os.getloadavg", lambda: (10_000, 0, 0))
-    assert isinstance(judged(lab_with(), hang), DeadlinePassed)
+@pytest.mark.parametrize("action", [hang, wait])
+@pytest.mark.parametrize(("load", "kind"), [(6, Mismatch), (6.1, DeadlinePassed)])
+def test_above_a_load_of_three_per_processor_it_is_the_labs(monkeypatch, action, load, kind):
+    monkeypatch.setattr("os.getloadavg", lambda: (load, 0, 0))
+    monkeypatch.setattr("os.sched_getaffinity", lambda pid: {0, 1})
+    assert isinstance(judged(lab_with(), action), kind)
 
 
 def test_with_shortened_waits_it_is_the_labs(monkeypatch):
