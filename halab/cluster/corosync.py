@@ -7,6 +7,7 @@ map has: the votes that quorum needs, and the rules of votequorum in force.
 
 import re
 from collections.abc import Iterator
+from difflib import get_close_matches
 
 from halab.cluster import trial_start
 from halab.cluster.errors import Unobserved
@@ -307,6 +308,18 @@ def unknown_options(cmap: dict[str, str]) -> list[str]:
         if section and option not in known:
             found.append(key.removesuffix(option) + with_closest(option, known))
     return sorted(found)
+
+
+def find_misspelt_options(cmap: dict[str, str]) -> dict[str, str]:
+    """Return each unknown key that resembles a known option -> the key that was probably meant."""
+    corrections = {}
+    for key in sorted(cmap):
+        section, option = _option(key)
+        known_options = OPTIONS[section].split() if section else []
+        closest = get_close_matches(option, known_options, n=1, cutoff=0.75)
+        if closest and option not in known_options:
+            corrections[key] = key.removesuffix(option) + closest[0]
+    return corrections
 
 
 # -- what is in force, and what would be after the next start --------------------------------------

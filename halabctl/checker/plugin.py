@@ -379,7 +379,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
         parts.hint, parts.more, parts.read = verdict.help_for(mark_of(item), failures, hint)
     if word == "failed":
         found = _evidence(item, parts)
-        parts = opening.with_cause(parts, hint, found)
+        parts = opening.put_cause_first(parts, hint, found)
         # A hidden cause is in the first sentence, or another cause has taken its place.
         found = [piece for piece in found if not isinstance(piece, HiddenCause)]
         parts.evidence = [*getattr(error, "further_evidence", ()), *_not_shown_yet(item, found)]
@@ -402,7 +402,7 @@ def _evidence(item: pytest.Item, parts: Parts) -> list[Evidence]:
     services = str(getattr(getattr(item, "module", None), "LOOK_AT", "")).split()
     if not services or not settled.watched:
         return []
-    return gather.evidence(settled.watched, services, parts)
+    return gather.gather_evidence(settled.watched, services, parts)
 
 
 def _not_shown_yet(item: pytest.Item, evidence: list[Evidence]) -> list[Evidence]:

@@ -1,4 +1,4 @@
-"""What differs between the nodes' files, and between a file and its running daemon?"""
+"""Find configuration files that differ between the nodes, or from what their daemon has read."""
 
 import re
 from collections.abc import Collection, Iterator
@@ -11,80 +11,122 @@ from halab.lab.node import Node
 from halabctl.checker.failure_evidence.services import SERVICES
 from halabctl.checker.failure_evidence.survey import File, Survey
 
-COROSYNC = "/etc/corosync/corosync.conf"
+COROSYNC_CONF = "/etc/corosync/corosync.conf"
+#: A node's name in the output of corosync-cmapctl.
+NODELIST_NAME = re.compile(r"(?m)^nodelist\.node\.\d+\.name .*= (\S+)")
 
 
-def relevant(surveys: dict[Node, Survey], parts: Parts) -> list[Evidence]:
-    """The files that differ. If the verdict names some of them, the others would only distract."""
-    found = list(between_nodes(surveys, parts.right))
-    paths = {path.rstrip(".") for path in re.findall(r"/[\w./-]+", parts.sentence)}
-    named = [one for one in found if one.title.split()[0] in paths]
-    return named or found
+class FileDifference(Evidence):
+    """Evidence that the file at `path` differs between nodes."""
+
+    path: str
 
 
-def between_nodes(surveys: dict[Node, Survey], right: Collection[str]) -> Iterator[Evidence]:
+def find_relevant_differences(surveys: dict[Node, Survey], parts: Parts) -> list[FileDifference]:
+    """Return the files that differ between nodes; only those that the verdict names, if any."""
+    differences = list(compare_nodes(surveys, parts.right))
+    named_paths = {path.rstrip(".") for path in re.findall(r"/[\w./-]+", parts.sentence)}
+    named = [difference for difference in differences if difference.path in named_paths]
+    return named or differences
+
+
+def compare_nodes(
+    surveys: dict[Node, Survey], right_nodes: Collection[str]
+) -> Iterator[FileDifference]:
     """Compare each file with that of the nodes that passed the check, or else of the majority."""
-    members = _members(surveys)
-    paths = {path: file.service for one in members.values() for path, file in one.files.items()}
-    for path, service in paths.items():
-        groups: list[list[Node]] = []
-        for node, survey in members.items():
-            installed = any(file.service == service for file in survey.files.values())
-            if path not in survey.files and (survey["console"] or not installed):
-                continue
-            same = [group for group in groups if not _compare(members, path, node, group[0])]
-            if same:
-                same[0].append(node)
-            else:
-                groups.append([node])
-        passed = [group for group in groups if any(node.name in right for node in group)]
-        usual = max(passed or groups, key=len)
+    members = _select_members(surveys)
+    service_by_path = {}
+    for survey in members.values():
+        service_by_path |= {path: file.service for path, file in survey.files.items()}
+    for path, service in service_by_path.items():
+        groups = _group_by_content(members, path, service)
+        right_groups = [
+            group for group in groups if any(node.name in right_nodes for node in group)
+        ]
+        model_group = max(right_groups or groups, key=len)
         for group in groups:
-            if group is not usual and group not in passed:
-                odd, others = (listed(node.name for node in one) for one in (group, usual))
-                title = f"{path} on {odd} (+) differs from that on {others} (-):"
-                if path not in members[group[0]].files:
-                    title = f"{path} is missing on {odd}, but exists on {others}:"
-                elif path not in members[usual[0]].files:
-                    title = f"{path} exists on {odd}, but not on {others}:"
-                yield Evidence(title=title, lines=_compare(members, path, group[0], usual[0]))
+            if group is not model_group and group not in right_groups:
+                yield _describe_difference(members, path, group, model_group)
 
 
-def _members(surveys: dict[Node, Survey]) -> dict[Node, Survey]:
+def _select_members(surveys: dict[Node, Survey]) -> dict[Node, Survey]:
     """Leave out a node that neither runs corosync nor is in a nodelist: it differs by design."""
-    entry = r"(?m)^nodelist\.node\.\d+\.name .*= (\S+)"  # the quorum device has a `host`, too
-    known = re.findall(entry, "\n".join(one["cmap"] for one in surveys.values()))
-    return {
-        node: one for node, one in surveys.items() if one["cmap"] or node.name in known
-    } or surveys
+    nodelist = NODELIST_NAME.findall("\n".join(survey.cmap for survey in surveys.values()))
+    members = {
+        node: survey for node, survey in surveys.items() if survey.cmap or node.name in nodelist
+    }
+    return members or surveys
 
 
-def _compare(surveys: dict[Node, Survey], path: str, node: Node, other: Node) -> list[str]:
-    """The lines that only `other` has, with a minus, and those of `node`, with a plus."""
-    own, theirs = (surveys[one].files.get(path) for one in (node, other))
-    new, old = _lines(own), _lines(theirs)
+def _group_by_content(surveys: dict[Node, Survey], path: str, service: str) -> list[list[Node]]:
+    """Group the nodes whose file at `path` is the same, or is missing alike."""
+    groups: list[list[Node]] = []
+    for node, survey in surveys.items():
+        has_service = any(file.service == service for file in survey.files.values())
+        if path not in survey.files and (survey.is_from_console or not has_service):
+            continue  # we have not asked for this file, or the node need not have it
+        for group in groups:
+            if not _diff_file(surveys, path, node, group[0]):
+                group.append(node)
+                break
+        else:
+            groups.append([node])
+    return groups
+
+
+def _describe_difference(
+    surveys: dict[Node, Survey], path: str, odd_nodes: list[Node], model_nodes: list[Node]
+) -> FileDifference:
+    odd_names = listed(node.name for node in odd_nodes)
+    model_names = listed(node.name for node in model_nodes)
+    if path not in surveys[odd_nodes[0]].files:
+        title = f"{path} is missing on {odd_names}, but exists on {model_names}:"
+    elif path not in surveys[model_nodes[0]].files:
+        title = f"{path} exists on {odd_names}, but not on {model_names}:"
+    else:
+        title = f"{path} on {odd_names} (+) differs from that on {model_names} (-):"
+    lines = _diff_file(surveys, path, odd_nodes[0], model_nodes[0])
+    return FileDifference(path=path, title=title, lines=lines)
+
+
+def _diff_file(surveys: dict[Node, Survey], path: str, node: Node, model: Node) -> list[str]:
+    """Return the lines that only `model` has, with a minus, and those of `node`, with a plus."""
+    file, model_file = surveys[node].files.get(path), surveys[model].files.get(path)
+    lines, model_lines = _list_significant_lines(file), _list_significant_lines(model_file)
     if path == "/etc/hosts":  # its order means nothing
-        new, old = sorted(new), sorted(old)
-    # A line that names its own node on each side is the same line.
-    twins = {_anonymous(line, other): line for line in old}
-    like_old = [line if line in old else twins.get(_anonymous(line, node), line) for line in new]
-    found = []
-    for kind, i, j, k, m in SequenceMatcher(None, old, like_old, autojunk=False).get_opcodes():
-        if kind != "equal":
-            found += [f"- {line}" for line in old[i:j]] + [f"+ {line}" for line in new[k:m]]
-    if not own or not theirs:
-        only = own or theirs
-        return found or ([f"mode and owner {only.mode}"] if only else [])
-    if own.digest != theirs.digest:
+        lines, model_lines = sorted(lines), sorted(model_lines)
+    diff = _diff_lines(lines, node, model_lines, model)
+    if not file or not model_file:
+        existing = file or model_file
+        if existing and not diff:  # it has no lines to show
+            return [f"mode and owner {existing.mode}"]
+        return diff
+    if file.digest != model_file.digest:
         return ["(the content is secret)"]
-    # Whether root may write makes no difference.
-    if own.mode and theirs.mode and own.mode[1:] != theirs.mode[1:]:
-        found += [f"- mode and owner {theirs.mode}", f"+ mode and owner {own.mode}"]
-    return found
+    # Skip the mode's first digit: the owner's own permissions make no difference to root.
+    if file.mode and model_file.mode and file.mode[1:] != model_file.mode[1:]:
+        diff += [f"- mode and owner {model_file.mode}", f"+ mode and owner {file.mode}"]
+    return diff
 
 
-def _lines(file: File | None) -> list[str]:
-    """The lines that mean something, without their layout."""
+def _diff_lines(lines: list[str], node: Node, model_lines: list[str], model: Node) -> list[str]:
+    """Diff two nodes' lines. Lines that differ only in naming their own node count as equal."""
+    model_line_by_mask = {_mask_node(line, model): line for line in model_lines}
+    comparable_lines = [
+        line if line in model_lines else model_line_by_mask.get(_mask_node(line, node), line)
+        for line in lines
+    ]
+    diff = []
+    matcher = SequenceMatcher(None, model_lines, comparable_lines, autojunk=False)
+    for kind, model_start, model_end, start, end in matcher.get_opcodes():
+        if kind != "equal":
+            diff += [f"- {line}" for line in model_lines[model_start:model_end]]
+            diff += [f"+ {line}" for line in lines[start:end]]
+    return diff
+
+
+def _list_significant_lines(file: File | None) -> list[str]:
+    """Return a file's lines without layout, comments, and the lines that differ by design."""
     if file is None:
         return []
     ignored = "|".join(filter(None, ("#", "$", SERVICES[file.service].own)))
@@ -92,18 +134,21 @@ def _lines(file: File | None) -> list[str]:
     return [line for line in lines if not re.match(ignored, line)]
 
 
-def _anonymous(line: str, node: Node) -> str:
-    last = str(node.address).rpartition(".")[2]
-    return re.sub(rf"\b{node.name}\b|(?<=\d\.){last}(?![\d.])", "\0", line)
+def _mask_node(line: str, node: Node) -> str:
+    """Replace the node's name, and the last number of its address, by a placeholder."""
+    last_number = str(node.address).rpartition(".")[2]
+    return re.sub(rf"\b{node.name}\b|(?<=\d\.){last_number}(?![\d.])", "\0", line)
 
 
-def from_daemons(name: str, survey: Survey) -> Iterator[Evidence]:
-    """Files that say something else than their running daemon has read."""
-    if survey["cmap"] and COROSYNC in survey.files:
-        cmap = corosync.parse_cmap(survey["cmap"])
-        if lines := corosync.unloaded_options(survey.files[COROSYNC].text, cmap):
-            title = f"On {name}, the running corosync differs from {COROSYNC}:"
-            yield Evidence(title=title, lines=lines)
+def find_unloaded_changes(node_name: str, survey: Survey) -> Iterator[Evidence]:
+    """Yield the changes in files that the running daemon has not read.
+
+    Each title continues the words "On pacemaker01, ", which `gather` puts in front of it.
+    """
+    if survey.cmap and COROSYNC_CONF in survey.files:
+        cmap = corosync.parse_cmap(survey.cmap)
+        if lines := corosync.unloaded_options(survey.files[COROSYNC_CONF].text, cmap):
+            yield Evidence(title=f"the running corosync differs from {COROSYNC_CONF}:", lines=lines)
     if paths := [path for path, file in survey.files.items() if file.unread]:
-        title = f"On {name}, these files were written after the running daemon had read them:"
+        title = "these files were written after the running daemon had read them:"
         yield Evidence(title=title, lines=paths)

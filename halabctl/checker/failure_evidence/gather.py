@@ -1,7 +1,11 @@
-"""Gather the evidence for a failed check. Nothing here can change its verdict."""
+"""Gather the evidence for a failed check, for `halabctl.checker.plugin`.
+
+This module surveys all nodes at once, and lets the others in this folder search the surveys.
+Nothing here can change a verdict.
+"""
 
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from threading import Thread
 
@@ -15,138 +19,148 @@ from halab.lab import incident_record
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halabctl.checker.failure_evidence import daemon_errors, differences, hidden_causes, survey
-from halabctl.checker.failure_evidence.daemon_errors import PASSING, Failure
+from halabctl.checker.failure_evidence.daemon_errors import TIMES_AND_IDS, Failure
 from halabctl.checker.failure_evidence.services import SERVICES
 from halabctl.checker.failure_evidence.survey import Survey
 
 #: Seconds that the nodes have for their answers, on a quiet machine and on a very busy one.
-PATIENCE, MOST_PATIENCE = 1.8, 8
-#: A verdict shows so many pieces of evidence, with so many lines of this length.
-PIECES, LINES, WIDTH = 4, 6, 240
+MIN_TIMEOUT, MAX_TIMEOUT = 1.8, 8
+#: A verdict shows at most so many pieces of evidence, with so many lines of this length.
+MAX_PIECES, MAX_LINES, MAX_WIDTH = 4, 6, 240
 LATE = "No node showed its logs and files in time. On a busy machine, raise `HALAB_TIMEOUT_SCALE`."
 
 
-def evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidence]:
-    """What stands out in these services, causes before consequences. Never raises.
+def gather_evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidence]:
+    """Return what stands out in these services, causes before consequences. Never raises.
 
-    There is none while the student has to find a fault of ours, or if we cannot tell that.
+    `parts` is the check's own message. There is no evidence while the student may have to solve
+    an incident or a diagnosis, because it would give the answer away.
     """
-    found: list[Evidence] = []
+    evidence: list[Evidence] = []
     with suppress(Exception), answers.recording.paused():
         if answers.recording.is_playing_back or incident_record.current(lab.settings.paths):
             return []
-        surveys, rules = _ask(lab, services)
-        if not planted_faults.marked(surveys.get(lab.nodes[0], Survey())["marks"]):
-            for one in findings(lab, services, surveys, rules, parts):
-                found.append(_printable(one))
-            found[:0] = _hidden_causes(surveys, parts, found)
-        if not found and not surveys and all(node.state == "running" for node in lab):
-            found.append(Evidence(title=LATE))
-    return found[:PIECES]
+        surveys, rules = _survey_lab(lab, services)
+        if not planted_faults.marked(surveys.get(lab.nodes[0], Survey()).diagnosis_marks):
+            # One piece at a time, so that a defect in a later search keeps the earlier pieces.
+            for piece in _search_surveys(lab, services, surveys, rules, parts):
+                evidence.append(_make_printable(piece))
+            evidence = _find_hidden_causes(surveys, parts, evidence) + evidence
+        if not evidence and not surveys and all(node.state == "running" for node in lab):
+            evidence.append(Evidence(title=LATE))
+    return evidence[:MAX_PIECES]
 
 
-def _patience() -> float:
-    """The nodes share this machine's cores with every process that waits for one."""
-    crowd = machine_load.read_load_per_processor()
-    patience = min(PATIENCE * max(crowd, 1), MOST_PATIENCE)
-    return max(patience, seconds(patience))
+def _choose_timeout() -> float:
+    """Return the seconds that the nodes get for their surveys, which grow with the load."""
+    slowdown = max(machine_load.read_load_per_processor(), 1)
+    timeout = min(MIN_TIMEOUT * slowdown, MAX_TIMEOUT)
+    return max(timeout, seconds(timeout))
 
 
-def _ask(lab: Lab, services: list[str]) -> tuple[dict[Node, Survey], dict[str, str]]:
-    """The surveys and the packet filters of the machines that answer in time."""
-    patience = _patience()
-    deadline = time.monotonic() + patience
+def _survey_lab(lab: Lab, services: list[str]) -> tuple[dict[Node, Survey], dict[str, str]]:
+    """Return node -> survey, and machine -> packet filter rules, of those that answer in time."""
+    timeout = _choose_timeout()
+    deadline = time.monotonic() + timeout
     surveys: dict[Node, Survey] = {}
     rules: dict[str, str] = {}
 
-    def ask(node: Node | None) -> None:
+    def ask_node(node: Node) -> None:
         with suppress(Exception):
-            if node is None:
-                rules[traffic.HOST] = lab.host.run(traffic.RULES).stdout
-            elif node.state == "running":
-                surveys[node] = survey.take(node, services, patience)
-                rules[node.name] = surveys[node]["rules"] or lab.engine.packet_filter(node.identity)
+            if node.state == "running":
+                surveys[node] = survey.take(node, services, timeout)
+                node_rules = surveys[node].filter_rules
+                rules[node.name] = node_rules or lab.engine.packet_filter(node.identity)
 
-    threads = [Thread(target=ask, args=(node,), daemon=True) for node in (*lab.nodes, None)]
+    def ask_host() -> None:
+        with suppress(Exception):
+            rules[traffic.HOST] = lab.host.run(traffic.RULES).stdout
+
+    threads = [Thread(target=ask_node, args=(node,), daemon=True) for node in lab.nodes]
+    threads.append(Thread(target=ask_host, daemon=True))
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join(max(deadline - time.monotonic(), 0))
+    # Return copies, because a late thread may still write.
     return {node: surveys[node] for node in lab if node in surveys}, dict(rules)
 
 
-def findings(
+def _search_surveys(
     lab: Lab, services: list[str], surveys: dict[Node, Survey], rules: dict[str, str], parts: Parts
 ) -> Iterator[Evidence]:
-    """Read the surveys. `parts` is what the check itself has to say."""
-    yield from _of_each(surveys, daemon_errors.dead_units)
-    yield from _of_each(surveys, daemon_errors.operations)
-    yield from _filters(lab, services, rules, parts.sentence)
-    yield from _of_each(surveys, _routes)
-    yield from differences.relevant(surveys, parts)
-    yield from _of_each(surveys, daemon_errors.complaints)
-    yield from _of_each(surveys, differences.from_daemons)
+    """Yield all evidence, beginning with what is most likely the cause."""
+    yield from _search_each_node(surveys, daemon_errors.find_dead_units)
+    yield from _search_each_node(surveys, daemon_errors.find_bad_operations)
+    yield from _find_blocking_rules(lab, services, rules, parts.sentence)
+    yield from _search_each_node(surveys, _find_blocking_routes)
+    yield from differences.find_relevant_differences(surveys, parts)
+    yield from _search_each_node(surveys, daemon_errors.find_recent_errors)
+    yield from _search_each_node(surveys, differences.find_unloaded_changes)
 
 
-def _hidden_causes(
+def _find_hidden_causes(
     surveys: dict[Node, Survey], parts: Parts, evidence: list[Evidence]
 ) -> list[Evidence]:
-    """What explains the other evidence, and so comes before it."""
+    """Return the invisible characters and ignored options that may explain the other evidence."""
     by_name = {node.name: survey for node, survey in surveys.items()}
     return [
-        *hidden_causes.invisible_characters(by_name, parts, evidence),
-        *hidden_causes.ignored_options(by_name, parts),
+        *hidden_causes.find_invisible_characters(by_name, parts, evidence),
+        *hidden_causes.find_ignored_options(by_name, parts),
     ]
 
 
-def _of_each(
-    surveys: dict[Node, Survey], read: Callable[[str, Survey], Iterator[Evidence]]
+def _search_each_node(
+    surveys: dict[Node, Survey], search: Callable[[str, Survey], Iterator[Evidence]]
 ) -> Iterator[Evidence]:
-    """Read each survey, and show once what several nodes have."""
-    alike: dict[tuple[str, ...], dict[str, Evidence]] = {}
-    for node, one in surveys.items():
-        for found in read(node.name, one):
-            lines = {PASSING.sub("", line.replace(node.name, "")) for line in found.lines}
-            key = (found.title.removeprefix(f"On {node.name}"), *sorted(lines))
-            alike.setdefault(key, {})[node.name] = found
-    for (title, *_), by_node in alike.items():
-        first = next(iter(by_node.values()))
-        first.title = f"On {listed(by_node)}{title}"
-        if isinstance(first, Failure):
-            first.nodes = tuple(by_node)
-        yield first
+    """Search each survey, merge what several nodes have alike, and name the nodes in its title."""
+    groups: dict[tuple[str, ...], dict[str, Evidence]] = {}
+    for node, node_survey in surveys.items():
+        for piece in search(node.name, node_survey):
+            lines = {TIMES_AND_IDS.sub("", line.replace(node.name, "")) for line in piece.lines}
+            content = (piece.title, *sorted(lines))
+            groups.setdefault(content, {})[node.name] = piece
+    for piece_by_node in groups.values():
+        piece = next(iter(piece_by_node.values()))
+        piece.title = f"On {listed(piece_by_node)}, {piece.title}"
+        if isinstance(piece, Failure):
+            piece.nodes = tuple(piece_by_node)
+        yield piece
 
 
-def _filters(
-    lab: Lab, services: Collection[str], rules: dict[str, str], said: str
+def _find_blocking_rules(
+    lab: Lab, services: list[str], rules: dict[str, str], sentence: str
 ) -> Iterator[Evidence]:
-    """Each rule once, unless the check has named it. A policy comes with what its chain accepts."""
-    flows = tuple(flow for name in reversed(list(services)) for flow in SERVICES[name].flows)
-    known = set()
-    for one in sorted(traffic.blocked(lab, rules, flows), key=lambda one: not one.drop.certain):
-        key, text = (one.machine, one.drop.chain, one.drop.rule), str(one)
-        if key not in known and not (one.drop.rule in said and one.machine in said):
-            lines = one.drop.rules if one.drop.rules != [one.drop.rule] else []
+    """Yield each filter rule that drops these services' packets, unless `sentence` names it."""
+    flows = tuple(flow for name in reversed(services) for flow in SERVICES[name].flows)
+    blockages = traffic.blocked(lab, rules, flows)
+    handled = set()
+    for blockage in sorted(blockages, key=lambda blockage: not blockage.drop.certain):
+        machine, drop = blockage.machine, blockage.drop
+        is_named = drop.rule in sentence and machine in sentence
+        if (machine, drop.chain, drop.rule) not in handled and not is_named:
+            # If a chain's policy drops the packets, show what the chain does accept.
+            lines = drop.rules if drop.rules != [drop.rule] else []
+            text = str(blockage)
             yield Evidence(title=f"{text[0].upper()}{text[1:]}.", lines=lines)
-        known.add(key)
+        handled.add((machine, drop.chain, drop.rule))
 
 
-def _routes(name: str, survey: Survey) -> Iterator[Evidence]:
-    if lines := survey["routes"].expandtabs(1).splitlines():
-        title = f"On {name}, `ip rule`, `ip route` or `tc qdisc` holds packets back:"
-        yield Evidence(title=title, lines=lines)
+def _find_blocking_routes(node_name: str, survey: Survey) -> Iterator[Evidence]:
+    if lines := survey.blocking_routes.expandtabs(1).splitlines():
+        yield Evidence(title="`ip rule`, `ip route` or `tc qdisc` holds packets back:", lines=lines)
 
 
-def _printable(one: Evidence) -> Evidence:
-    """Short, without secrets, and with invisible characters spelt out."""
-    lines = [_printable_line(line) for line in one.lines[:LINES]]
-    if more := len(one.lines[LINES:]):
-        lines.append(f"… and {more} more")
-    if isinstance(one, Failure):
-        one.error = _printable_line(one.error)
-    return one.model_copy(update={"lines": lines})
+def _make_printable(piece: Evidence) -> Evidence:
+    """Shorten a piece of evidence, hide its secrets, and spell out its invisible characters."""
+    lines = [_make_line_printable(line) for line in piece.lines[:MAX_LINES]]
+    if len(piece.lines) > MAX_LINES:
+        lines.append(f"… and {len(piece.lines) - MAX_LINES} more")
+    if isinstance(piece, Failure):
+        piece.error = _make_line_printable(piece.error)
+    return piece.model_copy(update={"lines": lines})
 
 
-def _printable_line(line: str) -> str:
+def _make_line_printable(line: str) -> str:
     text = "".join(sign if sign.isprintable() else ascii(sign)[1:-1] for sign in from_line(line))
-    return text if len(text) <= WIDTH else f"{text[:WIDTH]}…"
+    return text if len(text) <= MAX_WIDTH else f"{text[:MAX_WIDTH]}…"

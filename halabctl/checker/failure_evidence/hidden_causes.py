@@ -1,8 +1,12 @@
-"""Mistakes that the eye passes over: invisible characters, and options that a daemon ignores."""
+"""Find mistakes that are easy to overlook: invisible characters, and options that are ignored.
+
+`gather` calls the two `find_` functions after a failed check. Both take node name -> survey.
+"""
 
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import NamedTuple
 
 from halab.cluster import corosync, pacemaker
 from halab.cluster.ignored_options import find_ignored
@@ -14,78 +18,100 @@ from halabctl.checker.failure_evidence.daemon_errors import Failure
 from halabctl.checker.failure_evidence.services import SERVICES
 from halabctl.checker.failure_evidence.survey import Survey
 
+#: A carriage return, as an error message may show it.
+CARRIAGE_RETURN = re.compile(r"\r|\\r\b|\^M")
+
 
 class HiddenCause(Evidence):
-    """A mistake that explains the verdict, and so opens it with its `title`."""
+    """A mistake that explains the verdict. `opening` makes its title the verdict's first words."""
 
     hint: str
     command: str = ""
 
+
+class InvisibleCharacter(HiddenCause):
+    """An invisible character that explains the verdict."""
+
     @classmethod
-    def of(cls, finding: Finding) -> HiddenCause:
-        """The cause with the sentence and the advice of a finding."""
+    def from_finding(cls, finding: Finding) -> InvisibleCharacter:
+        """Take the sentence and the advice of a finding of `halab.grading.invisible`."""
         return cls(title=finding.sentence, hint=finding.hint, command=finding.command)
 
 
-def text_of(parts: Parts) -> str:
-    """All that a verdict says."""
+class IgnoredOption(NamedTuple):
+    """An option's name as it was written and as it was meant, and what we tell the student."""
+
+    written: str
+    meant: str
+    cause: HiddenCause
+
+
+def join_texts(parts: Parts) -> str:
+    """Return all that a verdict says as one text, in which to search."""
     texts = [parts.sentence, parts.expected, *map(str, parts.observed), parts.hint, parts.more]
     return "\n".join(texts)
 
 
-def invisible_characters(
+def find_invisible_characters(
     surveys: dict[str, Survey], parts: Parts, evidence: list[Evidence]
-) -> Iterator[Evidence]:
-    """The first file with an invisible character. `surveys` come by the name of their node.
+) -> list[Evidence]:
+    """Return evidence for at most one file that has an invisible character.
 
-    It is the cause if the verdict or an error quotes that character or names that file, or if the
-    file's daemon is dead. Otherwise it may be harmless, and is only evidence.
+    It is a `HiddenCause` if the verdict or an error quotes that character or names that file, or
+    if the file's daemon is dead. Otherwise it may be harmless, and is plain evidence.
     """
-    lines = [line for piece in evidence for line in piece.lines if line[:2] not in ("+ ", "- ")]
-    said = "\n".join([text_of(parts), *lines])
-    dead = {piece.subject for piece in evidence if isinstance(piece, Failure)}
-    # Many programs accept the line ends of Windows, so these count only in an error.
-    line_ends = ["\r"] if re.search(r"\r|\\r\b|\^M", said) else []
+    messages = join_texts(parts)
+    for piece in evidence:
+        error_lines = [line for line in piece.lines if not line.startswith(("+ ", "- "))]
+        messages = "\n".join([messages, *error_lines])
+    failed_units = {piece.subject for piece in evidence if isinstance(piece, Failure)}
+    # Many programs accept the line ends of Windows, so these count only if an error shows one.
+    line_ends = ["\r"] if CARRIAGE_RETURN.search(messages) else []
     suspects = []
-    for node, survey in surveys.items():
+    for node_name, survey in surveys.items():
         for path, file in survey.files.items():
-            wanted = invisible.characters_in(file.text) + line_ends
-            if not wanted or not (finding := invisible.in_file(node, path, file.text, wanted)):
+            characters = invisible.characters_in(file.text) + line_ends
+            finding = invisible.in_file(node_name, path, file.text, characters)
+            if not finding:
                 continue
-            is_quoted = any(invisible.is_quoted(sign, said) for sign in wanted)
-            if is_quoted or path in said or dead.intersection(SERVICES[file.service].units.split()):
-                yield HiddenCause.of(finding)
-                return
+            is_quoted = any(invisible.is_quoted(character, messages) for character in characters)
+            is_daemon_dead = failed_units.intersection(SERVICES[file.service].units.split())
+            if is_quoted or path in messages or is_daemon_dead:
+                return [InvisibleCharacter.from_finding(finding)]
             suspects.append(Evidence(title=finding.sentence, lines=[finding.hint]))
-    yield from suspects[:1]
+    return suspects[:1]
 
 
-def ignored_options(surveys: dict[str, Survey], parts: Parts) -> Iterator[HiddenCause]:
-    """The first misspelt or misplaced option whose right name the verdict mentions."""
-    said = text_of(parts)
-    is_explained = "ignores" in parts.sentence or "does not know" in parts.sentence
-    for node, survey in surveys.items():
-        for written, meant, finding in (*_of_pacemaker(survey), *_of_corosync(node, survey)):
-            if _has_word(said, meant) and not (is_explained and written in parts.sentence):
-                yield HiddenCause.of(finding)
-                return
+def find_ignored_options(surveys: dict[str, Survey], parts: Parts) -> list[HiddenCause]:
+    """Return at most one misspelt or misplaced option, whose right name the verdict mentions."""
+    verdict_text = join_texts(parts)
+    names_ignored_option = "ignores" in parts.sentence or "does not know" in parts.sentence
+    for node_name, survey in surveys.items():
+        for option in (*_find_in_pacemaker(survey), *_find_in_corosync(node_name, survey)):
+            is_explained_already = names_ignored_option and option.written in parts.sentence
+            if _has_word(verdict_text, option.meant) and not is_explained_already:
+                return [option.cause]
+    return []
 
 
-def _of_pacemaker(survey: Survey) -> Iterator[tuple[str, str, Finding]]:
-    with suppress(StudentError):
-        for option in find_ignored(pacemaker.parse(survey["configuration"], "configuration")):
-            yield option.written, option.meant, Finding(option.sentence, option.hint)
+def _find_in_pacemaker(survey: Survey) -> Iterator[IgnoredOption]:
+    with suppress(StudentError):  # pacemaker does not answer
+        for option in find_ignored(pacemaker.parse(survey.configuration_xml, "configuration")):
+            cause = HiddenCause(title=option.sentence, hint=option.hint)
+            yield IgnoredOption(option.written, option.meant, cause)
 
 
-def _of_corosync(node: str, survey: Survey) -> Iterator[tuple[str, str, Finding]]:
-    cmap = corosync.parse_cmap(survey["cmap"])
-    for unknown in corosync.unknown_options(cmap):
-        guess = re.fullmatch(r"(\S+\.)(\S+) \(did you mean (\S+)\?\)", unknown)
-        if guess and guess[1] + guess[3] not in cmap:
-            _, written, meant = guess.groups()
-            sentence = f"On {node}, corosync ignores `{written}`, because it is spelt `{meant}`."
-            hint = "correct that name in corosync.conf on every node, and restart corosync on each"
-            yield written, meant, Finding(sentence, hint)
+def _find_in_corosync(node_name: str, survey: Survey) -> Iterator[IgnoredOption]:
+    cmap = corosync.parse_cmap(survey.cmap)
+    for written_key, meant_key in corosync.find_misspelt_options(cmap).items():
+        if meant_key in cmap:
+            continue
+        written, meant = written_key.rpartition(".")[2], meant_key.rpartition(".")[2]
+        cause = HiddenCause(
+            title=f"On {node_name}, corosync ignores `{written}`, because it is spelt `{meant}`.",
+            hint="correct that name in corosync.conf on every node, and restart corosync on each",
+        )
+        yield IgnoredOption(written, meant, cause)
 
 
 def _has_word(text: str, word: str) -> bool:

@@ -1,4 +1,7 @@
-"""Let the cause open a red verdict: a hidden mistake, a dead daemon or a failed operation."""
+"""Put the cause of a failed check at the start of its verdict, if the evidence shows one.
+
+The cause may be an invisible character, a dead daemon, a failed operation or an ignored option.
+"""
 
 import re
 
@@ -6,26 +9,34 @@ from halab.core.plain_values import NODE, listed
 from halab.grading import invisible
 from halab.grading.verdict_parts import Evidence, Parts, Row
 from halabctl.checker.failure_evidence.daemon_errors import Failure
-from halabctl.checker.failure_evidence.hidden_causes import HiddenCause, text_of
+from halabctl.checker.failure_evidence.hidden_causes import (
+    HiddenCause,
+    InvisibleCharacter,
+    join_texts,
+)
 
 
-def with_cause(parts: Parts, own_advice: str, evidence: list[Evidence]) -> Parts:
-    """The verdict with its cause in front, and with the advice for that cause.
+def put_cause_first(parts: Parts, finding_hint: str, evidence: list[Evidence]) -> Parts:
+    """Return the verdict with its cause in front, and with the advice for that cause.
 
-    An invisible character comes first, because the error that it causes makes no sense without it.
+    `finding_hint` is the advice of the check's finding, not that of its marker. An invisible
+    character goes before all other causes, because the error that it causes makes no sense alone.
     """
-    if invisible.NAMED in parts.sentence:  # the check has found it
+    if invisible.NAMED in parts.sentence:  # the check has found the character itself
         return parts
-    hidden = [piece for piece in evidence if isinstance(piece, HiddenCause)]
-    if hidden and invisible.NAMED in hidden[0].title:
-        return _with_hidden_cause(parts, hidden[0])
-    if quoted := invisible.in_quote(text_of(parts)):
-        return _with_hidden_cause(parts, HiddenCause.of(quoted))
-    opened = _with_failure(parts, own_advice, evidence)
-    return _with_hidden_cause(parts, hidden[0]) if hidden and opened is parts else opened
+    hidden_causes = [piece for piece in evidence if isinstance(piece, HiddenCause)]
+    if hidden_causes and isinstance(hidden_causes[0], InvisibleCharacter):
+        return _open_with_hidden_cause(parts, hidden_causes[0])
+    if finding := invisible.in_quote(join_texts(parts)):
+        return _open_with_hidden_cause(parts, InvisibleCharacter.from_finding(finding))
+    if failure := _choose_failure(parts, finding_hint, evidence):
+        return _open_with_failure(parts, failure)
+    if hidden_causes:
+        return _open_with_hidden_cause(parts, hidden_causes[0])
+    return parts
 
 
-def _with_hidden_cause(parts: Parts, cause: HiddenCause) -> Parts:
+def _open_with_hidden_cause(parts: Parts, cause: HiddenCause) -> Parts:
     changes = {
         "sentence": f"{cause.title} {invisible.spelt_out(parts.sentence)}".strip(),
         "observed": [Row(of=row.of, text=invisible.spelt_out(row.text)) for row in parts.observed],
@@ -37,35 +48,44 @@ def _with_hidden_cause(parts: Parts, cause: HiddenCause) -> Parts:
     return parts.model_copy(update=changes)
 
 
-def _with_failure(parts: Parts, own_advice: str, evidence: list[Evidence]) -> Parts:
-    """The verdict with the first error of a daemon or an agent in front, and with its advice.
+def _choose_failure(parts: Parts, finding_hint: str, evidence: list[Evidence]) -> Failure | None:
+    """Return the first failure of a daemon or a resource that explains the verdict, if any.
 
-    A dead daemon opens it, on whichever node, unless the check has found out why that daemon is
-    dead. `own_advice` is that of the check's finding, not of its marker.
+    A dead daemon on any node does, unless the check has found out itself why that daemon is dead.
     """
-    has_cause = bool(own_advice) and "journal" not in own_advice
-    explained = set()
-    for one in evidence:
-        if not isinstance(one, Failure):
+    # A hint that only points to the journal names no cause.
+    check_knows_cause = bool(finding_hint) and "journal" not in finding_hint
+    explained_units = set()
+    for failure in evidence:
+        if not isinstance(failure, Failure):
             continue
-        if one.subject == one.unit:
-            if has_cause and _is_about(parts.sentence, one):
-                explained.add(one.unit)  # also on the other nodes, whose error may differ a little
-            opens = one.unit not in explained
-        else:  # a resource's failure may be old, and explains only a verdict about that resource
-            said = " ".join([parts.sentence, parts.expected, *map(str, parts.observed)])
-            nodes = set(NODE.findall(said) or one.nodes)
-            opens = not has_cause and _names(said, one.subject) and not nodes.isdisjoint(one.nodes)
-        if opens:
-            return _opened(parts, one)
-    return parts
+        is_daemon = failure.subject == failure.unit
+        if is_daemon:
+            if check_knows_cause and _is_about(parts.sentence, failure):
+                # This also covers the other nodes, whose error may differ a little.
+                explained_units.add(failure.unit)
+            if failure.unit not in explained_units:
+                return failure
+        elif not check_knows_cause and _concerns_resource(parts, failure):
+            return failure
+    return None
 
 
-def _opened(parts: Parts, failure: Failure) -> Parts:
+def _concerns_resource(parts: Parts, failure: Failure) -> bool:
+    """Tell whether a verdict is about the resource that has failed, and not about other nodes.
+
+    A resource's failure may be old, so it explains no other verdict.
+    """
+    text = " ".join([parts.sentence, parts.expected, *map(str, parts.observed)])
+    node_names = set(NODE.findall(text) or failure.nodes)
+    return _has_name(text, failure.subject) and not node_names.isdisjoint(failure.nodes)
+
+
+def _open_with_failure(parts: Parts, failure: Failure) -> Parts:
     error = failure.error.replace("`", "'").rstrip(" .")
     sentence = f"On {listed(failure.nodes)}, {failure.event}: `{error}`."
-    repeats = _names(parts.sentence, failure.subject) and _is_about(parts.sentence, failure)
-    if not repeats:
+    is_redundant = _has_name(parts.sentence, failure.subject) and _is_about(parts.sentence, failure)
+    if not is_redundant:
         sentence = f"{sentence} {parts.sentence}".strip()
     command = f"journalctl --unit {failure.unit}, on {failure.nodes[0]}"
     changes = {"sentence": sentence, "hint": failure.hint, "more": "", "command": command}
@@ -73,10 +93,11 @@ def _opened(parts: Parts, failure: Failure) -> Parts:
 
 
 def _is_about(sentence: str, failure: Failure) -> bool:
-    """A sentence is about the first node that it names. Without one, it must name the subject."""
-    nodes = NODE.findall(sentence)
-    return nodes[0] in failure.nodes if nodes else failure.subject in sentence
+    """Tell whether a sentence's first node has this failure, or else it names what has failed."""
+    node_names = NODE.findall(sentence)
+    return node_names[0] in failure.nodes if node_names else failure.subject in sentence
 
 
-def _names(text: str, subject: str) -> bool:
-    return bool(re.search(rf"(?<![\w/-]){re.escape(subject)}(?![^\W_]|-|\.conf)", text))
+def _has_name(text: str, name: str) -> bool:
+    """Tell whether a text has this name, other than in a longer name, a path or `NAME.conf`."""
+    return bool(re.search(rf"(?<![\w/-]){re.escape(name)}(?![^\W_]|-|\.conf)", text))

@@ -13,7 +13,7 @@ from halab.grading.verdict_parts import Parts
 from halab.lab.lab import Lab
 from halabctl.checker.failure_evidence import daemon_errors, gather, on_node, opening
 from halabctl.checker.failure_evidence.services import SERVICES, Service
-from halabctl.checker.failure_evidence.survey import File, Survey
+from halabctl.checker.failure_evidence.survey import File, NodeAnswer, Survey, parse_unit
 from tests import listing
 
 CAPTURED = Path(__file__).parents[2] / "captured" / "trixie"
@@ -26,12 +26,13 @@ def shown(settings, monkeypatch):
 
     def show(case, change=lambda *_: None, right=(), sentence=""):
         answers = json.loads((CAPTURED / "surveys.json").read_text())[case]
-        surveys = {node: Survey(**answers[node.name]) for node in lab}
+        surveys = {node: NodeAnswer(**answers[node.name]).as_survey() for node in lab}
         for node, survey in surveys.items():
+            survey.is_from_console = "console" in answers[node.name]["said"]
             change(node, survey)
-        monkeypatch.setattr(gather, "_ask", lambda *_: (surveys, {}))
+        monkeypatch.setattr(gather, "_survey_lab", lambda *_: (surveys, {}))
         parts = Parts(right=right, sentence=sentence)
-        return "\n".join(map(str, gather.evidence(lab, list(SERVICES), parts)))
+        return "\n".join(map(str, gather.gather_evidence(lab, list(SERVICES), parts)))
 
     return show
 
@@ -78,7 +79,7 @@ def test_a_file_that_the_verdict_names_hides_only_the_other_differences(shown):
 
 def test_what_corosync_logs_at_each_start_is_no_complaint(shown):
     def started(_, survey):
-        survey.said["unit corosync"] = (
+        survey.units["corosync"] = parse_unit(
             f"active\n{survey.now:.1f} corosync[7]: [MAIN  ] Can't open cgroups tasks file for "
             f"writing\n{survey.now:.1f} corosync[7]: [WD    ] resource load_15min missing a "
             "recovery key."
@@ -98,12 +99,12 @@ def test_an_error_of_an_earlier_attempt_is_left_out(shown):
 @pytest.mark.parametrize("zone", [0, 3600, -12600])
 def test_pacemakers_errors_count_from_the_last_change_of_the_configuration(shown, zone):
     def changed(_, survey):
-        survey.said["status"] = (CAPTURED / "crm_mon-promoted.xml").read_text()
+        survey.status_xml = (CAPTURED / "crm_mon-promoted.xml").read_text()
         for tag, at in (("update", survey.now), ("change", survey.now - 5)):
             local = time.asctime(time.gmtime(at + zone))
-            text = re.sub(rf'(?<=<last_{tag} time=")[^"]*', local, survey["status"])
-            survey.said["status"] = text
-        survey.said["unit pacemaker"] = (
+            text = re.sub(rf'(?<=<last_{tag} time=")[^"]*', local, survey.status_xml)
+            survey.status_xml = text
+        survey.units["pacemaker"] = parse_unit(
             f"active\n{survey.now - 8:.1f} pacemaker-schedulerd[7]: error: before\n"
             f"{survey.now - 4.9:.1f} pacemaker-schedulerd[7]: error: after"
         )
@@ -139,7 +140,7 @@ def test_a_key_does_not_leave_its_node(tmp_path):
 
 @pytest.mark.parametrize("marks", ["lonely\n.", ""])
 def test_a_diagnosis_gets_no_evidence_even_if_it_is_only_possible(shown, marks):
-    assert shown("root", lambda _, survey: survey.said.update(marks=marks)) == ""
+    assert shown("root", lambda _, survey: vars(survey).update(diagnosis_marks=marks)) == ""
 
 
 def test_an_incident_gets_no_evidence(shown, monkeypatch):
@@ -154,7 +155,7 @@ def test_the_exam_names_no_service_and_the_others_only_known_ones():
 
 
 def test_a_defect_costs_only_the_rest_of_the_evidence(shown, monkeypatch):
-    monkeypatch.setattr(gather.differences, "between_nodes", None)
+    monkeypatch.setattr(gather.differences, "compare_nodes", None)
     assert "last words" in shown("adress")
 
 
@@ -202,11 +203,13 @@ def opened(settings, monkeypatch):
     def verdict(sentence, advice="", error=OLDER, before=""):
         lab, line = Lab(settings), f"9.0 corosync[7]:   [CMAP  ] {error}"
         journal = f"failed\n{before}8.5 corosync[7]: cannot pin\n{line}\n! {line}"
-        surveys = {node: Survey(said={"marks": "."}) for node in lab}
-        surveys[lab[3]].said["unit corosync"] = journal
-        monkeypatch.setattr(gather, "_ask", lambda *_: (surveys, {}))
+        surveys = {node: Survey(diagnosis_marks=".") for node in lab}
+        surveys[lab[3]].units["corosync"] = parse_unit(journal)
+        monkeypatch.setattr(gather, "_survey_lab", lambda *_: (surveys, {}))
         parts = Parts(sentence=sentence, hint="start it")
-        return opening.with_cause(parts, advice, gather.evidence(lab, ["corosync"], parts))
+        return opening.put_cause_first(
+            parts, advice, gather.gather_evidence(lab, ["corosync"], parts)
+        )
 
     return verdict
 
@@ -247,24 +250,26 @@ def test_the_opening_error_has_no_secret(opened):
 def test_a_retired_node_is_not_compared_although_it_is_the_quorum_device(shown):
     def retired(node, survey):
         with_file(lambda one: "old" if one.number == 2 else "new")(node, survey)
-        lines = [line for line in survey["cmap"].split("\n") if "pacemaker02" not in line]
+        lines = [line for line in survey.cmap.split("\n") if "pacemaker02" not in line]
         lines.append("quorum.device.net.host (str) = pacemaker02")
-        survey.said["cmap"] = "" if node.number == 2 else "\n".join(lines)
+        survey.cmap = "" if node.number == 2 else "\n".join(lines)
 
     assert "/etc/a" not in shown("healthy", retired)
 
 
 def test_an_agents_relayed_line_opens_no_verdict_with_its_secret(monkeypatch):
-    monkeypatch.setattr(daemon_errors, "_of_agent", lambda *_: ["password: hunter2 is invalid"])
-    monkeypatch.setattr(daemon_errors, "_parameters", lambda *_: [])
+    monkeypatch.setattr(
+        daemon_errors, "_list_agent_errors", lambda *_: ["password: hunter2 is invalid"]
+    )
+    monkeypatch.setattr(daemon_errors, "_describe_parameters", lambda *_: [])
     failed = {"op_key": "Db_start_0", "last-rc-change": "2027-01-04 12:00:00 +00:00"}
-    assert "hunter2" not in daemon_errors._failure("one", None, failed).error
+    assert "hunter2" not in daemon_errors._describe_failed_operation(failed, None).error
 
 
 def test_an_agents_error_comes_without_the_daemon_that_relays_it():
     said = "9.0 pacemaker-controld[7]: notice: Web_start_0@a output [ curl: (7) Failed ]"
-    survey = Survey(said={"unit pacemaker": said})
-    assert daemon_errors._of_agent(survey, "Web", 0, 10) == ["curl: (7) Failed"]
+    survey = NodeAnswer(said={"unit pacemaker": said}).as_survey()
+    assert daemon_errors._list_agent_errors(survey, "Web", 0, 10) == ["curl: (7) Failed"]
 
 
 KILLED = (
@@ -279,7 +284,7 @@ V2 = "1.1 systemd[1]: corosync.service: Failed with result 'oom-kill'."
 def test_a_kill_for_lack_of_memory_names_what_has_used_it(journal, kills, blamed):
     memory = "20480 crm_mon\n30720 crm_mon\n 2048 sshd\n  Used Mounted on\n409600 /dev/shm\n"
     said = {"unit corosync": KILLED + journal, "oom": f"oom_kill {kills}", "memory": memory}
-    found = list(daemon_errors.dead_units("pacemaker02", Survey(said=said)))
+    found = list(daemon_errors.find_dead_units("pacemaker02", NodeAnswer(said=said).as_survey()))
     assert isinstance(found[0], daemon_errors.Failure) == blamed
     if blamed:
         assert "ran out of memory" in found[0].event
@@ -292,7 +297,7 @@ def test_an_option_that_ends_pacemaker_is_removed_from_the_saved_cib():
         "unit pacemaker": f"failed\n1.0 pacemaker-controld[7]: emerg: {error}",
         "saved options": '<nvpair id="a" name="stonith-watchdog-timeout" value="10s"/>',
     }
-    (found,) = daemon_errors.dead_units("pacemaker01", Survey(said=said))
+    (found,) = daemon_errors.find_dead_units("pacemaker01", NodeAnswer(said=said).as_survey())
     assert "crm_attribute --name stonith-watchdog-timeout --delete" in found.hint
 
 
@@ -304,5 +309,7 @@ def test_the_last_words_count_from_the_daemons_end_and_not_from_a_refused_start(
         "65.0 systemd[1]: corosync.service: Start request repeated too quickly.\n"
         "65.0 systemd[1]: corosync.service: Failed with result 'exit-code'."
     )
-    (found,) = daemon_errors.dead_units("pacemaker03", Survey(said={"unit corosync": journal}))
+    (found,) = daemon_errors.find_dead_units(
+        "pacemaker03", NodeAnswer(said={"unit corosync": journal}).as_survey()
+    )
     assert ("two_node" in getattr(found, "error", "")) == blamed

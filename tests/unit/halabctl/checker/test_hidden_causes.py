@@ -9,7 +9,7 @@ from halab.grading import invisible
 from halab.grading.verdict_parts import Parts
 from halab.lab.lab import Lab
 from halabctl.checker.failure_evidence import gather, opening
-from halabctl.checker.failure_evidence.survey import File, Survey
+from halabctl.checker.failure_evidence.survey import File, NodeAnswer
 
 CONF = "/etc/corosync/corosync.conf"
 PASTED = {CONF: File(service="corosync", text="# a\xa0b\ntotem {\n\xa0\xa0version: 2\n}\n")}
@@ -22,10 +22,11 @@ def verdict(settings, monkeypatch):
 
     def opened(parts, files=(), **said):
         lab = Lab(settings)
-        surveys = {node: Survey(said={"marks": ".", **said}, files=dict(files)) for node in lab}
-        monkeypatch.setattr(gather, "_ask", lambda *_: (surveys, {}))
-        evidence = gather.evidence(lab, ["corosync"], parts)
-        return opening.with_cause(parts, parts.hint, evidence), evidence
+        answer = NodeAnswer(said={"marks": ".", **said}, files=dict(files))
+        surveys = {node: answer.as_survey() for node in lab}
+        monkeypatch.setattr(gather, "_survey_lab", lambda *_: (surveys, {}))
+        evidence = gather.gather_evidence(lab, ["corosync"], parts)
+        return opening.put_cause_first(parts, parts.hint, evidence), evidence
 
     return opened
 
