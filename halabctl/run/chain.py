@@ -203,16 +203,17 @@ class Run:
 
     def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
         """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
-        end = CellFailure(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
-        kind = end.error
+        failure = CellFailure(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
         # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.
-        confined = saved_clusters.is_grading_lab(self.lab.settings.paths)
-        if not (confined or self.skips_lessons or self.report.chapter(name).checks):
-            kind = end.judge(self.path)
-        late = error.ename == "KeyboardInterrupt"
-        reason = OUT_OF_TIME if late else f"{error.ename}: {error.evalue}"
-        why = f"{end.cell}: {reason}\n{end.finding}"
-        return self._ended_early(name, kind, why.strip())
+        is_hand_in = saved_clusters.is_grading_lab(self.lab.settings.paths)
+        if is_hand_in or self.skips_lessons or self.report.chapter(name).checks:
+            error_class = failure.error_class
+        else:
+            error_class = failure.assign_blame(self.path)
+        was_interrupted = error.ename == "KeyboardInterrupt"
+        reason = OUT_OF_TIME if was_interrupted else f"{error.ename}: {error.evalue}"
+        message = f"{failure.describe_cell()}: {reason}\n{failure.explanation}"
+        return self._ended_early(name, error_class, message.strip())
 
     def _ended_early(self, name: str, kind: type[HalabError], message: str) -> int:
         """Write into the run's folder why a chapter stopped, and return its exit code."""

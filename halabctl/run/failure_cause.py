@@ -1,9 +1,11 @@
-"""A cell has ended a chapter early. Has the lab failed, or is this the effect of an answer?
+"""Decide who is to blame when a cell ends a chapter early: the student's answer, or the lab.
 
-The class of the error cannot tell: a wait ends in the same way on an overloaded machine, and on a
-cluster that an answer has broken. So we look at the machine, and the checks look at the cluster.
+`halabctl.run.chain` asks this, because only a student's error gets a grade. The class of the error
+is not enough: a wait times out in the same way on an overloaded machine, and on a cluster that an
+answer has broken. So we look at the machine's load, and let the checks look at the cluster.
 """
 
+from collections.abc import Iterable
 from pathlib import Path
 from threading import Event
 
@@ -24,112 +26,134 @@ from halab.core.timeouts import eventually, seconds
 from halab.course import exercises
 from halab.course.begin import NotThere
 from halab.grading import client, settled
-from halab.grading.report import Report
+from halab.grading.report import Check, Report
 from halabctl.checker import runner
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
-#: A kernel sends only the name of an error. Any other name comes from what the cell says.
-ERRORS: dict[str, type[HalabError]] = {
+#: The name of an exception, which is all that a kernel sends -> the class that it counts as.
+#: Any other exception, such as a KeyError, comes from the cell's own code, and is the student's.
+ERROR_CLASSES: dict[str, type[HalabError]] = {
     **error_data.KINDS,
     "NotThere": NotThere,
     "ClockStepped": ClockStepped,
     "KeyboardInterrupt": DeadlinePassed,  # a run interrupts a cell that takes too long
     "libvirtError": HostDown,
 }
-#: Errors of the lab that an answer can cause too, such as one that takes a node's address away.
-DOUBTFUL = (DeadlinePassed, Unreachable, HostKeyRefused, LabError)
-SLOW = "the machine is too slow for this wait; try again, or raise HALAB_TIMEOUT_SCALE"
+#: Errors of the lab that an answer can cause too, for example by removing a node's address.
+AMBIGUOUS_ERRORS = (DeadlinePassed, Unreachable, HostKeyRefused, LabError)
+TOO_SLOW = "the machine is too slow for this wait; try again, or raise HALAB_TIMEOUT_SCALE"
 
 
 class CellFailure:
-    """The end of a chapter at the last cell that ran in the notebook `executed`."""
+    """The failure of the last cell that ran in a chapter's executed notebook."""
 
-    def __init__(self, lab: Lab, chapter: str, ename: str, executed: Path) -> None:
-        self.lab, self.chapter = lab, chapter
-        self.error = ERRORS.get(ename, StudentError)
-        cells = nbformat.read(executed, as_version=4).cells
-        self._ran = [cell for cell in cells if cell.get("execution_count")]
-        self._answered = exercises.answered_checks(chapter, [cell.get("id") for cell in self._ran])
-        #: What the checks or the machine add to the cell's error.
-        self.finding = ""
+    def __init__(self, lab: Lab, chapter: str, error_name: str, notebook: Path) -> None:
+        self.lab = lab
+        self.chapter = chapter
+        self.error_class = ERROR_CLASSES.get(error_name, StudentError)
+        #: What `assign_blame` has learnt from the checks or the machine, for the error message.
+        self.explanation = ""
+        cells = nbformat.read(notebook, as_version=4).cells
+        executed_cells = [cell for cell in cells if cell.get("execution_count")]
+        self._failed_cell = executed_cells[-1] if executed_cells else None
+        executed_ids = [cell.get("id") for cell in executed_cells]
+        #: The ids of the checks of those exercises whose cells have run.
+        self._answered_checks = exercises.answered_checks(chapter, executed_ids)
 
-    @property
-    def cell(self) -> str:
-        """The cell that failed, in words that a person can search the notebook for."""
-        if not self._ran:
+    def describe_cell(self) -> str:
+        """Name the failed cell in words that a person can search the notebook for."""
+        if self._failed_cell is None:
             return "a cell"
-        cell = self._ran[-1]
-        name = f"cell {cell.execution_count}"
-        for exercise in exercises.of_chapter(self.chapter):
-            if exercise.cell == cell.get("id"):
-                return f'{name}, the exercise "{exercise.name}"'
-        lines = [line for line in cell.source.splitlines() if line.strip()[:1] not in "%#"]
-        return f"{name}, `{lines[0][:80]}`" if lines else name
+        label = f"cell {self._failed_cell.execution_count}"
+        if exercise_name := self._find_failed_exercise():
+            return f'{label}, the exercise "{exercise_name}"'
+        for line in self._failed_cell.source.splitlines():
+            if line.strip() and not line.strip().startswith(("%", "#")):  # no magic, no comment
+                return f"{label}, `{line[:80]}`"
+        return label
 
-    def judge(self, report: Path) -> type[HalabError]:
-        """Return the error that the end counts as.
+    def assign_blame(self, report_path: Path) -> type[HalabError]:
+        """Return the class of error that this failure counts as.
 
-        If that is the student's, the chapter's verdicts go to `report`.
+        If it is the student's, grade the chapter as it is, and save the verdicts at `report_path`.
         """
-        if self.error is NotThere:  # the chapter has not begun
+        if self.error_class is NotThere:  # the chapter has not begun, so there is nothing to grade
             return NotThere
-        theirs = issubclass(self.error, StudentError)
         try:
-            if not (theirs or (self.error in DOUBTFUL and self._is_effect())):
-                return self.error
-            verdicts = self._grade()
+            if not self._is_student_error():
+                return self.error_class
+            report = self._run_checks()
         except HalabError as error:
-            self.finding = f"the checks have no verdict: {error.one_line}"
-            return StudentError if isinstance(error, StudentError) else self.error
-        verdicts.keep(report)
-        self._name_failing(verdicts)
+            self.explanation = f"the checks have no verdict: {error.one_line}"
+            return StudentError if isinstance(error, StudentError) else self.error_class
+        report.keep(report_path)
+        if check := self._find_failed_answer(report):
+            self.explanation = _describe_failed_check(check)
         return StudentError
 
-    def _is_effect(self) -> bool:
-        """True if an answer has caused the error. Raises LabError if the lab has a fault.
-
-        The chapter's later checks fail in any case, so only those of the answers so far count.
-        """
-        for node in self.lab:
-            if node.state in ("paused", "unknown"):
-                raise LabError(f"{node.name} is {node.state}")
-        if self.lab.settings.capabilities.boots_kernel:  # QEMU outlives a kernel that hangs
-            self.lab.each(_await_kernel)
-        slow = _is_slow()
-        if not slow and (self.error is DeadlinePassed or self._in_an_answer):
+    def _is_student_error(self) -> bool:
+        """Tell whether the student has caused the error. Raises LabError if the lab has a fault."""
+        if issubclass(self.error_class, StudentError):
             return True
-        if slow:
-            self.finding = SLOW
-            if not _at_rest(self.lab):
+        return self.error_class in AMBIGUOUS_ERRORS and self._was_caused_by_answer()
+
+    def _was_caused_by_answer(self) -> bool:
+        """Tell whether an answer has caused what looks like an error of the lab."""
+        _require_live_nodes(self.lab)
+        if _is_short_of_time():
+            self.explanation = TOO_SLOW
+            if not _has_settled(self.lab):  # with more time, the cluster might have got there
                 return False
-        return bool(self._answered) and self._name_failing(self._grade(*self._answered))
+        elif self.error_class is DeadlinePassed or self._find_failed_exercise():
+            return True
+        # Let the checks decide. Those of later exercises fail in any case, so they do not count.
+        if not self._answered_checks:
+            return False
+        check = self._find_failed_answer(self._run_checks(only=self._answered_checks))
+        if check:
+            self.explanation = _describe_failed_check(check)
+        return check is not None
 
-    @property
-    def _in_an_answer(self) -> bool:
-        cells = {exercise.cell for exercise in exercises.of_chapter(self.chapter)}
-        return bool(self._ran) and self._ran[-1].get("id") in cells
+    def _find_failed_exercise(self) -> str | None:
+        """Return the name of the exercise that the failed cell answers; None for another cell."""
+        for exercise in exercises.of_chapter(self.chapter):
+            if self._failed_cell is not None and exercise.cell == self._failed_cell.get("id"):
+                return exercise.name
+        return None
 
-    def _grade(self, *only: str) -> Report:
-        """Run the chapter's checks. Raises LabError if one of them finds a fault of the lab."""
+    def _run_checks(self, only: Iterable[str] = ()) -> Report:
+        """Run the chapter's checks, or `only` these. Raises LabError if one ends in an error."""
         with runner.temporary_folder() as folder:
-            verdicts = client.grade([self.chapter], folder / "report.json", only=only)
-        for check in verdicts.chapter(self.chapter).checks:
+            report = client.grade([self.chapter], folder / "report.json", only=only)
+        for check in report.chapter(self.chapter).checks:
             if check.verdict == "error":
                 raise LabError(f"{check.id}: {check.message}")
-        return verdicts
+        return report
 
-    def _name_failing(self, verdicts: Report) -> bool:
-        """Note the first check of an answer that fails. False if there is none."""
-        for check in verdicts.chapter(self.chapter).checks:
-            if check.verdict == "failed" and check.id in self._answered:
-                self.finding = f"the check {check.id} fails: {check.title}\n{check.message}"
-                return True
-        return False
+    def _find_failed_answer(self, report: Report) -> Check | None:
+        """Return the first failed check of an exercise that the student has answered, if any."""
+        for check in report.chapter(self.chapter).checks:
+            if check.verdict == "failed" and check.id in self._answered_checks:
+                return check
+        return None
 
 
-def _await_kernel(node: Node) -> None:
-    """Raise DeadlinePassed unless a machine shows a sign of life, at the latest after a boot."""
+def _describe_failed_check(check: Check) -> str:
+    return f"the check {check.id} fails: {check.title}\n{check.message}"
+
+
+def _require_live_nodes(lab: Lab) -> None:
+    """Raise LabError if a node is paused, cannot be observed, or has a kernel that hangs."""
+    for node in lab:
+        if node.state in ("paused", "unknown"):
+            raise LabError(f"{node.name} is {node.state}")
+    if lab.settings.capabilities.boots_kernel:  # QEMU counts as running even if its kernel hangs
+        lab.each(_wait_for_kernel)
+
+
+def _wait_for_kernel(node: Node) -> None:
+    """Wait as long as a boot takes for a node's sign of life. Raises DeadlinePassed."""
     eventually(
         lambda: node.seen_addresses is not None or node.answers,
         within="boot",
@@ -137,15 +161,15 @@ def _await_kernel(node: Node) -> None:
     )
 
 
-def _is_slow() -> bool:
-    """True if the machine is overloaded, or if somebody has shortened the waits."""
+def _is_short_of_time() -> bool:
+    """Tell whether the machine is overloaded, or somebody has shortened the waits."""
     return machine_load.is_overloaded() or seconds(1) < 1
 
 
-def _at_rest(lab: Lab) -> bool:
-    """True if the cluster has settled already."""
-    before = settled.views(lab)
-    if before is None:
+def _has_settled(lab: Lab) -> bool:
+    """Tell whether the cluster stays the same for a few seconds, and has nothing more to do."""
+    views_before = settled.views(lab)
+    if views_before is None:
         return False
     Event().wait(settled.QUIET)
-    return settled.views(lab) == before and settled.nothing_follows(lab, before)
+    return settled.views(lab) == views_before and settled.nothing_follows(lab, views_before)

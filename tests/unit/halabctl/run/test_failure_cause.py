@@ -46,7 +46,7 @@ def world(about, settings, monkeypatch, tmp_path):
         return run.report.model_copy(update={"chapters": [Chapter(name=NAME, checks=checks)]})
 
     monkeypatch.setattr(failure_cause.client, "grade", grade)
-    monkeypatch.setattr(failure_cause, "_at_rest", lambda lab: world.at_rest)
+    monkeypatch.setattr(failure_cause, "_has_settled", lambda lab: world.at_rest)
     monkeypatch.setattr("os.getloadavg", lambda: [10_000 * world.slow])
     monkeypatch.setattr(Node, "state", property(lambda node: world.state))
     return world
