@@ -268,7 +268,8 @@ def quorum(node: Node, _: object) -> Finding | str:
     sentence = f"{node.name} sees all {count} members, but has no quorum"
     if cause := odd_votes(cmap, count):
         return Finding(because(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
-    return Finding(f"{sentence}, which needs {corosync.needed(node)} votes.")
+    needed = corosync.needed(node)
+    return Finding(f"{sentence}, which needs {needed} votes." if needed else f"{sentence}.")
 
 
 def odd_votes(cmap: dict[str, str], count: int) -> str:

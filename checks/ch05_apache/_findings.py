@@ -100,8 +100,8 @@ def colocation(cib: Element) -> Finding | None:
         )
     if right is not None and pacemaker.parse_score(right.get("score")) != float("inf"):
         return Finding(
-            f"The colocation `{right.get('id')}` has the score {right.get('score')}, so Apache may "
-            "run on a node without the address.",
+            f"The colocation `{right.get('id')}` has the score {right.get('score', '0')}, so "
+            "Apache may run on a node without the address.",
             "give it the score that means must: other scores can outweigh any smaller one",
             COLOCATE,
         )

@@ -92,7 +92,7 @@ def returned(lab: Lab, problem: str) -> Finding:
     sentence = f"The drill did not end with a working secondary: {problem}."
     if all(drbd.mounts(node) for node in members(lab)):
         return Finding(
-            because(sentence, f"both nodes have mounted a file system on {drbd.FOLDER}"),
+            because(sentence, "both nodes have mounted the data"),
             "only the cluster may mount the data, and never the disk below DRBD; remove that mount "
             "from /etc/fstab or the units of the node that has booted",
             command="findmnt; cat /etc/fstab",

@@ -15,7 +15,7 @@ def colocation_flaw(
     target = f"the role `Promoted` of {clone}" if promoted else clone
     flaw = Cause(f"no colocation ties {follower} to {target}", "add one with the score INFINITY")
     for rule in cib.iter("rsc_colocation"):
-        name, score = f"the colocation {rule.get('id')}", rule.get("score")
+        name, score = f"the colocation {rule.get('id')}", rule.get("score", "0")
         if rule.find(f".//resource_ref[@id='{follower}']") is not None:
             return None  # a resource set is too varied to judge here
         if (rule.get("rsc"), rule.get("with-rsc")) != (follower, clone):

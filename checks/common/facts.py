@@ -104,7 +104,7 @@ def boot_problem(node: Node, unit: str) -> str:
     try:
         environment = trial_start.prepare(node, unit)
     except StudentError as error:
-        return not_running(str(error.seen).rstrip("."), EDIT_THE_UNIT)
+        return not_running(describe(error.seen).rstrip("."), EDIT_THE_UNIT)
     state = environment.get(START_STATE, "online")
     return "" if state in ("default", "online") else _starts_aside(node, name, state)
 
