@@ -18,10 +18,19 @@ def diagnosis_runs(lab: Lab) -> bool:
 
     The mark of another chapter may stay for good: a student who has solved it need not end it.
     """
-    first, chapter = lab.nodes[0], answers.recording.check.partition("/")[0]
-    marks = first.run(f"ls {_MARK}*").stdout.split() if first.state == "running" else []
-    begun = [exercises.known().get(mark.removeprefix(_MARK)) for mark in marks]
-    return any(one and one.chapter == chapter for one in begun)
+    first = lab.nodes[0]
+    if first.state != "running":
+        return False
+    for mark in first.run(f"ls {_MARK}*").stdout.split():
+        exercise = exercises.known().get(mark.removeprefix(_MARK))
+        if exercise and exercise.chapter == _get_chapter_of_check():
+            return True
+    return False
+
+
+def _get_chapter_of_check() -> str:
+    """Return the chapter of the check that runs now; empty in a notebook."""
+    return answers.recording.check.partition("/")[0]
 
 
 @dataclass(frozen=True)
@@ -61,14 +70,12 @@ class Trouble:
         if not first.run("test -e %s", self.mark_path).ok:
             print("There is no fault of ours in your cluster.")
             return
-        restore_saved_configuration(
-            lab
-        )  # a configuration that was saved with our fault would bring it back later
+        # A configuration that was saved with our fault would bring it back later.
+        restore_saved_configuration(lab)
         print("We have repaired our fault." if self.repair(lab) else "You have repaired the fault.")
         first.check_output("rm %s", self.mark_path)
 
     @property
     def mark_path(self) -> str:
         """A file on a node's disk: it outlives the kernel, and ends with a reset."""
-        chapter = answers.recording.check.partition("/")[0]  # empty in a notebook
-        return _MARK + exercises.key_of(self.name, chapter)
+        return _MARK + exercises.key_of(self.name, _get_chapter_of_check())

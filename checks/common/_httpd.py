@@ -52,18 +52,27 @@ def directives(node: Shell, pattern: str = r"\w+") -> list[Directive]:
 
 
 def diverting(known: list[Directive]) -> list[Directive]:
-    """The directives that refuse a request for the site's page, or answer it with another one."""
-    found = []
-    for one in known:
-        name, *words = one.text.replace('"', "").split()
-        value = " ".join(words)
-        diverts = {
-            "documentroot": value.rstrip("/") != ROOT,
-            "directoryindex": "index.html" not in words,
-            "require": value.lower() != "all granted",
-            "deny": True,
-            "sethandler": True,
-        } | dict.fromkeys(("redirect", "alias", "proxypass"), "/" in words)
-        if diverts.get(name.lower()) and all(map(AROUND_PAGE.fullmatch, one.sections)):
-            found.append(one)
-    return found
+    """Return the directives that refuse a request for the site's page, or serve another page."""
+    return [directive for directive in known if _applies_to_page(directive) and _diverts(directive)]
+
+
+def _applies_to_page(directive: Directive) -> bool:
+    return all(AROUND_PAGE.fullmatch(section) for section in directive.sections)
+
+
+def _diverts(directive: Directive) -> bool:
+    """Tell whether a directive keeps a request for `/` from getting index.html in `ROOT`."""
+    name, *arguments = directive.text.replace('"', "").split()
+    value = " ".join(arguments)
+    match name.lower():
+        case "documentroot":
+            return value.rstrip("/") != ROOT
+        case "directoryindex":
+            return "index.html" not in arguments
+        case "require":
+            return value.lower() != "all granted"
+        case "redirect" | "alias" | "proxypass":
+            return "/" in arguments
+        case "deny" | "sethandler":
+            return True
+    return False

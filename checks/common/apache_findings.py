@@ -18,6 +18,8 @@ MAIN = "/etc/apache2/apache2.conf"
 PAGE = "/var/www/html/index.html"
 LISTEN = "grep -Ri '^Listen' /etc/apache2/ports.conf /etc/apache2/*-enabled"
 SHOW = "crm configure show WebSite"
+#: Apache's error about a folder that its configuration names. The group is the folder.
+MISSING_FOLDER = re.compile(r"No such file or directory: \w+: Cannot access directory '(.+?)'")
 
 
 def _deaf(node: Node, address: object, port: int) -> str:
@@ -44,28 +46,8 @@ def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding
     if "No MPM loaded" in said and file != MAIN:
         sentence = f"WebSite has `configfile={file}`, but Apache cannot start from that file alone."
         return Finding(sentence, f'it loads no modules ("No MPM loaded"); {main}', mend, test)
-    url = parameters.get("statusurl", "")
-    asked = urlsplit(url.replace("localhost", "127.0.0.1"))
-    port = asked.port or (443 if asked.scheme == "https" else 80)
-    if "status page" in said and asked.hostname and (lines := _deaf(node, asked.hostname, port)):
-        return Finding(
-            because(
-                f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
-                f"this URL means port {port} of {asked.hostname}, but {name} has {lines}",
-            ),
-            "`statusurl` must name /server-status at an address and a port where Apache listens",
-            "`statusurl=http://127.0.0.1/server-status` works with `Listen 80` in "
-            "/etc/apache2/ports.conf",
-            f"{SHOW}; {LISTEN}, on {name}",
-        )
-    given = listed(f"`{one}`" for one in from_parameters(parameters))
     if "status page" in said:
-        pattern = f"`testregex={parameters['testregex']}`" if "testregex" in parameters else "HTML"
-        return Finding(
-            f"Apache starts on {name}, but the agent gets no status page that matches {pattern}.",
-            f"compare the page at `statusurl` with WebSite's parameters: {given}",
-            command=SHOW,
-        )
+        return _explain_status_page_error(node, parameters)
     sentence = f'Apache cannot start on {name}: "{said.strip().rstrip(".")}".'
     if place := re.findall(r"line \d+ of [^:\s]+", said):
         return Finding(sentence, f"correct {place[-1]} on {name}", command=test)
@@ -82,9 +64,7 @@ def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding
     if re.search("(invalid|bad) (user|group)", said):
         hint = "`APACHE_RUN_USER` and `APACHE_RUN_GROUP` in /etc/apache2/envvars must exist there"
         return Finding(sentence, hint, command=f"grep APACHE_RUN /etc/apache2/envvars, on {name}")
-    if folder := re.search(
-        r"No such file or directory: \w+: Cannot access directory '(.+?)'", said
-    ):
+    if folder := MISSING_FOLDER.search(said):
         return Finding(
             f"Apache cannot start on {name}, because the folder {folder[1]} is missing there.",
             "create it, or correct the line of Apache's configuration that names it",
@@ -93,6 +73,31 @@ def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding
     named = [one for one in from_parameters(parameters) if one.partition("=")[2] in said]
     hint = "correct what this error names" + "".join(f"; WebSite has `{one}`" for one in named)
     return Finding(sentence, hint, command=test)
+
+
+def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Finding:
+    """Explain an Apache that starts, although its agent does not get the status page."""
+    name, url = node.name, parameters.get("statusurl", "")
+    target = urlsplit(url.replace("localhost", "127.0.0.1"))
+    port = target.port or (443 if target.scheme == "https" else 80)
+    if target.hostname and (lines := _deaf(node, target.hostname, port)):
+        return Finding(
+            because(
+                f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
+                f"this URL means port {port} of {target.hostname}, but {name} has {lines}",
+            ),
+            "`statusurl` must name /server-status at an address and a port where Apache listens",
+            "`statusurl=http://127.0.0.1/server-status` works with `Listen 80` in "
+            "/etc/apache2/ports.conf",
+            f"{SHOW}; {LISTEN}, on {name}",
+        )
+    given = listed(f"`{setting}`" for setting in from_parameters(parameters))
+    pattern = f"`testregex={parameters['testregex']}`" if "testregex" in parameters else "HTML"
+    return Finding(
+        f"Apache starts on {name}, but the agent gets no status page that matches {pattern}.",
+        f"compare the page at `statusurl` with WebSite's parameters: {given}",
+        command=SHOW,
+    )
 
 
 def no_status_page(node: Node, parameters: Mapping[str, str]) -> Finding:
@@ -159,9 +164,13 @@ def no_page(node: Node, sentence: str, working: Iterable[Node] = ()) -> Finding:
     if not node.run("setpriv --reuid www-data --regid www-data --clear-groups cat %s", PAGE).ok:
         sentence = because(sentence, f"Apache's user, www-data, cannot read {PAGE}")
         return Finding(sentence, "correct the permissions", command=f"namei -l {PAGE}{there}")
-    harmless = [one for other in working for one in _httpd.directives(other)]
+    # A directive that a working node has, too, cannot be the cause.
+    harmless = []
+    for other in working:
+        harmless += _httpd.directives(other)
     hint = f"{PAGE} is right, so ask Apache which site answers, and read its log"
-    if lines := [one for one in _httpd.diverting(_httpd.directives(node)) if one not in harmless]:
+    suspects = _httpd.diverting(_httpd.directives(node))
+    if lines := [directive for directive in suspects if directive not in harmless]:
         sentence = because(sentence, f"Apache's configuration has {listed(lines)}")
         hint = f"correct or remove that setting, so that every client gets {PAGE}"
     return Finding(sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{there}")

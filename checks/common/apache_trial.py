@@ -22,8 +22,8 @@ from . import agents, apache_findings
 
 #: What precedes an error of the agent: its time and level, and Apache's remark about ServerName.
 BEFORE_ERROR = re.compile(r"^.*?(ERROR: |ocf-exit-reason:)|AH00558: .*? suppress this message ")
-
-
+#: What precedes an error of the trial's HTTP client, which is a Python program.
+BEFORE_CLIENT_ERROR = re.compile(r"^\w+Error: \[Errno \d+\] ")
 #: Prints the programs that listen on port 80, except an Apache that the agent would find running.
 LISTENERS = """. /etc/apache2/envvars
 ss -Hltnp "sport = :80" | grep -v "pid=$(cat $APACHE_PID_FILE 2>/dev/null || echo none)," |
@@ -80,44 +80,45 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
     held = holder_names(lab)
     parameters = _parameters(lab)
     working: set[Node] = set()
-    why: dict[Node, Callable[[], Finding | None]] = {}
+    # For each node, a function that explains its obstacle. It runs only if the check fails.
+    explainers: dict[Node, Callable[[], Finding | None]] = {}
+
+    def unless_diagnosis(node: Node, explain: Callable[[], Finding | None]) -> None:
+        """Explain the node's obstacle with this function, unless a student must still find it."""
+        explainers[node] = lambda: apache_findings.planted(node) or explain()
 
     def obstacle(node: Node) -> str:
-        """The first thing that would keep the node from serving; empty if there is none."""
+        """Return the first thing that would keep the node from serving; empty if there is none."""
+        site = parameters[node.name]
         listener = node.run(LISTENERS).stdout.strip()
         if listener and node.name not in held:
-            why[node] = lambda: (
-                apache_findings.planted(node) or apache_findings.port_taken(node, listener)
-            )
+            unless_diagnosis(node, lambda: apache_findings.port_taken(node, listener))
             return f"port 80 is taken by {listener}"
         if drops(node.address, 80):
-            why[node] = lambda: apache_findings.planted(node) or apache_findings.requests_lost(node)
+            unless_diagnosis(node, lambda: apache_findings.requests_lost(node))
             return "it drops requests to port 80"
-        answer = agents.apache(node, parameters[node.name])
+        answer = agents.apache(node, site)
         status = answer.stdout.partition("\n")[0]
         if status == "200":
             working.add(node)
-            lacks = status_page and agents.lacks_status_page(node, parameters[node.name])
-            why[node] = lambda: apache_findings.no_status_page(node, parameters[node.name])
-            return "its statusurl gives no status page" if lacks else ""
+            lacks_page = status_page and agents.lacks_status_page(node, site)
+            explainers[node] = lambda: apache_findings.no_status_page(node, site)
+            return "its statusurl gives no status page" if lacks_page else ""
         if status:
             wrong = f"Apache on {node.name} would answer with status {status}, not with the page."
-            why[node] = lambda: (
-                apache_findings.planted(node) or apache_findings.no_page(node, wrong, working)
-            )
+            unless_diagnosis(node, lambda: apache_findings.no_page(node, wrong, working))
             return f"status {status}"
-        said = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
-        said = re.sub(r"^\w+Error: \[Errno \d+\] ", "", said)  # of the trial's client
+        error = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
+        error = BEFORE_CLIENT_ERROR.sub("", error)
         if answer.status == agents.NOT_STARTED:
-            why[node] = lambda: apache_findings.not_started(node, parameters[node.name], said)
-            return f"the agent's start fails: {said}"
-        why[node] = lambda: apache_findings.planted(node)
-        if "refused" in said:
-            deaf = f"Apache on {node.name} would refuse connections to the virtual IP."
-            why[node] = lambda: (
-                apache_findings.planted(node) or apache_findings.not_listening(node, deaf)
-            )
-        return said
+            explainers[node] = lambda: apache_findings.not_started(node, site, error)
+            return f"the agent's start fails: {error}"
+        if "refused" in error:
+            refusal = f"Apache on {node.name} would refuse connections to the virtual IP."
+            unless_diagnosis(node, lambda: apache_findings.not_listening(node, refusal))
+        else:
+            unless_diagnosis(node, lambda: None)
+        return error
 
     require_on_every_node(
         lab,
@@ -125,7 +126,7 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
         "",
         expected=f"status 200 at {lab.virtual_ip}, port 80",
         command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
-        says=lambda node, _: why[node](),
+        says=lambda node, _: explainers[node](),
     )
 
 

@@ -16,9 +16,13 @@ LONGEST = 30
 #: Prints the units that corosync starts after, and then a line for each job (systemctl(1)).
 JOBS = """systemctl show --value --property=After corosync.service
 systemctl list-jobs --no-legend --full"""
+#: Prints the commands of a unit.
 COMMANDS = "systemctl show --property=ExecCondition,ExecStartPre,ExecStart,ExecStartPost %s"
 #: This mode makes the queued job ignore its order (systemctl(1), --job-mode).
 RELEASE = "systemctl start --no-block --job-mode=ignore-dependencies corosync.service"
+#: A command that only sleeps. The group is its seconds.
+SLEEP = re.compile(r"(?:/usr)?(?:/bin/)?sleep ([0-9]{1,2})s?")
+#: Returns when the boot has ended.
 BOOTED = "systemctl is-system-running --wait"
 
 
@@ -27,9 +31,9 @@ def only_obstacle(jobs: str) -> str | None:
     after, _, table = jobs.partition("\n")
     states = {}
     for line in table.splitlines():
-        words = line.split()
-        if len(words) == 4 and words[2] == "start":
-            states[words[1]] = words[3]
+        match line.split():
+            case [_job_id, unit, "start", state]:
+                states[unit] = state
     running = [unit for unit in states if states[unit] == "running"]
     awaited = [unit for unit in states if unit in after.split()]
     if states.get("corosync.service") == "waiting" and len(running) == 1 and awaited == running:
@@ -45,7 +49,7 @@ def is_queued(node: Node) -> bool:
 def plain_sleep(commands: str) -> int | None:
     """From the output of COMMANDS: the seconds of a unit that only sleeps, and not too long."""
     lines = re.findall(r"argv\[\]=(.*?) ; ignore_errors=", commands)
-    found = re.fullmatch(r"(?:/usr)?(?:/bin/)?sleep ([0-9]{1,2})s?", "\n".join(lines))
+    found = SLEEP.fullmatch("\n".join(lines))
     return int(found[1]) if found and int(found[1]) <= LONGEST else None
 
 

@@ -35,8 +35,9 @@ def banned(lab: Lab, name: str) -> Finding | None:
     status, cib = pacemaker.status(lab.nodes[0]), pacemaker.cib(lab.nodes[0])
     absent = [node.name for node in lab if node.name not in status.resources.get(name, ())]
     for one in cib.iter("rsc_location"):
-        whole = one.get("rsc") == f"{name}Clone" and one.get("role") not in ("Promoted", "Master")
-        if whole and one.get("node") in absent and one.get("score", "").startswith("-"):
+        is_for_promotion = one.get("role") in ("Promoted", "Master")
+        is_for_clone = one.get("rsc") == f"{name}Clone" and not is_for_promotion
+        if is_for_clone and one.get("node") in absent and one.get("score", "").startswith("-"):
             return Finding(
                 f"The constraint `{one.get('id')}` keeps {name}Clone off {one.get('node')}.",
                 f"remove that constraint, because every node must run {name}",

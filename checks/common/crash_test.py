@@ -98,12 +98,12 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
         story.after(crashed, f"{victim.name} is back")
         return ""
     finally:
-        _power_cycle(victim, heir, unless=fenced())
+        _power_cycle(victim, heir, was_fenced=fenced())
 
 
-def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
+def _power_cycle(victim: Node, peer: Node, *, was_fenced: bool) -> None:
     """Do what the fence device has not done, so that no half-dead node stays behind."""
-    if not unless:
+    if not was_fenced:
         progress_events.say(f"restarting {victim.name}, which was not fenced")
         victim.power_off()
         with suppress(HalabError):
@@ -117,9 +117,11 @@ def _power_cycle(victim: Node, peer: Node, *, unless: bool) -> None:
 
 def crash_each(lab: Lab, serves: Callable[[Node], bool]) -> str:
     """Crash the node that serves, until each has served once. Returns as `crash` does."""
-    home = lab.nodes.index(next((node for node in lab if serves(node)), lab.nodes[0]))
+    server = next((node for node in lab if serves(node)), lab.nodes[0])
+    home = lab.nodes.index(server)
     victims = lab.nodes[home:] + lab.nodes[:home]
-    for victim, heir in zip(victims, victims[1:] + victims[:1], strict=True):
+    heirs = victims[1:] + victims[:1]  # each node takes over from the one before it
+    for victim, heir in zip(victims, heirs, strict=True):
         try:
             if missing := crash(lab, victim, heir, serves):
                 return missing

@@ -19,6 +19,10 @@ CIB_file=$CIB timeout 20 %s"""
 WITHOUT_DAEMONS = """CIB=$(mktemp); trap 'rm -f $CIB*' EXIT; cibadmin --query > $CIB
 CIB_file=$CIB unshare --net timeout 20 %s"""
 PLUGINS = "Monitoring Plugins Development Guidelines, Plugin Return Codes; crm_mon(8)"
+#: The exit statuses of a monitoring plugin.
+OK, WARNING, CRITICAL = 0, 1, 2
+#: The exit status with which timeout(1) reports that it has ended the program.
+TIMED_OUT = 124
 
 
 def feedback(hint: str, more: str, read: str) -> pytest.MarkDecorator:
@@ -37,13 +41,13 @@ def require_quorum_alarm(node: Node, program: str) -> None:
     if node.run("grep -Eq '^[^#]*(corosync-quorumtool|crm_node +(-q|--quorum))' %s", program).ok:
         return  # it may ask the running cluster, which has quorum
     done = node.run(WITHOUT_QUORUM, program)
-    require_answer(program, (done.status, done.stdout), 2, "without quorum")
+    require_answer(program, (done.status, done.stdout), CRITICAL, "without quorum")
 
 
 def require_corosync_alarm(node: Node, program: str) -> None:
     """Raise Mismatch unless a program raises the alarm when corosync does not answer."""
     done = node.run(WITHOUT_DAEMONS, program)
-    require_answer(program, (done.status, done.stdout), 2, "when corosync does not answer")
+    require_answer(program, (done.status, done.stdout), CRITICAL, "when corosync does not answer")
 
 
 def require_answer(program: str, answer: tuple[int, str], want: int, case: str) -> None:
@@ -66,10 +70,10 @@ def _wrong_answer(program: str, status: int, want: int, case: str) -> Finding:
             f"{start} exits with the right status, but prints no text.",
             "print one line to the standard output before each `exit`",
         )
-    if status == 124:  # timeout(1)
+    if status == TIMED_OUT:
         return Finding(f"{start} does not end in time.")
     sentence = f"{start} exits with {status} instead of {want}."
-    if want != 2 or status not in (0, 1):
+    if want != CRITICAL or status not in (OK, WARNING):
         return Finding(sentence)
     return Finding(sentence, f"test for this case before the milder ones, and exit with {want}")
 
@@ -92,4 +96,6 @@ def require_program(node: Node, program: str) -> None:
         says=lambda: _no_program(node, program),
     )
     done = node.run("CIB_file=/nonexistent timeout 20 %s", program)
-    require_answer(program, (done.status, done.stdout), 2, "when crm_mon cannot read the CIB")
+    require_answer(
+        program, (done.status, done.stdout), CRITICAL, "when crm_mon cannot read the CIB"
+    )

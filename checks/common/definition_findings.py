@@ -17,9 +17,8 @@ def blamed(sentence: str, advice: str) -> Finding:
     settings = hint.removesuffix(causes.IS_THE_CAUSE).removeprefix(causes.ARE_THE_CAUSE)
     if settings != hint:
         sentence = f"{sentence.rstrip('.')}, because of {listed(settings.split('; '))}."
-        hint = (
-            f"correct or remove {'the wrong one of these' if '; ' in settings else 'that setting'}"
-        )
+        which = "the wrong one of these" if "; " in settings else "that setting"
+        hint = f"correct or remove {which}"
     return Finding(sentence, hint, more)
 
 

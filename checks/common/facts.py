@@ -8,6 +8,7 @@ from functools import cache
 from pathlib import Path
 
 from halab.cluster import effective, pacemaker, trial_start
+from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError, with_closest
 from halab.grading.expect import Finding, describe, require_on_every_node
 from halab.grading.finding import because
@@ -87,8 +88,10 @@ def boot_problem(node: Node, unit: str) -> str:
     needed = f"{known['Requires']} {known['Requisite']} {known['BindsTo']}".split()
     for other, state in _load_states(node, needed).items():
         seen = f"{unit} requires {other}, which is {state.replace('not-found', 'not installed')}"
+        if state == "masked":
+            return masked(seen, other)
         if state != "loaded":
-            return masked(seen, other) if state == "masked" else not_running(seen, EDIT_THE_UNIT)
+            return not_running(seen, EDIT_THE_UNIT)
     if known["RuntimeMaxUSec"] != "infinity":
         seen = f"systemd ends {unit} after {known['RuntimeMaxUSec']}"
         sentence = because(f"On {node.name}, {seen}", "the unit has `RuntimeMaxSec`")
@@ -137,7 +140,8 @@ def units_that_start(node: Node, unit: str, *, besides: str = "") -> set[str]:
     while new:
         found |= new
         show = f"systemctl show -P {STARTED_BY} --" + " %s" * len(new)
-        new = set(filter(acts_at_once, set(node.run(show, *sorted(new)).stdout.split()) - found))
+        starters = set(node.run(show, *sorted(new)).stdout.split())
+        new = {name for name in starters - found if acts_at_once(name)}
     return found - {unit}
 
 
@@ -167,7 +171,9 @@ def _load_states(node: Node, units: list[str]) -> dict[str, str]:
 def only_root_reads(node: Node, path: str) -> bool | str:
     """True if only root can read a file; otherwise its mode and its owner."""
     mode = node.run("stat -L -c '%%a %%U' %s", path).stdout.strip()
-    return mode in ("400 root", "600 root") or mode or "no such file"
+    if mode in ("400 root", "600 root"):
+        return True
+    return mode or "no such file"
 
 
 @cache
@@ -218,17 +224,7 @@ def require_managed(
         own = known[resource]
         for name, value in {**seen, "agent": own.agent}.items():
             if name not in ("watched", "managed") and value != want[name]:
-                has = f"the {name} `{value}`" if value else f"no `{name}`"
-                if not value and (similar := get_close_matches(name, own.params, n=1)):
-                    has = f"`{similar[0]}` in place of `{name}`"
-                hint = f"correct the {name} in the definition of {resource}"
-                if cib.findall(f".//primitive[@id='{resource}']/instance_attributes/rule"):
-                    hint += ", where a rule chooses among its parameters"
-                return Finding(
-                    f"On {node.name}, {resource} has {has}, but the task asks for `{want[name]}`.",
-                    hint,
-                    f"`crm --wait resource stop {resource}`, then `{define}`",
-                )
+                return explain_value(node, cib, own, name, value)
         if seen["agent"] != own.agent:
             return definition_findings.refused(node, resource, own, _refusal(node, own))
         if isinstance(problem := seen["watched"], Problem):
@@ -238,6 +234,25 @@ def require_managed(
                 f"`crm configure edit {resource}` opens the definition",
             )
         return definition_findings.unmanaged(node, resource)
+
+    def explain_value(
+        node: Node, cib: Element, definition: effective.Resource, name: str, value: object
+    ) -> Finding:
+        """Explain a wrong agent, or a parameter that is wrong, misspelt or missing."""
+        if value:
+            has = f"the {name} `{value}`"
+        elif similar := get_close_matches(name, definition.params, n=1):
+            has = f"`{similar[0]}` in place of `{name}`"
+        else:
+            has = f"no `{name}`"
+        hint = f"correct the {name} in the definition of {resource}"
+        if cib.findall(f".//primitive[@id='{resource}']/instance_attributes/rule"):
+            hint += ", where a rule chooses among its parameters"
+        return Finding(
+            f"On {node.name}, {resource} has {has}, but the task asks for `{want[name]}`.",
+            hint,
+            f"`crm --wait resource stop {resource}`, then `{define}`",
+        )
 
     want = {**want, "watched": True, "managed": True}
     require_on_every_node(
@@ -252,8 +267,8 @@ def require_managed(
 
 def _refusal(node: Node, resource: effective.Resource) -> str:
     """Why the agent of a resource does not work on a node; empty if it accepts its parameters."""
-    names = zip(("--class", "--provider", "--agent"), resource.agent.split(":"), strict=True)
-    words = [word for pair in names for word in pair]
+    standard, provider, agent = resource.agent.split(":")
+    words = ["--class", standard, "--provider", provider, "--agent", agent]
     words += [f"{name}={value}" for name, value in resource.params.items()]
     command = "crm_resource --validate --output-as=xml" + " %s" * len(words)
     answer = node.run(command, *words)

@@ -21,8 +21,9 @@ def device_delay(params: dict[str, str], target: str) -> int:
             base = value
             break
     wait = pacemaker.milliseconds(base) // 1000
+    # A random delay stays below its maximum, and the maximum also limits the base.
     if most := pacemaker.milliseconds(params.get("pcmk_delay_max", "")) // 1000:
-        wait = most - 1 if wait < most else most  # a random delay stays below the maximum
+        wait = most - 1 if wait < most else most
     own = re.match(r"\s*([0-9]{1,9})", params.get("delay", ""))
     return wait + (int(own[1]) if own else 0)
 

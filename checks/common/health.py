@@ -36,9 +36,9 @@ def require_healthy(*members: Node) -> None:
             return symptoms.not_ready(node, status, names)
         if status.failures:
             return symptoms.failed(node, status.failures)
-        return (
-            definition_findings.unmanaged(node, status.unmanaged[0]) if status.unmanaged else None
-        )
+        if status.unmanaged:
+            return definition_findings.unmanaged(node, status.unmanaged[0])
+        return None
 
     expected = f"{', '.join(names)} are ready, and no failure is listed"
     try:

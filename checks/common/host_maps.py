@@ -28,7 +28,8 @@ def wrong_form(devices: Iterable[Device], target: str) -> Finding | None:
     Such a student has named the node, so the advice must show the form.
     """
     for device in devices:
-        in_map, in_list = (device.params.get(f"pcmk_host_{kind}", "") for kind in ("map", "list"))
+        in_map = device.params.get("pcmk_host_map", "")
+        in_list = device.params.get("pcmk_host_list", "")
         show = f"crm configure show {device.name}"
         if has_commas(device):
             return commas(device)

@@ -41,6 +41,7 @@ def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) ->
     seen = {state for lane in lanes for _, state in lane.events}
     key = {state: Patch(color=colour) for state, colour in colours.items() if state in seen}
     figure, axes = plot_area(width, HEIGHT * len(lanes), 10, key)
+    # A lane is one unit high. Its title ends at 0.33, and its bar is centred at 0.65.
     for row, lane in enumerate(lanes):
         for start, end, state in stretches(lane.events):
             colour = colours[state]
@@ -57,7 +58,9 @@ def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) ->
 def stretches(events: list[tuple[float, str]]) -> list[tuple[float, float, str]]:
     """(start, end, state) of each run of equal states."""
     found: list[tuple[float, float, str]] = []
-    for (at, state), (following, _) in zip(events, events[1:] + events[-1:], strict=True):
-        start = found.pop()[0] if found and found[-1][2] == state else at
-        found.append((start, following, state))
+    for index, (start, state) in enumerate(events):
+        end, _ = events[min(index + 1, len(events) - 1)]  # the last state ends where it begins
+        if found and found[-1][2] == state:
+            start, _, _ = found.pop()  # the same state goes on, so extend its stretch
+        found.append((start, end, state))
     return found

@@ -140,6 +140,7 @@ def moves_from(node: Node, cib: Element, place: str) -> bool:
 
 def unrecovered(graph: Element) -> dict[str, str]:
     """Resource -> `on-fail`, if a graph starts it on some node with no monitor that recovers it."""
+    # (resource, node) -> the `on-fail` of each recurring monitor there
     policies: dict[tuple[str, str], list[str]] = {}
     for action in graph.iterfind("./synapse/action_set/rsc_op[@operation='monitor']"):
         primitive, values = action.find("primitive"), action.find("attributes")
@@ -147,7 +148,11 @@ def unrecovered(graph: Element) -> dict[str, str]:
             continue
         key = primitive.get("id", ""), action.get("on_node", "")
         policies.setdefault(key, []).append(values.get("CRM_meta_on_fail", "").lower())
-    return {name: each[0] for (name, _), each in policies.items() if set(each) <= set(NO_RECOVERY)}
+    return {
+        resource: on_fail[0]
+        for (resource, _node), on_fail in policies.items()
+        if all(policy in NO_RECOVERY for policy in on_fail)
+    }
 
 
 def require_recovery(graph: Element, *resources: str) -> None:
@@ -198,7 +203,8 @@ def head_start_problem(server: Node, cib: Element) -> str:
     least, most = device_delays(server, cib)
     if not delay and least == most:
         return ""
-    lead = delay + device_delays(spare, cib)[0] - most
+    least_of_spare, _ = device_delays(spare, cib)
+    lead = delay + least_of_spare - most  # the serving node's head start at worst
     if lead <= HANDICAP:
         if least < most:
             return Problem(
@@ -217,6 +223,7 @@ def head_start_problem(server: Node, cib: Element) -> str:
             f"run `pcs resource meta {WEB} priority=10`",
             sentence=f"`priority-fencing-delay` is set, but {seen}.",
         )
+    # The spare has the highest priority that it can get if it runs all fence devices.
     devices = stonith.devices(server)
     state = _running_on(server, cib, {ADDRESS: server.name} | dict.fromkeys(devices, spare.name))
     graph = scheduler.graph(server, state, "--quorum", "true", "--node-fail", server.name)

@@ -26,11 +26,13 @@ def cannot_fence(node: Node, target: Node, problem: str) -> Finding:
     key = stonith.key_file(node)
     if node.run("test -e %s", key).ok:
         return traffic.filtered(node, traffic.FENCING, cannot) or plain
+    if target.run("test -e %s", key).ok:
+        hint = f"copy that file from {target.name}"
+    else:
+        hint = f"`key_file` must name the key, which the course keeps in {fencing.KEY}"
     return Finding(
         f"{cannot}, because it does not have the device's key file, {key}.",
-        f"copy that file from {target.name}"
-        if target.run("test -e %s", key).ok
-        else f"`key_file` must name the key, which the course keeps in {fencing.KEY}",
+        hint,
         command=f"ls -l {key} /etc/cluster",
     )
 
@@ -43,18 +45,17 @@ def _no_device(node: Node, target: Node, devices: dict[str, stonith.Device]) -> 
             return Finding(sentence, "start that resource again", command="crm_mon -1r")
     if found := host_maps.wrong_form(devices.values(), target.name):
         return found
-    given = listed(
-        f"`{key}={value}` on {device.name}"
-        for device in devices.values()
-        for key, value in device.params.items()
-        if key.startswith("pcmk_host") or key in ("port", "plug", "devices", "key_file")
-    )
+    settings = []
+    for device in devices.values():
+        for key, value in device.params.items():
+            if key.startswith("pcmk_host") or key in ("port", "plug", "devices", "key_file"):
+                settings.append(f"`{key}={value}` on {device.name}")
     step = f"add {target.name} to a device's list, or as `NODE:MACHINE` to its map"
     if any(target.name.lower() in device.hosts for device in devices.values()):
         step = f"a device names that node, so look for a constraint that bans it from {node.name}"
     return Finding(
         f"{cannot}, because its fencer has no device for that node.",
-        f"{step}; your settings are: {given}",
+        f"{step}; your settings are: {listed(settings)}",
         "if `stonith_admin --list-registered` lacks a right device, restart pacemaker there",
         f"stonith_admin --list {target.name}",
     )

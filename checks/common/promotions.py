@@ -10,6 +10,9 @@ from halab.lab.node import Node
 
 from .facts import watched
 
+#: The promotion score that the database's agent gives its primary.
+PRIMARY_SCORE = "1001"
+
 
 def managed(cib: Element) -> Element:
     """A copy of the CIB in which the cluster manages all resources and clones."""
@@ -23,6 +26,7 @@ def unwatched(node: Node, cib: Element, resource: str = "Db") -> dict[str, bool 
     free = scheduler.unconstrained(scheduler.all_restarted(managed(cib)))
     graph = scheduler.graph(node, with_another_primary(free, node.name, resource))
     found = {}
+    # This node is the primary in the graph, so the actions on all others are those of standbys.
     for role, promoted in (("Promoted", True), ("Unpromoted", False)):
         part = copy.deepcopy(graph)
         for action in part.findall("./synapse/action_set/rsc_op"):
@@ -41,10 +45,8 @@ def with_another_primary(cib: Element, heir: str | None, resource: str = "Db") -
     for score in changed.findall(f".//nvpair[@name='{attribute}']"):
         scheduler.remove(score)
     for node in changed.iterfind("./configuration/nodes/node"):
-        name, value = (
-            f"what-if-{node.get('id')}",
-            "1001" if node.get("uname") == heir else "-INFINITY",
-        )
+        name = f"what-if-{node.get('id')}"
+        value = PRIMARY_SCORE if node.get("uname") == heir else "-INFINITY"
         scores = etree.SubElement(node, "instance_attributes", id=name)
         etree.SubElement(scores, "nvpair", id=f"{name}-score", name=attribute, value=value)
     return changed

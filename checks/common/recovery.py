@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from itertools import product
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.errors import Unobserved
@@ -107,10 +108,9 @@ def _recoveries(node: Node, cib: Element, resource: str) -> list[Case]:
     simulate = "crm_simulate --live-check --run"
     failure = failure_of(lab, cib, resource)
     cases = []
-    for when, options in {
-        "after it has failed": failure,
-        "after its start has failed": ["--op-inject", f"{resource}_start_0@{home}=1"],
-    }.items():
+    failed_start = ["--op-inject", f"{resource}_start_0@{home}=1"]  # 1 is OCF_ERR_GENERIC
+    injections = {"after it has failed": failure, "after its start has failed": failed_start}
+    for when, options in injections.items():
         command = f"{simulate} {shlex.join(options)}"
         cases.append(Case(when, command, partial(starts, options)))
     cases.append(
@@ -155,10 +155,12 @@ def changing_times(cib: Element) -> list[str]:
     times += [now + timedelta(days=day) for day in range(1, 8)]
     if cib.find("./configuration//date_spec[@minutes]") is not None:
         times += [now + timedelta(minutes=minute) for minute in range(5, 60, 5)]
-    for bound in [rule.get(name) for rule in rules for name in ("start", "end")]:
-        with suppress(ValueError):  # a form of ISO 8601 that Python does not know
-            date = datetime.fromisoformat(bound or "")
-            times.append((date if date.tzinfo else date.replace(tzinfo=UTC)) + timedelta(minutes=1))
+    for rule, bound in product(rules, ("start", "end")):
+        with suppress(ValueError):  # no such bound, or a form of ISO 8601 that Python does not know
+            date = datetime.fromisoformat(rule.get(bound, ""))
+            if date.tzinfo is None:
+                date = date.replace(tzinfo=UTC)
+            times.append(date + timedelta(minutes=1))
     return [f"{at:%Y-%m-%d %H:%M:%SZ}" for at in times if at > now]
 
 
@@ -183,6 +185,7 @@ def require_recovery(lab: Lab, cib: Element, resource: str) -> None:
         ),
     )
     _require_one_place(node, cib, resource)
+    _require_enough_time(node, cib, resource)
 
 
 def _with_quorum(lab: Lab, cib: Element) -> tuple[Node, Element]:
@@ -220,6 +223,10 @@ def _require_one_place(node: Node, cib: Element, resource: str) -> None:
             causes.advice(cib, lambda cib: not started(cib)),
         ),
     )
+
+
+def _require_enough_time(node: Node, cib: Element, resource: str) -> None:
+    """Raise Mismatch if the start or the stop of a resource times out before it can end."""
     hasty = {}
     for (name, operation), limit in effective.timeouts(node, cib).items():
         if name == resource and operation in ("start", "stop") and limit <= HASTY:

@@ -27,6 +27,7 @@ def ask_first(lab: Lab, has_work: str) -> None:
     running = tuple(node for node in lab if node.answers)
     has_moved_on = bookmarks.read(lab.settings.paths).has_left(exercises.this_kernel.chapter)
     may_have_work = questions.is_interactive() and (has_moved_on or not running)
+    # Ask the nodes only if the bookmark does not answer the question already.
     if may_have_work or any(lab.each(lambda node: node.run(has_work).ok, running).values()):
         if batch_runs.running():
             batch_runs.refuse(batch_runs.WOULD_UNDO)

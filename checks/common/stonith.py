@@ -18,6 +18,10 @@ from halab.core.shell import Shell
 POWER = {0: "on", 2: "off"}
 #: What `power` returns for an agent that hangs.
 SILENT = "no answer"
+#: An entry of `pcmk_host_map`: everything up to a `;` or a blank that no backslash escapes.
+MAP_ENTRY = re.compile(r"(?:\\.|[^; \t])+")
+#: What separates a node from its machine in such an entry, unless a backslash escapes it.
+MAP_SEPARATOR = re.compile(r"(?<!\\)[:=]")
 
 
 @dataclass(frozen=True)
@@ -48,8 +52,8 @@ class Device:
         A comma separates no pairs. Each `:` begins the value anew, and a backslash escapes.
         """
         found = {}
-        for pair in re.findall(r"(?:\\.|[^; \t])+", self.params.get("pcmk_host_map", "")):
-            *names, port = re.split(r"(?<!\\)[:=]", pair)
+        for pair in MAP_ENTRY.findall(self.params.get("pcmk_host_map", "")):
+            *names, port = MAP_SEPARATOR.split(pair)
             if names := [name for name in names if name]:
                 found[names[-1].lower()] = port.replace("\\", "")
         return found
@@ -69,7 +73,7 @@ class Device:
         """What the fencer asks the agent to do for an action of the cluster: `pcmk_reboot_action`
         and its like may replace it, and so does the parameter `action` (fenced_commands.c).
         """
-        given = self.params.get("action", "")
+        given = self.params.get("action", "")  # obsolete, but the fencer still honours it
         if action in ("reboot", "off") and given not in ("", "reboot"):
             return self.params.get(f"pcmk_{action}_action", given)
         return self.params.get(f"pcmk_{action}_action", action)

@@ -29,8 +29,11 @@ TIMED_OUT = "exit status 124"
 def odd_one(answers: Mapping[str, str]) -> tuple[str, str]:
     """A node with the rarest answer, and one with the most common answer."""
     ranked = Counter(answers.values()).most_common()
-    first = {answer: name for name, answer in reversed(list(answers.items()))}
-    return first[ranked[-1][0]], first[ranked[0][0]]
+    (commonest, _), (rarest, _) = ranked[0], ranked[-1]
+    first_node: dict[str, str] = {}
+    for name, answer in answers.items():
+        first_node.setdefault(answer, name)
+    return first_node[rarest], first_node[commonest]
 
 
 def _report(node: Node) -> Element:
@@ -153,19 +156,22 @@ def failed(node: Node, failures: Sequence[str]) -> Finding:
     if result.startswith("fail count"):  # `cleanup` passes over a count without a failure
         sentence = f"{key} still has the {result} on {place}, although no failure is listed."
         return Finding(sentence, f"clear it with `crm resource refresh {key}`", command=MON)
-    resource, _, task = key.rpartition("_")[0].rpartition("_")
+    without_interval, _, _ = key.rpartition("_")  # the key is RESOURCE_TASK_INTERVAL
+    resource, _, task = without_interval.rpartition("_")
     hint = "remove the cause first, then run `crm resource cleanup` so that the cluster tries again"
     with suppress(HalabError):
         if diagnosis_runs(node.lab):
             hint = "read the failed action, remove its cause, and only then clean up"
         else:
             timed_out = False
-            for one in _report(node).iterfind("./failures/failure"):
-                if (one.get("op_key"), one.get("node")) == (key, place):
-                    if len(one.get("exitreason", "").split()) < 3:  # such as "[findif] failed"
-                        hint = f"the journal of {place} says why; {hint}"
-                    result = one.get("exitreason") or result
-                    timed_out = one.get("status", "").lower() == "timed out"
+            for failure in _report(node).iterfind("./failures/failure"):
+                if (failure.get("op_key"), failure.get("node")) != (key, place):
+                    continue
+                reason = failure.get("exitreason", "")
+                if len(reason.split()) < 3:  # too short to explain, such as "[findif] failed"
+                    hint = f"the journal of {place} says why; {hint}"
+                result = reason or result
+                timed_out = failure.get("status", "").lower() == "timed out"
             if timed_out:
                 hint = (
                     f"it ran out of time: compare its `timeout` in `crm configure show {resource}` "
@@ -198,7 +204,8 @@ def not_running(node: Node, resource: str) -> Finding | None:
             f"compare the expected votes with the nodes that it sees: {listed(status.online)}",
             command=f"corosync-quorumtool -s, on {node.name}",
         )
-    if resource == "WebSite" and (found := start_error(node.lab.node(place) if place else node)):
+    starter = node.lab.node(place) if place else node
+    if resource == "WebSite" and (found := start_error(starter)):
         return found
     if own := [one for one in status.failures if one.startswith(resource)]:
         return failed(node, own)
@@ -231,7 +238,8 @@ def no_holder(lab: Lab) -> Finding:
         if found := down(node) or not_running(node, "ClusterIP"):
             return found
         known = effective.resources(node, pacemaker.cib(node), node.name).get("ClusterIP")
-        if known and (ip := known.params.get("ip")) and ip != str(lab.virtual_ip):
+        ip = known.params.get("ip") if known else None
+        if ip and ip != str(lab.virtual_ip):
             return Finding(
                 because(sentence, f"ClusterIP has `ip={ip}`"),
                 "correct that parameter",
@@ -245,6 +253,7 @@ def no_holder(lab: Lab) -> Finding:
 def held_twice(lab: Lab, address: str, machines: Sequence[str]) -> Finding:
     """Several machines have one address. Name those that must give it up."""
     sentence = f"{address} is on {listed(machines)} at once, but only one machine may have it."
+    # Who may have the address: "NODE" for its own, "NODE (RESOURCE)" if the cluster has added it.
     owners = [node.name for node in lab if str(node.address) == address]
     with suppress(HalabError):
         for node in lab:

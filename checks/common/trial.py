@@ -13,6 +13,8 @@ from halab.core.shell import Shell
 
 #: The id of a trial resource begins so; the name of the only node that may run it follows.
 TRIAL = "halab-trial-"
+#: Options that can keep the cluster from starting or stopping anything, with harmless values.
+FREE = {"maintenance-mode": "false", "stop-all-resources": "false", "symmetric-cluster": "true"}
 
 
 def hindrances(node: Shell, cib: Element, places: list[str]) -> list[str]:
@@ -44,7 +46,7 @@ def kept_without_quorum(node: Shell, cib: Element, running: dict[str, str | None
 
     `running` says on which node each resource runs now. Raises as `scheduler.graph` does.
     """
-    place = next(iter(cib.iterfind("./configuration/nodes/node"))).get("uname", "")
+    place = next(cib.iterfind("./configuration/nodes/node")).get("uname", "")
     added = _with_trials(cib, [place])
     for option, value in FREE.items():
         scheduler.set_option(added, option, value)
@@ -52,10 +54,6 @@ def kept_without_quorum(node: Shell, cib: Element, running: dict[str, str | None
     after = scheduler.simulate(node, alone).after({**running, TRIAL + place: place})
     kept = [name for name, where in after.items() if where]
     return ["a new resource" if name.startswith(TRIAL) else name for name in kept]
-
-
-#: Options that keep the cluster from starting or stopping anything, with the value that does not.
-FREE = {"maintenance-mode": "false", "stop-all-resources": "false", "symmetric-cluster": "true"}
 
 
 def _with_trials(cib: Element, places: list[str]) -> Element:
