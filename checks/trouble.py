@@ -1,4 +1,8 @@
-"""The fault of a diagnosis exercise. The student sees its symptom, and has to find its cause."""
+"""The fault that a chapter plants for a diagnosis.
+
+The student sees its symptom, and has to find its cause. A chapter's code defines a `Trouble`, and
+its notebook calls `start` and `end`.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -10,13 +14,15 @@ from halab.experiments.undo import restore_saved_configuration, undo_experiments
 from halab.grading.expect import describe
 from halab.lab.lab import Lab
 
+#: While a diagnosis is in progress, the first node has this file, followed by the exercise's key.
 _MARK = "/var/lib/halab-trouble-"
 
 
-def diagnosis_runs(lab: Lab) -> bool:
-    """Whether this check's chapter has a diagnosis in progress, whose cause it must not name.
+def is_diagnosis_running(lab: Lab) -> bool:
+    """Tell whether the running check's chapter has a diagnosis in progress.
 
-    The mark of another chapter may stay for good: a student who has solved it need not end it.
+    A finding must then not name the cause. Marks of other chapters do not count: a student who has
+    solved a diagnosis need not end it, so its mark may stay for good.
     """
     first = lab.nodes[0]
     if first.state != "running":
@@ -77,5 +83,5 @@ class Trouble:
 
     @property
     def mark_path(self) -> str:
-        """A file on a node's disk: it outlives the kernel, and ends with a reset."""
+        """The file that marks this diagnosis as begun. It outlives the kernel, but no reset."""
         return _MARK + exercises.key_of(self.name, _get_chapter_of_check())

@@ -15,7 +15,7 @@ from halab.grading.expect import Finding, hinted, require, require_on_every_node
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.diagnosis import invisible_character
+from ..common.node_evidence import explain_invisible_character
 from . import _findings, bridged
 from ._findings import Configured
 
@@ -180,7 +180,7 @@ def test_addresses_at_boot(lab: Lab) -> None:
             networkd=bool(networkd),
         )
 
-    with hinted(lambda: invisible_character(lab, "/etc/network/interfaces")):
+    with hinted(lambda: explain_invisible_character(lab, "/etc/network/interfaces")):
         require_on_every_node(
             lab,
             at_boot,
@@ -291,7 +291,7 @@ def test_names(lab: Lab) -> None:
         lines = [line.split() for line in node.run(lookup).stdout.splitlines()]
         return {name: addresses for name, *addresses in lines}
 
-    with hinted(lambda: invisible_character(lab, "/etc/hosts")):
+    with hinted(lambda: explain_invisible_character(lab, "/etc/hosts")):
         require_on_every_node(
             lab,
             resolved,
@@ -408,7 +408,7 @@ def test_resolver(lab: Lab) -> None:
         words = node.run(f"{lookup} > /dev/null && {usual}").stdout.split()
         return words[0] if words else "no answer within 2 s"
 
-    with hinted(lambda: invisible_character(lab, "/etc/resolv.conf")):
+    with hinted(lambda: explain_invisible_character(lab, "/etc/resolv.conf")):
         require_on_every_node(
             lab,
             resolved,

@@ -11,9 +11,9 @@ from halab.grading.redaction import from_line
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.corosync_conf import on_disk
-from ..common.facts import service_state
-from ..common.symptoms import odd_one
+from ..common.corosync_conf import read_section
+from ..common.facts import read_service_state
+from ..common.symptoms import find_odd_node
 from . import packets
 from .chapter_02 import trouble
 
@@ -44,7 +44,7 @@ def service(node: Node, _: object) -> Finding:
     problem = corosync.start_problem(node)
     if problem == WOULD_START:
         return Finding(
-            f"On {node.name}, the service corosync is {service_state(node, 'corosync')}.",
+            f"On {node.name}, the service corosync is {read_service_state(node, 'corosync')}.",
             "start it with `systemctl` on each node where it does not run",
             "`systemctl restart corosync`; if it ends again, `journalctl -u corosync` says why",
             "systemctl status corosync",
@@ -72,7 +72,7 @@ def _start_options(node: Node, option: str) -> str:
 def _remedy(node: Node, problem: str) -> str:
     """What to change about an error that ends corosync."""
     if missing := re.match(r"Could not open (\S+): No such file", problem):
-        if dict(on_disk(node, "totem")).get("keyfile") == missing[1]:
+        if dict(read_section(node, "totem")).get("keyfile") == missing[1]:
             return "`keyfile` in corosync.conf names that file: correct or remove this option"
         return "encryption needs this key file: give every node a copy of the same key"
     options = _start_options(node, "-" if "invalid option" in problem else "-c")
@@ -215,7 +215,7 @@ def _difference(lab: Lab, ignored: str = "") -> str:
 
 def first_difference(texts: dict[str, str]) -> str:
     """Where one node's corosync.conf departs from that of the others; empty if none does."""
-    odd, usual = odd_one(texts)
+    odd, usual = find_odd_node(texts)
     ours, theirs = texts[odd].splitlines(), texts[usual].splitlines()
     for number, pair in enumerate(zip_longest(ours, theirs, fillvalue=""), start=1):
         if pair[0].strip() == pair[1].strip():
@@ -232,14 +232,14 @@ def first_difference(texts: dict[str, str]) -> str:
 
 def other_file(lab: Lab, digests: dict[str, str]) -> str:
     """Say how the nodes' corosync.conf differ."""
-    odd, usual = odd_one(digests)
+    odd, usual = find_odd_node(digests)
     spacing = f"corosync.conf on {odd} differs from that on {usual} in its white space"
     return f"The file {_difference(lab) or spacing}."
 
 
 def other_key(lab: Lab, digests: dict[str, str]) -> Finding | str:
     """Say which node has another key."""
-    odd, usual = odd_one(digests)
+    odd, usual = find_odd_node(digests)
     if _diagnosing(lab):
         return Finding(f"A file that corosync needs differs between {odd} and {usual}.", SEARCH)
     if len(set(digests.values())) == len(digests):
@@ -312,7 +312,7 @@ def no_cipher(node: Node, _: object) -> Finding | str | None:
             f"{start} it uses the transport `{transport}`.",
             f"only `knet` encrypts: set `transport`, `crypto_cipher` and `crypto_hash` {RESTART}",
         )
-    file = {f"totem.{option}": value for option, value in on_disk(node, "totem")}
+    file = {f"totem.{option}": value for option, value in read_section(node, "totem")}
     if corosync.encrypts(file):
         return None
     for unknown in corosync.unknown_options(cmap | file):
@@ -328,7 +328,7 @@ def slow_link(node: Node, seen: str) -> Finding:
     """Explain a link that takes too long to connect."""
     timers = [
         f"`{option}: {value}`"
-        for option, value in on_disk(node, "totem.interface")
+        for option, value in read_section(node, "totem.interface")
         if option.startswith(("knet_ping", "knet_pong"))
     ]
     sentence = f"On {node.name}, {seen} after an interruption, which is too long."

@@ -15,7 +15,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common.experiments import Look, require_started
-from ..common.second_run import END_PACEMAKER, IN_CIB, ask_first
+from ..common.starting_state import END_PACEMAKER, IN_CIB, confirm_start_over
 from ..trouble import Trouble
 
 #: Succeeds if there is a key, or a corosync.conf that is not Debian's example.
@@ -48,7 +48,7 @@ def resumed(lab: Lab) -> None:
 
 def start_over(lab: Lab) -> None:
     """Stop the cluster, and remove corosync's configuration and key."""
-    ask_first(lab, HAS_WORK)
+    confirm_start_over(lab, HAS_WORK)
     restored(lab)
     clear = "systemctl stop corosync; rm -f /etc/corosync/corosync.conf /etc/corosync/authkey"
     lab.each(lambda node: node.run(clear))

@@ -6,7 +6,7 @@ from halab.grading.expect import Finding
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import diagnosis
+from ..common import node_evidence
 
 #: How many packets a node sends to another node's port. Corosync drops them: they are not its own.
 COUNT = 200
@@ -21,10 +21,10 @@ WAITING = "ss -Hunap | awk '/\"corosync\"/ { sum += $2 } END { print int(sum / 5
 
 def complaint(node: Node) -> str:
     """What corosync complains about, unless it is only that it cannot decrypt our test packets."""
-    line = diagnosis.corosync_error(node)
+    line = node_evidence.read_corosync_error(node)
     if "(size 5)" not in line:
         return line
-    rejected = f"{diagnosis.JOURNAL} --since=-15s --grep=rejected"
+    rejected = f"{node_evidence.JOURNAL} --since=-15s --grep=rejected"
     return min(node.run(rejected, "corosync", "corosync").stdout.splitlines(), default="").strip()
 
 

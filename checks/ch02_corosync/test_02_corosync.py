@@ -25,9 +25,9 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.diagnosis import invisible_character
-from ..common.facts import boot_problem, only_root_reads, service_state
-from ..common.problem import on_node
+from ..common.facts import check_root_only, find_boot_problem, read_service_state
+from ..common.node_evidence import explain_invisible_character
+from ..common.problem import explain_on_node
 from . import _findings, packets
 
 #: A failed check shows the errors and files of these services.
@@ -82,13 +82,13 @@ def test_service(lab: Lab) -> None:
     """corosync runs as a service on every node"""
 
     def state(node: Node) -> str:
-        found = service_state(node, "corosync")
+        found = read_service_state(node, "corosync")
         if found == "active":
             return found
         # A trial start has no neighbours, so it cannot promise that the real one succeeds.
         return f"{found}, {corosync.start_problem(node)}".removesuffix(f", {_findings.WOULD_START}")
 
-    with hinted(lambda: invisible_character(lab, FILE)), _naming_comments(lab):
+    with hinted(lambda: explain_invisible_character(lab, FILE)), _naming_comments(lab):
         require_on_every_node(
             lab,
             state,
@@ -434,7 +434,7 @@ def test_known_options(lab: Lab) -> None:
         sections = corosync.unknown_sections(file.stdout)
         return options + [f"section {name}" for name in sections]
 
-    with hinted(lambda: invisible_character(lab, FILE)):
+    with hinted(lambda: explain_invisible_character(lab, FILE)):
         require_on_every_node(
             lab,
             unknown,
@@ -470,7 +470,7 @@ def test_same_configuration(lab: Lab) -> None:
 def test_in_force(lab: Lab) -> None:
     """Every node runs with the configuration that corosync would have after its next start"""
     with (
-        hinted(lambda: invisible_character(lab, FILE)),
+        hinted(lambda: explain_invisible_character(lab, FILE)),
         _naming_comments(lab),
         hinted(lambda: _findings.no_next_start(lab)),
     ):
@@ -500,7 +500,7 @@ def test_key(lab: Lab) -> None:
     """Every node has the same key on disk, and only root can read it"""
     require_on_every_node(
         lab,
-        lambda node: only_root_reads(node, corosync.key_file(node)),
+        lambda node: check_root_only(node, corosync.key_file(node)),
         True,
         expected="mode 400, owner root",
         command="ls -l /etc/corosync/authkey",
@@ -577,9 +577,9 @@ def test_starts_at_boot(lab: Lab) -> None:
     """corosync starts at boot on every node, by itself or because pacemaker requires it"""
     require_on_every_node(
         lab,
-        lambda node: boot_problem(node, "corosync.service"),
+        lambda node: find_boot_problem(node, "corosync.service"),
         "",
         expected="the next boot starts corosync.service",
         command="systemctl is-enabled corosync; systemctl cat corosync",
-        says=on_node,
+        says=explain_on_node,
     )

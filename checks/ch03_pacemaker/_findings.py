@@ -10,8 +10,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import symptoms
-from ..common.definition_findings import blamed
-from ..common.facts import service_state
+from ..common.definition_findings import blame_settings
+from ..common.facts import read_service_state
 from ..common.problem import Problem
 from . import option_names
 from .chapter_03 import trouble
@@ -22,7 +22,7 @@ COROSYNC_FIRST = 'repair corosync first: `halab.check("02-corosync")` says how'
 def service(node: Node, state: str) -> Finding:
     """Explain why pacemaker does not run."""
     start = f"On {node.name}, the service pacemaker is {state}"
-    if service_state(node, "corosync") != "active":
+    if read_service_state(node, "corosync") != "active":
         return Finding(
             f"{start}, and corosync, which it needs, does not run.",
             f"{COROSYNC_FIRST}; then start pacemaker",
@@ -56,7 +56,7 @@ def not_ready(node: Node, status: Status | None) -> Finding | None:
                 f"`crm_node --force --remove {name}`",
             )
     if status.standby or status.maintenance:
-        return symptoms.not_ready(node, status, names)
+        return symptoms.explain_not_ready(node, status, names)
     offline = [one for one in node.lab if one.name not in status.online]
     if not offline:
         return None
@@ -73,7 +73,7 @@ def dc(seen: dict[str, str]) -> Finding | str:
             return answer.finding
     if waiting := [name for name, answer in seen.items() if answer == "no DC"]:
         return f"Pacemaker reports no DC on {listed(waiting)}."
-    odd, usual = symptoms.odd_one(seen)
+    odd, usual = symptoms.find_odd_node(seen)
     return Finding(
         f"On {odd}, `crm_mon` names `{seen[odd]}` as the DC, but on {usual} `{seen[usual]}`.",
         f"if that lasts, restart pacemaker on {odd}",
@@ -109,14 +109,14 @@ def hindrance(lab: Lab, effect: str, advice: str) -> Finding:
             "your colleague's change is still there, and it affects the whole cluster: read all of "
             "`crm_mon -1`, and find the property that is new in `crm configure show`"
         )
-    return blamed(f"With the cluster's current settings, {effect}.", advice)
+    return blame_settings(f"With the cluster's current settings, {effect}.", advice)
 
 
 def other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
     """Explain a CIB that differs between nodes, or from the one on a node's disk."""
     running = {node.name: digests[node.name] for node in lab}
     if len(set(running.values())) > 1:
-        odd, usual = symptoms.odd_one(running)
+        odd, usual = symptoms.find_odd_node(running)
         return f"On {odd}, `cibadmin` shows a configuration that differs from that on {usual}."
     node = next(one for one in lab if digests[f"{one.name}'s disk"] != running[one.name])
     folder = pacemaker.SAVED.rpartition("/")[0]

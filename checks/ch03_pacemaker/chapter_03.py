@@ -10,7 +10,7 @@ from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
 
 from ..common.experiments import Look, remove_cores, require_started
-from ..common.second_run import END_PACEMAKER, IN_CIB, ask_first
+from ..common.starting_state import END_PACEMAKER, IN_CIB, confirm_start_over
 from ..trouble import Trouble
 
 CIB = "/var/lib/pacemaker/cib/cib.xml"
@@ -38,7 +38,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def start_over(lab: Lab) -> None:
     """Stop pacemaker, and give it an empty configuration with a short first election."""
-    ask_first(lab, HAS_WORK)
+    confirm_start_over(lab, HAS_WORK)
     notes.drop_configurations(lab, notes.read(lab))  # they belong to the cluster that ends here
     if missing(lab):
         lab.each(lambda node: node.check_output(END_PACEMAKER))

@@ -16,10 +16,10 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import trial
-from ..common.definition_findings import blamed
-from ..common.facts import boot_problem, service_state
-from ..common.problem import Problem, on_node
+from ..common import trial_resources
+from ..common.definition_findings import blame_settings
+from ..common.facts import find_boot_problem, read_service_state
+from ..common.problem import Problem, explain_on_node
 from . import _findings, option_names
 
 #: A failed check shows the errors and files of these services.
@@ -68,7 +68,7 @@ def test_service(lab: Lab) -> None:
     """pacemaker runs as a service on every node"""
     require_on_every_node(
         lab,
-        lambda node: service_state(node, "pacemaker"),
+        lambda node: read_service_state(node, "pacemaker"),
         "active",
         within="daemon",
         expected="the service is active",
@@ -193,7 +193,7 @@ def test_no_quorum_policy(lab: Lab, cib: Element) -> None:
     running = {name: where for name, where in status.places.items() if name not in others}
 
     def kept(cib: Element) -> list[str]:
-        return trial.kept_without_quorum(node, cib, running)
+        return trial_resources.list_kept_without_quorum(node, cib, running)
 
     seen = kept(cib)
     require(
@@ -201,7 +201,7 @@ def test_no_quorum_policy(lab: Lab, cib: Element) -> None:
         expected="without quorum, pacemaker's scheduler stops every resource",
         observed=f"it would not stop {', '.join(seen)}",
         command="crm configure show; crm_simulate --live-check --run --quorum false",
-        says=lambda: blamed(
+        says=lambda: blame_settings(
             f"A partition without quorum would not stop {listed(seen)}.",
             causes.advice(cib, lambda other: not kept(other)),
         ),
@@ -223,7 +223,7 @@ def test_unhindered(lab: Lab, cib: Element) -> None:
     node, names = lab.nodes[0], [node.name for node in lab]
 
     def hindrances(cib: Element) -> list[str]:
-        found = trial.hindrances(node, cib, names)
+        found = trial_resources.list_hindrances(node, cib, names)
         delay = effective.options(node, cib).get("transition-delay", "0")
         if pacemaker.milliseconds(delay) > LONGEST_DELAY:
             found.append(f"the cluster waits {delay} before it does anything")
@@ -289,9 +289,9 @@ def test_starts_at_boot(lab: Lab) -> None:
     """pacemaker starts at boot on every node"""
     require_on_every_node(
         lab,
-        lambda node: boot_problem(node, "pacemaker.service"),
+        lambda node: find_boot_problem(node, "pacemaker.service"),
         "",
         expected="the next boot starts pacemaker.service",
         command="systemctl is-enabled pacemaker; systemctl cat pacemaker",
-        says=on_node,
+        says=explain_on_node,
     )

@@ -19,8 +19,8 @@ def holders(lab: Lab, sights: dict[str, Sight]) -> Finding:
     """No node holds the address, or several do."""
     held = [name for name, sight in sights.items() if sight is Sight.HELD]
     if not held:
-        return symptoms.no_holder(lab)
-    return symptoms.held_twice(lab, str(lab.virtual_ip), held)
+        return symptoms.explain_no_holder(lab)
+    return symptoms.explain_several_holders(lab, str(lab.virtual_ip), held)
 
 
 def reported(seen: dict[str, object]) -> str:

@@ -8,7 +8,7 @@ from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
 
 from ..common.experiments import await_running
-from ..common.second_run import IN_CIB, ask_first
+from ..common.starting_state import IN_CIB, confirm_start_over
 from ..trouble import Trouble
 from .experiments import EXPERIMENTS as EXPERIMENTS
 
@@ -27,7 +27,7 @@ def missing(lab: Lab) -> dict[str, Sight]:
 
 def start_over(lab: Lab) -> None:
     """Remove the address, its constraints, and the defaults of resources."""
-    ask_first(lab, HAS_WORK)
+    confirm_start_over(lab, HAS_WORK)
     undo_experiments(lab, any_chapter=True)
     first = lab.nodes[0]
     # Each tool has its own name for a set of defaults.

@@ -8,7 +8,12 @@ from halab.experiments.experiment import Experiment, announce
 from halab.experiments.watch import Watch, has_moved, is_whole
 from halab.lab.lab import Lab
 
-from ..common.experiments import await_running, bring_service_to, outage, outage_after_loss
+from ..common.experiments import (
+    await_running,
+    bring_service_to,
+    describe_outage,
+    describe_outage_after_loss,
+)
 
 
 def _on_the_favourite(lab: Lab) -> None:
@@ -37,7 +42,7 @@ def _after_the_cut(watch: Watch) -> dict[str, Fact]:
     # The predictions that count as right. `watch.home` held the address before the cut.
     right = {holder, "another node"} if watch.server not in (None, watch.home) else {holder}
     return {
-        "seconds": outage_after_loss(watch),
+        "seconds": describe_outage_after_loss(watch),
         "holder": Fact(
             "Who holds the address?",
             holder,
@@ -61,7 +66,7 @@ def _comes_back(watch: Watch) -> dict[str, Fact]:
 def _after_the_standby(watch: Watch) -> dict[str, Fact]:
     why = "Nobody has to notice a failure: one node removes the address, and another adds it."
     why += " That can even fit between two of the client's tries."
-    return {"seconds": outage(watch, why)}
+    return {"seconds": describe_outage(watch, why)}
 
 
 EXPERIMENTS = {

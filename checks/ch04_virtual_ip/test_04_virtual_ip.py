@@ -21,7 +21,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import agents, opt_in
-from ..common.facts import require_managed, same_address, starts_at_boot
+from ..common.facts import hint_at_second_resource, require_managed, search_boot_scripts
 from ..common.invariants import (  # noqa: F401
     test_agreement,
     test_all_ready,
@@ -87,7 +87,7 @@ def test_one_holder(lab: Lab) -> None:
         others = [Sight.NOT_HELD] * (len(sights) - 1)
         return sorted(sights.values()) == [Sight.HELD, *others]
 
-    with hinted(lambda: same_address(lab)):
+    with hinted(lambda: hint_at_second_resource(lab)):
         require_soon(
             lambda: holders(lab),
             one_holds,
@@ -244,7 +244,7 @@ def test_not_at_boot(lab: Lab) -> None:
     address = rf"(?<![\d.]){re.escape(str(lab.virtual_ip))}(?![\d.])"
     require_on_every_node(
         lab,
-        lambda node: starts_at_boot(node, address, f"{ADDS_ADDRESS}|({HAS_ADDRESS}){address}"),
+        lambda node: search_boot_scripts(node, address, f"{ADDS_ADDRESS}|({HAS_ADDRESS}){address}"),
         [],
         expected=f"nothing that starts at boot adds {lab.virtual_ip}",
         command=f"grep -rF {lab.virtual_ip} /etc /usr/local /root",
@@ -280,7 +280,7 @@ def _require_one_instance(lab: Lab, cib: Element) -> None:
     fresh = scheduler.simulate(node, scheduler.all_restarted(scheduler.unplaced(cib)))
     starts = [op.resource for op in fresh.operations if op.task == "start"]
     starts = [one for one in starts if resource_tree.primitive_of(one) in names]
-    with hinted(lambda: same_address(lab)):
+    with hinted(lambda: hint_at_second_resource(lab)):
         require(
             len(starts) <= 1,
             expected=f"the cluster starts {lab.virtual_ip} only once, also after a failover",
@@ -297,7 +297,9 @@ def _require_clean_stop(lab: Lab, cib: Element) -> None:
 
     def left(node: Node) -> list[str]:
         parameters = effective.resources(node, cib, node.name)["ClusterIP"].params
-        return [f"it stays on {device}" for device in agents.left_after_stop(node, parameters)]
+        return [
+            f"it stays on {device}" for device in agents.list_devices_after_stop(node, parameters)
+        ]
 
     def explain(node: Node, seen: list[str]) -> Finding:
         sentence = (

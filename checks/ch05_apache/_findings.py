@@ -14,8 +14,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import apache_findings, symptoms
-from ..common.facts import STARTS_APACHE, starts_at_boot
-from ..trouble import diagnosis_runs
+from ..common.facts import STARTS_APACHE, search_boot_scripts
+from ..trouble import is_diagnosis_running
 
 REPLACE = "first delete a wrong one with `crm configure delete ID`; then "
 COLOCATE = f"{REPLACE}`crm configure colocation website-with-ip INFINITY: WebSite ClusterIP`"
@@ -28,7 +28,7 @@ def rival(node: Node, _: object) -> Finding:
     if not node.run("command -v apache2").ok:
         return Finding(f"Apache is not installed on {node.name}.")
     more = "`systemctl disable --now apache2` on every node"
-    starters = starts_at_boot(node, STARTS_APACHE)
+    starters = search_boot_scripts(node, STARTS_APACHE)
     if not starters:
         sentence = f"On {node.name}, systemd runs Apache now, but only the cluster may."
         return Finding(sentence, "stop the service: `disable` alone affects only the boot", more)
@@ -52,20 +52,20 @@ def page(lab: Lab, named: object) -> Finding:
     """A client does not get the holder's page."""
     held, address = holder_names(lab), str(lab.virtual_ip)
     if not held:
-        return symptoms.no_holder(lab)
+        return symptoms.explain_no_holder(lab)
     if address in lab.network.addresses:
         held = [*held, "the host"]
     if len(held) > 1:
-        return symptoms.held_twice(lab, address, held)
+        return symptoms.explain_several_holders(lab, address, held)
     node = lab.node(held[0])
     sentence = f"Apache runs on {node.name}, but a client does not get its page at {address}."
     if named in [one.name for one in lab]:
         sentence = f"The page at {address} names {named}, but {node.name} holds the address."
-    if diagnosis_runs(lab):
+    if is_diagnosis_running(lab):
         return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
     if listens(lab.virtual_ip, 80):
-        return apache_findings.no_page(node, sentence)
-    return traffic.filtered(node, traffic.WEB, sentence) or apache_findings.not_listening(
+        return apache_findings.explain_wrong_page(node, sentence)
+    return traffic.filtered(node, traffic.WEB, sentence) or apache_findings.explain_not_listening(
         node, sentence
     )
 
@@ -150,7 +150,7 @@ def untidy(node: Node, seen: dict[str, str]) -> Finding:
     for name in BOTH:
         if seen.get(name) != "runs":
             with suppress(HalabError):
-                if found := symptoms.not_running(node, name):
+                if found := symptoms.explain_not_running(node, name):
                     return found
             return Finding(f"{node.name} reports that {name} {seen.get(name, 'is missing')}.")
     extra = next(name for name in seen if name not in BOTH)

@@ -8,7 +8,7 @@ from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.second_run import IN_CIB, ask_first
+from ..common.starting_state import IN_CIB, confirm_start_over
 from ..common.web_site import missing
 from ..trouble import Trouble
 from .experiments import EXPERIMENTS as EXPERIMENTS
@@ -28,7 +28,7 @@ HAS_WORK = IN_CIB + "WebSite"
 
 def start_over(lab: Lab) -> None:
     """Remove the resources of this chapter, with their constraints."""
-    ask_first(lab, HAS_WORK)
+    confirm_start_over(lab, HAS_WORK)
     undo_experiments(lab, any_chapter=True)
     _part_overlapping(lab)
     cib_edits.forget(lab.nodes[0], "WebSite", "Mistake")

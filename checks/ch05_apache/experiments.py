@@ -12,7 +12,13 @@ from halab.experiments.notes import record_cell
 from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 
-from ..common.experiments import ABOVE, outage, outage_after_loss, serve_on, serving_on
+from ..common.experiments import (
+    FINISH_EXERCISES,
+    describe_outage,
+    describe_outage_after_loss,
+    prepare_serving_on,
+    serve_on,
+)
 
 
 def _page(watch: Watch, why: str) -> Fact:
@@ -21,7 +27,7 @@ def _page(watch: Watch, why: str) -> Fact:
 
 def _started(lab: Lab) -> None:
     if pacemaker.cib(lab.nodes[0]).find(".//*[@id='WebSite']") is None:
-        raise StudentError("this cell needs the resource WebSite", fix=ABOVE)
+        raise StudentError("this cell needs the resource WebSite", fix=FINISH_EXERCISES)
     until.runs(lab, "WebSite")
     until.idle(lab.nodes[0])
 
@@ -76,7 +82,7 @@ def _after_the_move(watch: Watch) -> dict[str, Fact]:
     if not has_moved:
         why = "It takes a colocation, and a stickiness below the move's score of INFINITY."
     return {
-        "seconds": outage(watch, "A move costs only the stops and the starts."),
+        "seconds": describe_outage(watch, "A move costs only the stops and the starts."),
         "address_moves": Fact("Does the address move too?", has_moved, why),
     }
 
@@ -94,7 +100,7 @@ def _moved_cleanly(watch: Watch) -> tuple[bool, str]:
 
 
 def _after_the_cut(watch: Watch) -> dict[str, Fact]:
-    return {"seconds": outage_after_loss(watch)}
+    return {"seconds": describe_outage_after_loss(watch)}
 
 
 def _stays(watch: Watch) -> dict[str, Fact]:
@@ -117,7 +123,7 @@ EXPERIMENTS = {
         _before_the_move, over=has_moved, facts=_after_the_move, noted=False
     ),
     "your move": Experiment(_before_your_move, over=has_moved, goal=_moved_cleanly, draws=False),
-    "power cut": Experiment(serving_on(3), over=has_moved, facts=_after_the_cut),
+    "power cut": Experiment(prepare_serving_on(3), over=has_moved, facts=_after_the_cut),
     "power on": Experiment(over=is_whole, facts=_stays, continues=True, draws=False, noted=False),
     "mistake": Experiment(client=None, over=is_idle, facts=_mistake),
 }

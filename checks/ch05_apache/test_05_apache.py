@@ -26,9 +26,9 @@ from halab.grading.expect import (
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import apache_trial, opt_in, symptoms, trial
-from ..common.definition_findings import blamed
-from ..common.facts import STARTS_APACHE, require_managed, service_state, starts_at_boot
+from ..common import apache_trial, opt_in, symptoms, trial_resources
+from ..common.definition_findings import blame_settings
+from ..common.facts import STARTS_APACHE, read_service_state, require_managed, search_boot_scripts
 from ..common.invariants import (  # noqa: F401
     test_agreement,
     test_all_ready,
@@ -38,7 +38,7 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
-from ..common.recovery import failure_of, require_recovery
+from ..common.recovery import build_failure_options, require_recovery
 from . import _findings
 
 #: A failed check shows the errors and files of these services.
@@ -83,8 +83,8 @@ def test_systemd_lets_go(lab: Lab) -> None:
 
     def wrong(node: Node) -> list[str]:
         """What starts Apache besides the cluster."""
-        found = [f"{name} starts it at boot" for name in starts_at_boot(node, STARTS_APACHE)]
-        state = service_state(node, "apache2")
+        found = [f"{name} starts it at boot" for name in search_boot_scripts(node, STARTS_APACHE)]
+        state = read_service_state(node, "apache2")
         if state not in ("inactive", "failed") and not _runs_the_unit(node):
             found.append(f"it is {state} in systemd")
         if not node.run("command -v apache2").ok:
@@ -229,7 +229,7 @@ def test_colocation(lab: Lab, cib: Element) -> None:
         what_if, placement = wrong[0]
         address, apache = (f"on {node}" if node else "nowhere" for node in placement)
         sentence = f"The cluster would run ClusterIP {address} and WebSite {apache} {what_if.case}."
-        return _findings.colocation(cib) or blamed(sentence, causes.advice(cib, better))
+        return _findings.colocation(cib) or blame_settings(sentence, causes.advice(cib, better))
 
     require(
         not wrong,
@@ -252,7 +252,7 @@ def test_colocation(lab: Lab, cib: Element) -> None:
 )
 def test_order(lab: Lab, cib: Element) -> None:
     """When the address fails, Apache stops before it and starts after it"""
-    failure = failure_of(lab, cib, "ClusterIP")
+    failure = build_failure_options(lab, cib, "ClusterIP")
     steps = [
         ("WebSite", "stop"),
         ("ClusterIP", "stop"),
@@ -264,7 +264,7 @@ def test_order(lab: Lab, cib: Element) -> None:
         return scheduler.simulate(lab.nodes[0], cib, *failure)
 
     def explain() -> Finding:
-        return _findings.order(cib) or blamed(
+        return _findings.order(cib) or blame_settings(
             "If the address failed, the cluster would not stop Apache, restart the address, and "
             "only then start Apache.",
             causes.advice(cib, lambda other: recovery(other).in_order(*steps)),
@@ -376,7 +376,7 @@ def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
     """Would these location constraints take Apache away from some node where it runs?"""
     node = lab.nodes[0]
     free = scheduler.managed(scheduler.unplaced(cib))
-    for option, value in trial.FREE.items():
+    for option, value in trial_resources.HARMLESS_OPTIONS.items():
         scheduler.set_option(free, option, value)
     for place in lab:
         moved = scheduler.carried_out(node, scheduler.only_on(free, "WebSite", place.name))
@@ -409,7 +409,7 @@ def test_tidy(lab: Lab) -> None:
 
     def resources(node: Node) -> dict[str, str]:
         places.pop(node.name, None)
-        status, roles = pacemaker.status(node), symptoms.roles(node)
+        status, roles = pacemaker.status(node), symptoms.read_roles(node)
         failed_starts = [failure for failure in status.failures if "_start_" in failure]
         stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
         # crm_mon follows the order of the CIB, which says nothing to the reader.
@@ -436,5 +436,5 @@ def test_tidy(lab: Lab) -> None:
     except Mismatch:
         # A start may take longer than we wait. It is a mistake only if a trial shows an error.
         starters = [node for node in lab if node.name in places.values()]
-        if len(places) < len(lab.nodes) or any(map(symptoms.start_error, starters)):
+        if len(places) < len(lab.nodes) or any(map(symptoms.explain_trial_start, starters)):
             raise

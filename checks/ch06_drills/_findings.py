@@ -11,9 +11,9 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.predictions import Registered
 
-from ..common.corosync_conf import on_disk
+from ..common.corosync_conf import read_section
 from ..common.problem import Cause, Problem
-from ..common.symptoms import kept_from_booting
+from ..common.symptoms import explain_boot_obstacle
 from . import spares
 from .injected import Cut, Injected, Move
 
@@ -28,7 +28,7 @@ RELOAD = "`token` in corosync.conf on every node, and reload corosync"
 
 
 def monitor(_: Node, wrong: dict[str, object]) -> Finding | None:
-    """Explain the first answer of `facts.watched`. They come by resource."""
+    """Explain the first answer of `facts.check_monitors`. They come by resource."""
     name, seen = next(iter(wrong.items()))
     if not isinstance(seen, Problem):
         return None
@@ -130,7 +130,7 @@ def failure_timeout(cib: Element, value: str, longest: float) -> Finding:
 
 
 def _token_in_file(node: Node) -> str:
-    return dict(on_disk(node, "totem")).get("token", "")
+    return dict(read_section(node, "totem")).get("token", "")
 
 
 def token(node: Node, seen: str, low: float, high: float) -> Finding:
@@ -268,7 +268,7 @@ def _added_at_boot(node: Node) -> Finding:
 def absent(node: Node, reason: str) -> Finding:
     """The next step for a reason that `spares.why_absent` gave."""
     sentence = f"After a power cut, {node.name} {reason.rstrip('.')}."
-    if found := kept_from_booting(sentence, reason):
+    if found := explain_boot_obstacle(sentence, reason):
         return found
     command = "grep -rH '^[^#]*PCMK_node_start_state.*standby' /etc/default /etc/systemd/system"
     if node.answers and (lines := node.run(command).stdout.splitlines()):

@@ -11,7 +11,7 @@ from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
 
 from ..common import web_site
-from ..common.second_run import IN_CIB, ask_first, serving
+from ..common.starting_state import IN_CIB, confirm_start_over, prepare_and_find_holder
 from ..trouble import Trouble
 from . import experiments, token_timeout
 from .ledger import Ledger
@@ -33,7 +33,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def start_over(lab: Lab) -> None:
     """Set the token of chapter 02, and make the cluster healthy."""
-    ask_first(lab, HAS_WORK)
+    confirm_start_over(lab, HAS_WORK)
     undo_experiments(lab, any_chapter=True)
     lab.each(lambda node: node.run("rm -f %s", FILE))
     token_timeout.set_token(lab, lab.settings.token)
@@ -73,7 +73,7 @@ def before_try(lab: Lab, exercise: str) -> None:
         undo_experiments(lab)
     if exercise in ("threshold", "token"):
         with suppress(HalabError):  # this try may be the repair
-            serving(lab)
+            prepare_and_find_holder(lab)
 
 
 def _syntax_error(lab: Lab) -> None:

@@ -10,8 +10,8 @@ from halab.experiments.watch import Watch, has_moved, has_recovered, is_idle, is
 from halab.lab.lab import Lab
 
 from ..common import partition
-from ..common.experiments import Look, remove_cores, serve_on, serving_on
-from ..common.second_run import serving
+from ..common.experiments import Look, prepare_serving_on, remove_cores, serve_on
+from ..common.starting_state import prepare_and_find_holder
 from . import outcomes, practices, token_timeout
 from .ledger import Ledger
 from .outcomes import Facts
@@ -41,7 +41,7 @@ def _before_the_partition(lab: Lab) -> None:
 
 def _triple_the_token(lab: Lab) -> None:
     """The cell does not show these commands, because the exercise `token` asks for them."""
-    serving(lab)
+    prepare_and_find_holder(lab)
     # With `token_coefficient: 0`, chapter 02 accepts a fixed consensus. It would not follow.
     if any(lab.each(lambda node: node.run(NO_CONSENSUS, CONF).ok).values()):
         announce("made your line `consensus:` a comment, so that consensus follows the token")
@@ -51,7 +51,7 @@ def _triple_the_token(lab: Lab) -> None:
 
 def joins(lab: Lab) -> dict[int, int]:
     """How often each node has joined, once the cluster is whole."""
-    serving(lab)
+    prepare_and_find_holder(lab)
     return token_timeout.joins(corosync.cmap(lab.node(1)))
 
 
@@ -138,9 +138,13 @@ def _quorum_back(watch: Watch) -> Facts:
 
 
 EXPERIMENTS = {
-    "ban": Experiment(serving_on(1), over=has_moved, facts=_banned),
+    "ban": Experiment(prepare_serving_on(1), over=has_moved, facts=_banned),
     "your standby": Experiment(
-        serving_on(2), over=has_moved, facts=_in_standby, goal=practices.in_standby, draws=False
+        prepare_serving_on(2),
+        over=has_moved,
+        facts=_in_standby,
+        goal=practices.in_standby,
+        draws=False,
     ),
     "your return": Look(
         practices.has_standby,
@@ -155,13 +159,13 @@ EXPERIMENTS = {
         goal=practices.restarted_cleanly,
         draws=False,
     ),
-    "service killed": Experiment(serving_on(2), facts=_service_killed),
+    "service killed": Experiment(prepare_serving_on(2), facts=_service_killed),
     "cleanup": Look(over=is_idle, continues=True),
-    "power cut": Experiment(serving_on(2), over=has_moved, facts=_power_cut),
+    "power cut": Experiment(prepare_serving_on(2), over=has_moved, facts=_power_cut),
     "power on": Look(Lab.holder, over=is_whole, facts=outcomes.power_on, continues=True),
-    "what if": Look(serving_on(1), over=is_idle),
+    "what if": Look(prepare_serving_on(1), over=is_idle),
     "corosync killed": Experiment(
-        serving_on(1), over=has_moved, facts=_corosync_killed, noted=False
+        prepare_serving_on(1), over=has_moved, facts=_corosync_killed, noted=False
     ),
     "rejoin": Look(over=is_whole, continues=True),
     "corosync paused": Experiment(
@@ -172,11 +176,11 @@ EXPERIMENTS = {
         _before_the_partition, over=_handed_over, facts=_partitioned, undo=partition.undo
     ),
     "reconnect": Look(partition.before_repair, over=is_whole, continues=True),
-    "quorum lost": Experiment(serving_on(1), over=_stopped, facts=_quorum_lost),
+    "quorum lost": Experiment(prepare_serving_on(1), over=_stopped, facts=_quorum_lost),
     "quorum back": Experiment(
         over=_serves_again, facts=_quorum_back, continues=True, noted=False, draws=False
     ),
-    "killed once": Experiment(serving_on(3), over=has_recovered, draws=False),
+    "killed once": Experiment(prepare_serving_on(3), over=has_recovered, draws=False),
     "killed again": Experiment(facts=_killed_again, continues=True, draws=False),
     "long token": Look(_triple_the_token, over=is_idle),
     "short pause": Look(joins, over=_token_circulates, facts=outcomes.short_pause, noted=True),

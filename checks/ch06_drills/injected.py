@@ -27,7 +27,7 @@ from halab.lab.node import Node
 from halab.lab.observations import Double
 from halab.lab.predictions import timeouts_in_force
 
-from ..common import story
+from ..common import drill_progress
 from . import spares
 
 #: Seconds after which a page that is not back counts as lost.
@@ -143,7 +143,9 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
         try:
             victim.power_off()
             unserved = spares.why_unserved(probe, successor, detection)
-            story.after(began, f"{successor.name} {'does not serve' if unserved else 'serves'}")
+            drill_progress.report_elapsed(
+                began, f"{successor.name} {'does not serve' if unserved else 'serves'}"
+            )
             samples = probe.history.samples
             servers = {sample.node for sample in samples if sample.node and sample.sent > cut}
             steering.close()
@@ -152,7 +154,7 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
         finally:
             powered_on = probe.mark("power on")
             absent = spares.why_absent(victim, successor)
-    story.after(began, f"{victim.name} is {'not ' if absent else ''}back")
+    drill_progress.report_elapsed(began, f"{victim.name} is {'not ' if absent else ''}back")
     history = probe.read_journals(victim)
     return Cut(
         measured=_measured(successor, history),
@@ -205,7 +207,7 @@ def apache_killed(lab: Lab) -> Injected:
 
 def _measured(node: Node, history: History) -> Injected:
     """What a fault did, according to the history and to the cluster as this node sees it."""
-    story.tell(history)
+    drill_progress.offer_timeline(history)
     status = pacemaker.status(node)
     where = status.resources.get("ClusterIP", ())
     return Injected(

@@ -7,7 +7,7 @@ from halab.drills.prediction_rules import is_bound_kept
 from halab.experiments.comparison import Fact
 from halab.experiments.watch import Watch, is_whole
 
-from ..common.experiments import outage, outage_after_loss
+from ..common.experiments import describe_outage, describe_outage_after_loss
 from . import token_timeout
 
 Facts = dict[str, Fact]
@@ -25,7 +25,7 @@ def page(watch: Watch, why: str) -> Fact:
 def planned(watch: Watch) -> Facts:
     """After a ban or a standby."""
     return {
-        "seconds": outage(watch, "A planned change costs only the stops and the starts."),
+        "seconds": describe_outage(watch, "A planned change costs only the stops and the starts."),
         "twice": _twice(watch, "The cluster waits for each stop before it starts anything."),
     }
 
@@ -34,7 +34,9 @@ def resource_failed(watch: Watch) -> Facts:
     """After the end of Apache or of the address."""
     why = "The node is healthy, so the first remedy is another start in the same place."
     return {
-        "seconds": outage(watch, "That is the wait for the next monitor, and then a restart."),
+        "seconds": describe_outage(
+            watch, "That is the wait for the next monitor, and then a restart."
+        ),
         "moves": Fact("Does the service move?", watch.server not in (None, watch.home), why),
     }
 
@@ -45,7 +47,7 @@ def power_cut(watch: Watch) -> Facts:
     def is_kept(bound: float) -> bool:
         return bool(watch.server) and is_bound_kept(bound, watch.history.longest)
 
-    gap = outage_after_loss(watch)
+    gap = describe_outage_after_loss(watch)
     return {
         "seconds": replace(gap, why=f"{gap.why} Your time counts as a bound.", accepts=is_kept),
         "twice": _twice(watch, "A node without power holds nothing."),
@@ -63,7 +65,9 @@ def corosync_killed(watch: Watch) -> Facts:
     places = pacemaker.status(watch.lab.node(2)).resources.get("ClusterIP", ())
     why = "A survivor knows only about the nodes that it hears."
     return {
-        "seconds": outage(watch, "The old node serves until the new one announces the address."),
+        "seconds": describe_outage(
+            watch, "The old node serves until the new one announces the address."
+        ),
         "twice": _twice(watch, "Nothing has told the old node to stop."),
         "crm_mon_says": Fact("On how many nodes does the status show it?", len(places), why),
     }
@@ -79,7 +83,7 @@ def resumed(watch: Watch) -> Facts:
     healed = bool(watch.server and watch.lab.holder()) and is_whole(watch)
     why = "The node joins again, and the DC asks it what it runs."
     return {
-        "seconds": outage(watch, "The cluster stops both copies before it starts one."),
+        "seconds": describe_outage(watch, "The cluster stops both copies before it starts one."),
         "heals": Fact("Does the cluster recover by itself?", healed, why),
     }
 
@@ -89,7 +93,9 @@ def partitioned(watch: Watch) -> Facts:
     quorum = bool(corosync.quorate(watch.lab.node(watch.home)))
     side = {None: "nobody", watch.home: "the minority"}.get(watch.server, "the majority")
     return {
-        "seconds": outage(watch, "The isolated node serves until it notices that it is alone."),
+        "seconds": describe_outage(
+            watch, "The isolated node serves until it notices that it is alone."
+        ),
         "lonely_quorum": Fact("Does the isolated node have quorum?", quorum, "It has one vote."),
         "server": Fact("Who serves?", side, "Only a partition with quorum may run resources."),
     }

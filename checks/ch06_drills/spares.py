@@ -17,7 +17,7 @@ from halab.drills.probe import Probe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.facts import units_that_start
+from ..common.facts import find_starting_units
 
 #: Seconds that a node may take to serve, after the cluster has noticed that another one died.
 SERVES_WITHIN = 10.0
@@ -127,7 +127,7 @@ def _obstacle(node: Node, peer: Node) -> str | None:
 
 def _has_timer(node: Node) -> bool:
     """Whether a timer starts the cluster, which it may do after the boot has ended."""
-    return any(name.endswith(".timer") for name in units_that_start(node, "corosync.service"))
+    return any(name.endswith(".timer") for name in find_starting_units(node, "corosync.service"))
 
 
 def node_settings(node: Node) -> str:

@@ -20,7 +20,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.predictions import Registered
 
-from ..common.facts import watched
+from ..common.facts import check_monitors
 from ..common.invariants import (  # noqa: F401
     test_agreement,
     test_all_ready,
@@ -151,7 +151,11 @@ def test_watched(lab: Lab) -> None:
         known = effective.resources(node, pacemaker.cib(node), node.name)
         found: dict[str, object] = {}
         for name in ("ClusterIP", "WebSite"):
-            seen = watched(known[name], INTERVAL, timeout) if name in known else "no such resource"
+            seen = (
+                check_monitors(known[name], INTERVAL, timeout)
+                if name in known
+                else "no such resource"
+            )
             if seen is not True:
                 found[name] = seen
         if "WebSite" not in found:

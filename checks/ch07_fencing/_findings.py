@@ -17,7 +17,7 @@ from halab.lab.node import Node
 
 from ..common import host_maps, stonith
 from ..common.problem import Cause
-from ..common.symptoms import kept_from_booting
+from ..common.symptoms import explain_boot_obstacle
 from .chapter_07 import trouble
 from .fence_drill import Drill
 
@@ -50,7 +50,7 @@ def _no_key(node: Node, key: str) -> Finding:
 
 def no_list(node: Node, working: Collection[str] = ()) -> Finding | None:
     """Explain why `fence_xvm -o list` does not give the lab's machines."""
-    key = stonith.key_file(node)
+    key = stonith.find_key_file(node)
     sums = node.lab.each(lambda one: one.run("sha256sum %s", key).stdout)
     own = sums[node.name]
     start = f'`device.start(lab["{node.name}"].get("{key}"))`'
@@ -71,8 +71,8 @@ def no_list(node: Node, working: Collection[str] = ()) -> Finding | None:
 
 
 def open_key(node: Node, seen: bool | str) -> Finding:
-    """Explain the answer of `facts.only_root_reads`."""
-    key = stonith.key_file(node)
+    """Explain the answer of `facts.check_root_only`."""
+    key = stonith.find_key_file(node)
     if seen == "no such file":
         return _no_key(node, key)
     mode, _, owner = str(seen).partition(" ")
@@ -92,7 +92,7 @@ def open_key(node: Node, seen: bool | str) -> Finding:
 
 def no_device(node: Node, targets: list[str]) -> Finding:
     """Explain why this node's fencer has no device for the targets."""
-    devices = stonith.devices(node)
+    devices = stonith.read_devices(node)
     if not devices:
         return Finding(
             "The cluster's configuration has no fence device.",
@@ -109,7 +109,7 @@ def no_device(node: Node, targets: list[str]) -> Finding:
         if effective.meta(node, name, "target-role").lower() == "stopped":
             stopped = because(sentence, f"{name} has `target-role=Stopped`")
             return Finding(stopped, "start that resource", f"`crm resource start {name}`", show)
-        if device.agent not in stonith.agents(node):
+        if device.agent not in stonith.list_agents(node):
             return Finding(
                 because(sentence, f"the agent `{device.agent}` of {name} is not installed there"),
                 "use the agent `fence_xvm`",
@@ -124,7 +124,7 @@ def no_device(node: Node, targets: list[str]) -> Finding:
                 quoted = listed(f"`{constraint}`" for constraint in ids)
                 hint += f"read the location constraints of {name}: {quoted}"
             return Finding(sentence, hint, command="crm configure show type:location")
-    if found := host_maps.wrong_form(devices.values(), targets[0]):
+    if found := host_maps.explain_wrong_form(devices.values(), targets[0]):
         return found
     for device in able:
         if device.hosts and "pcmk_host_check" not in device.params:
@@ -216,7 +216,7 @@ def no_status(node: Node, wrong: dict[str, str]) -> Finding:
     """Explain the first wrong answer; the keys are `DEVICE for NODE`."""
     asked, answer = next(iter(wrong.items()))
     name, _, target = asked.partition(" for ")
-    device = stonith.devices(node).get(name)
+    device = stonith.read_devices(node).get(name)
     if device is None:
         return Finding(
             f"On {node.name}, the fencer would use the device {name}, which is not configured.",
@@ -245,7 +245,7 @@ def _wrong_parameter(lab: Lab, device: stonith.Device, target: str) -> Finding |
 
     def works(params: dict[str, str]) -> bool:
         quick = replace(device, params=params | {"timeout": "2"})
-        return stonith.power(node, quick, target) == "on"
+        return stonith.read_power_state(node, quick, target) == "on"
 
     names = [name for name in sorted(device.params) if not name.startswith("pcmk_")]
     for name in names if names and not works(device.params) else []:
@@ -323,7 +323,7 @@ def daemon(powers: dict[str, bool]) -> str | None:
 def _used(node: Node, drill: Drill) -> stonith.Device | None:
     """The device that the fencers named last."""
     names = re.findall(r" using ([\w.-]+)", "\n".join(drill.attempts))
-    return stonith.devices(node).get(names[-1]) if names else None
+    return stonith.read_devices(node).get(names[-1]) if names else None
 
 
 def false_success(node: Node, drill: Drill, sentence: str) -> Finding:
@@ -411,7 +411,7 @@ def not_back(name: str, missing: str) -> Finding:
     """Explain `Drill.missing`."""
     sentence = f"After {name} was fenced, it did not rejoin the cluster: {missing.rstrip('.')}."
     plain = Finding(sentence, command="systemctl status corosync pacemaker")
-    return kept_from_booting(sentence, missing) or plain
+    return explain_boot_obstacle(sentence, missing) or plain
 
 
 def _sleepers(node: Node) -> dict[str, dict[str, str]]:

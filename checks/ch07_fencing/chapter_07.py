@@ -14,7 +14,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import stonith
-from ..common.second_run import ask_first
+from ..common.starting_state import confirm_start_over
 from ..trouble import Trouble
 from . import experiments
 from .fencing_setup import disable, host_map
@@ -36,7 +36,7 @@ def missing(lab: Lab) -> dict[str, object]:
     """Whether fencing is on, and the nodes without a device; empty if all is well."""
     first, *others = lab.nodes
     on = fencing.enabled(first)
-    without = [node.name for node in others if not stonith.devices_for(first, node.name)]
+    without = [node.name for node in others if not stonith.list_devices_for(first, node.name)]
     if on and not without:
         return {}
     return {"stonith-enabled": on, "without a device": without}
@@ -44,7 +44,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def start_over(lab: Lab) -> None:
     """Switch fencing off, and remove the devices, the key and the delay at boot."""
-    ask_first(lab, HAS_WORK)
+    confirm_start_over(lab, HAS_WORK)
     undo_experiments(lab, any_chapter=True)
     disable(lab)
 
@@ -75,8 +75,8 @@ def until_monitored(lab: Lab) -> None:
 def _devices_of(node: Node) -> list[stonith.Device]:
     """The devices with which the first node would fence this one."""
     first = node.lab.nodes[0]
-    names = stonith.devices_for(first, node.name)
-    return [device for name, device in stonith.devices(first).items() if name in names]
+    names = stonith.list_devices_for(first, node.name)
+    return [device for name, device in stonith.read_devices(first).items() if name in names]
 
 
 def _no_device(lab: Lab) -> dict[str, object]:
@@ -105,8 +105,8 @@ def _right_machine(lab: Lab) -> bool:
     first = lab[1]
 
     def is_right(node: Node) -> bool:
-        devices = stonith.devices(first)
-        names = stonith.devices_for(lab[2] if node is first else first, node.name)
+        devices = stonith.read_devices(first)
+        names = stonith.list_devices_for(lab[2] if node is first else first, node.name)
         machines = {devices[name].port(node.name) for name in names if name in devices}
         return bool(machines) and machines <= {node.name, node.identity.uuid}
 
@@ -118,7 +118,7 @@ def _right_machine(lab: Lab) -> bool:
         if planted and cib_edits.changed(pacemaker.parse(planted, "configuration"), now):
             print(f"Your changes since our fault are saved in {cib_edits.keep(first, now)}.")
         before = cib_edits.objects(pacemaker.parse(saved, "configuration"))
-        devices = stonith.devices(first)
+        devices = stonith.read_devices(first)
         for name, one in before.items():
             if one.get("class") == "stonith" or name in devices:
                 cib_edits.put_back(now, one)

@@ -12,8 +12,8 @@ from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 
 from ..common import boot_delay, partition, stonith
-from ..common.experiments import Look, remove_cores, serve_on, serving_on
-from ..common.second_run import serving
+from ..common.experiments import Look, prepare_serving_on, remove_cores, serve_on
+from ..common.starting_state import prepare_and_find_holder
 from . import outcomes, stand_ins
 from .outcomes import Before, look, lost_power
 
@@ -56,13 +56,13 @@ def _before_the_partition(lab: Lab) -> Before:
 
 
 def _one_device(lab: Lab) -> None:
-    serving(lab)
+    prepare_and_find_holder(lab)
     stand_ins.set_aside(lab)
 
 
 def _require_device(lab: Lab, name: str, section: str) -> None:
     """Without this device, the cell would show the opposite of its lesson."""
-    if name not in stonith.devices(next(iter(notes.healthy(lab)), lab.node(1))):
+    if name not in stonith.read_devices(next(iter(notes.healthy(lab)), lab.node(1))):
         raise StudentError(
             f"this cell needs the device {name}, but your own configuration is in place",
             fix=f'run the cells of the section "{section}" from its beginning',
@@ -154,7 +154,7 @@ EXPERIMENTS = {
     "quick restart": Look(
         _look_on_the_first, over=_timed_return, facts=outcomes.quick_restart, noted=True
     ),
-    "new plan": Look(serving_on(1)),
+    "new plan": Look(prepare_serving_on(1)),
     "your fence": Look(
         _look_on_the_first,
         over=_returned,
@@ -175,7 +175,7 @@ EXPERIMENTS = {
         undo=partition.undo,
     ),
     "reconnect": Look(partition.before_repair, over=is_whole, continues=True),
-    "device lost": Look(serving_on(2), noted=True, undo=_reach_the_device),
+    "device lost": Look(prepare_serving_on(2), noted=True, undo=_reach_the_device),
     "no fencing": Experiment(
         skip=_killed_already,
         over=_stuck,

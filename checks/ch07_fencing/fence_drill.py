@@ -297,7 +297,7 @@ def _ask_fencers(
 ) -> tuple[tuple[Event, ...], tuple[str, ...]]:
     """The history, and what the fencers tried. A minority may fence a survivor at any moment."""
     events = fencing.history(survivors[0], since)
-    lines = [line for node in survivors for line in stonith.attempts(node, victim, since)]
+    lines = [line for node in survivors for line in stonith.read_attempts(node, victim, since)]
     return events, tuple(lines)
 
 

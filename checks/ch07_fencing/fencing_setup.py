@@ -57,7 +57,7 @@ def enable(lab: Lab) -> None:
     seconds = delay(*corosync.timeouts(corosync.cmap(first)))
     lab.each(lambda node: _prepare(node, key, seconds))
     FenceDevice(lab).start(key)
-    if NAME not in stonith.devices(first):
+    if NAME not in stonith.read_devices(first):
         first.check_output(PRIMITIVE, NAME, fencing.KEY, host_map(lab))
     first.check_output("crm_resource --cleanup --resource %s", NAME)
     first.check_output(ENABLED, "true")

@@ -10,7 +10,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.predictions import detection_time
 
-from ..common.experiments import outage
+from ..common.experiments import describe_outage
 
 Facts = dict[str, Fact]
 #: Prints when systemd started, and when corosync did, in µs.
@@ -115,7 +115,7 @@ def killed(watch: Watch) -> Facts:
     why = "The old node serves until it is fenced, so token and consensus cost the client nothing."
     return {
         "holders": _holders(watch, "With fencing, the start waits until the old holder is off."),
-        "seconds": outage(watch, why),
+        "seconds": describe_outage(watch, why),
     }
 
 

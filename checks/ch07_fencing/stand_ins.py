@@ -22,7 +22,7 @@ def set_aside(lab: Lab) -> None:
     if notes.is_restore_due(lab) or lab.node(1).run("test -e %s", ASIDE).ok:
         return
     member = next(iter(notes.healthy(lab)), lab.node(1))  # after the lie, the first is no member
-    theirs = list(stonith.devices(member))
+    theirs = list(stonith.read_devices(member))
     if not theirs:
         raise StudentError(
             "this experiment needs a fence device, but your cluster has none",
@@ -34,7 +34,7 @@ def set_aside(lab: Lab) -> None:
             announce("set your fencing topology aside until this experiment is over")
         if theirs == [NAME]:
             return
-        key = stonith.key_file(member)
+        key = stonith.find_key_file(member)
         cib_edits.forget(member, *theirs)
         member.check_output(PRIMITIVE, NAME, key, host_map(lab))
         announce(f"replaced {', '.join(theirs)} by one device, {NAME}, for this experiment")

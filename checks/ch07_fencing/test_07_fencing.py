@@ -24,8 +24,8 @@ from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import host_maps, stonith, story
-from ..common.facts import only_root_reads
+from ..common import drill_progress, host_maps, stonith
+from ..common.facts import check_root_only
 from ..common.invariants import (  # noqa: F401
     test_agreement,
     test_all_ready,
@@ -35,7 +35,7 @@ from ..common.invariants import (  # noqa: F401
     test_one_holder_each,
     test_runs_with_the_address,
 )
-from ..common.recovery import HASTY
+from ..common.recovery import TOO_SHORT_TIMEOUT
 from . import _findings, fence_drill
 from .fence_drill import Drill
 
@@ -81,7 +81,7 @@ RESTS_ON = {"device": ("03-pacemaker/service",)}
 @pytest.fixture(scope="module")
 def drills(lab: Lab) -> tuple[Drill, ...]:
     """One drill for each node: it hangs and is cut off. All checks about it share the drills."""
-    with full_waits(), story.watched(lab):
+    with full_waits(), drill_progress.record_timeline(lab):
         return fence_drill.drills(lab)
 
 
@@ -102,7 +102,7 @@ def test_agent(lab: Lab) -> None:
     """The fence agent is installed on every node"""
 
     def installed(node: Node) -> bool | str:
-        if "fence_xvm" not in stonith.agents(node):
+        if "fence_xvm" not in stonith.list_agents(node):
             return "not installed"
         needs_met()
         return True
@@ -136,7 +136,7 @@ def test_key(lab: Lab) -> None:
     def listed(node: Node) -> list[str]:
         if node.run(PORT_TAKEN).ok:  # `status` finds that mistake; here the key alone must do
             return want if any(_key(node) == _key(lab[name]) for name in set(working)) else []
-        result = node.run("fence_xvm -o list -t 5 -k %s", stonith.key_file(node), timeout=20)
+        result = node.run("fence_xvm -o list -t 5 -k %s", stonith.find_key_file(node), timeout=20)
         if result.status == NOT_FOUND:
             raise Unobserved(f"{node.name} has fence_xvm", "it is not installed")
         if result.ok:
@@ -161,13 +161,13 @@ def test_key(lab: Lab) -> None:
 
 def _key(node: Node) -> str:
     """The digest of a node's key."""
-    return node.run("sha256sum < %s", stonith.key_file(node)).stdout
+    return node.run("sha256sum < %s", stonith.find_key_file(node)).stdout
 
 
 def _is_answered(node: Node) -> bool:
     """Whether the device answers this node, if someone asks there by hand."""
     ask = "fence_xvm -o status -H %s -k %s -t 3"
-    return node.run(ask, node.name, stonith.key_file(node)).ok
+    return node.run(ask, node.name, stonith.find_key_file(node)).ok
 
 
 def _caller(lab: Lab) -> Node:
@@ -194,7 +194,7 @@ def test_key_is_secret(lab: Lab) -> None:
     """Only root can read the key on the nodes"""
     require_on_every_node(
         lab,
-        lambda node: only_root_reads(node, stonith.key_file(node)),
+        lambda node: check_root_only(node, stonith.find_key_file(node)),
         True,
         expected="mode 600, owner root",
         command="ls -l /etc/cluster/fence_xvm.key",
@@ -216,7 +216,7 @@ def test_key_is_secret(lab: Lab) -> None:
 
 def _hard_to_guess(node: Node) -> bool | str:
     """True if the node's key is long and random; otherwise what it is."""
-    key = stonith.key_file(node)
+    key = stonith.find_key_file(node)
     size, packed = map(int, node.check_output(SIZES, key, key).split())
     if size < KEY_SIZE:
         return f"{size} bytes"
@@ -235,7 +235,7 @@ def test_device(lab: Lab) -> None:
 
     def without(node: Node) -> list[str]:
         others = {other.name for other in lab} - {node.name}
-        known = {name for name in others if stonith.devices_for(node, name)}
+        known = {name for name in others if stonith.list_devices_for(node, name)}
         reachable.update(known)
         if len(reachable) == len(lab.nodes):  # the fencer passes a request on to a node that can
             needs_met()
@@ -295,7 +295,7 @@ def test_watched(lab: Lab) -> None:
 
 def _devices(lab: Lab) -> dict[str, stonith.Device]:
     """The cluster's fence devices. Raises Unobserved without one, which `device` reports."""
-    devices = stonith.devices(lab.nodes[0])
+    devices = stonith.read_devices(lab.nodes[0])
     if not devices:
         raise Unobserved("a fence device", "the cluster has none")
     return devices
@@ -322,11 +322,11 @@ def _seldom_watched(node: Node) -> dict[str, str]:
 )
 def test_own_machine(lab: Lab) -> None:
     """To fence a node, a device switches off that node's own machine"""
-    devices = stonith.devices(lab.nodes[0])
+    devices = stonith.read_devices(lab.nodes[0])
     wrong = {}
     mistaken: list[tuple[stonith.Device, str]] = []
     for node in lab:
-        able = {name for asker in lab for name in stonith.devices_for(asker, node.name)}
+        able = {name for asker in lab for name in stonith.list_devices_for(asker, node.name)}
         for name in sorted(able & set(devices)):
             machine = devices[name].port(node.name)
             if machine not in (node.name, node.identity.uuid):
@@ -342,7 +342,7 @@ def test_own_machine(lab: Lab) -> None:
     for device in filter(host_maps.has_commas, devices.values()):  # the drills decide
         warning = Mismatch("`;` between the pairs", device.params["pcmk_host_map"])
         warning.harmless = True
-        raise warning.explain(host_maps.commas, device)
+        raise warning.explain(host_maps.explain_commas, device)
 
 
 @pytest.mark.check(
@@ -389,16 +389,16 @@ def _can_fence(answers: dict[str, str]) -> bool:
 
 def _powers(node: Node) -> dict[str, dict[str, str]]:
     """Target -> device -> what it reports, for each device that this node's fencer would use."""
-    devices = stonith.devices(node)
+    devices = stonith.read_devices(node)
     silent = set()
     found: dict[str, dict[str, str]] = {}
     for other in (other.name for other in node.lab if other.name != node.name):
-        for name in stonith.devices_for(node, other):
+        for name in stonith.list_devices_for(node, other):
             if name not in devices:
                 answer = "a device that is not configured would be asked"
             elif name in silent:
                 answer = stonith.SILENT
-            elif (answer := stonith.power(node, devices[name], other)) == stonith.SILENT:
+            elif (answer := stonith.read_power_state(node, devices[name], other)) == stonith.SILENT:
                 silent.add(name)
             found.setdefault(other, {})[name] = answer
     return found
@@ -424,7 +424,7 @@ def test_enabled(lab: Lab) -> None:
     hasty = _hasty_timeout(lab.nodes[0])
     require(
         not hasty,
-        expected=f"a fencing may take more than {HASTY / 1000:g} s",
+        expected=f"a fencing may take more than {TOO_SHORT_TIMEOUT / 1000:g} s",
         observed=hasty,
         command="crm configure show type:property type:primitive",
         says=lambda: Finding(
@@ -438,12 +438,12 @@ def _hasty_timeout(node: Node) -> str:
     """A setting with which the machine's speed would decide the drill; empty if there is none."""
     options = effective.options(node, pacemaker.cib(node))
     option = "fencing-timeout" if "fencing-timeout" in options else "stonith-timeout"
-    for device in stonith.devices(node).values():
+    for device in stonith.read_devices(node).values():
         name, values = "pcmk_reboot_timeout", device.params
         if name not in values:
             name, values = option, options
         # The fencer rounds a timeout to whole seconds.
-        if 0 < pacemaker.milliseconds(values.get(name, "")) < HASTY + 500:
+        if 0 < pacemaker.milliseconds(values.get(name, "")) < TOO_SHORT_TIMEOUT + 500:
             return f"{name}={values[name]}"
     return ""
 
@@ -518,7 +518,7 @@ def stranger(lab: Lab) -> Iterator[str]:
 def test_no_other_machine(lab: Lab, stranger: str) -> None:
     """A node can neither see nor switch a machine that is not a node"""
     node = _caller(lab)
-    key = stonith.key_file(node)
+    key = stonith.find_key_file(node)
 
     def allowed() -> list[str]:
         """What the device did to the stranger; exit status 2: it is off (fence_xvm(8))."""
@@ -566,7 +566,7 @@ def test_no_other_machine(lab: Lab, stranger: str) -> None:
 def test_no_other_caller(lab: Lab) -> None:
     """The device refuses a wrong key, and the right key from a machine that is not a node"""
     node = _caller(lab)
-    key = stonith.key_file(node)
+    key = stonith.find_key_file(node)
     address = f"{lab.settings.subnet[-2]}/{lab.settings.subnet.prefixlen}"
     host = lab.settings.host_address
 
@@ -789,7 +789,7 @@ def _kept_off(lab: Lab) -> Finding | None:
     option = "fencing-action" if "fencing-action" in options else "stonith-action"
     if options.get(option, "reboot") != "reboot":
         found[f"`{option}={options[option]}`"] = f"`crm configure property {option}=reboot`"
-    for name, device in stonith.devices(node).items():
+    for name, device in stonith.read_devices(node).items():
         if device.runs("reboot") == "off":
             given = _findings.setting(device, "reboot")
             found[f"`{given}=off` of {name}"] = f"`crm resource param {name} delete {given}`"

@@ -5,7 +5,7 @@ from typing import Any
 from halab.grading.expect import describe, listed
 from halab.lab.node import Node
 
-from ..common.facts import STARTS_APACHE, starts_at_boot
+from ..common.facts import STARTS_APACHE, search_boot_scripts
 from .chapter_09 import Specification
 
 
@@ -61,6 +61,6 @@ def page(seen: dict[str, Any], spec: Specification) -> str:
 
 def stray(node: Node, _: object) -> str:
     """An Apache that does not follow the address."""
-    for starter in starts_at_boot(node, STARTS_APACHE):
+    for starter in search_boot_scripts(node, STARTS_APACHE):
         return f"On {node.name}, {starter} starts Apache at boot, wherever the address is."
     return f"Apache runs on {node.name}, which does not have the address."

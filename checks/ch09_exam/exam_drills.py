@@ -16,8 +16,8 @@ from halab.grading.expect import describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import boot_delay, outages, story
-from ..common.crash_test import OFTEN, all_ready, crash_each, happens, steered
+from ..common import boot_delay, drill_progress, outages
+from ..common.crash_test import FAST_POLL, crash_each, is_all_ready, standby_all_but, wait_for
 from ..common.outages import Outage
 from . import exam_pages
 from .chapter_09 import Specification
@@ -40,7 +40,7 @@ class SiteProbe(Probe):
         self._loads: list[float] = []
 
     def _sample(self) -> None:
-        sent, load = self.clock, outages.load()
+        sent, load = self.clock, outages.read_load()
         names = exam_pages.served(self._lab, self._spec, self.timeout) or []
         node = names[0] if len(names) == 1 else None
         with self._lock:
@@ -50,7 +50,7 @@ class SiteProbe(Probe):
 
     def page_returns(self, fault: float) -> bool:
         """Wait for a page after a fault at this time of the probe's clock."""
-        if not happens(lambda: self.since(fault), "resource"):
+        if not wait_for(lambda: self.since(fault), "resource"):
             return False
         progress_events.say(f"the page is back after {self.longest:.0f} s")
         return True
@@ -77,7 +77,7 @@ class Site:
         return exam_pages.served(self.lab, self.spec, WAITS["fact"])
 
     def _healthy(self) -> bool:
-        return all_ready(self.lab) and self.server() is not None
+        return is_all_ready(self.lab) and self.server() is not None
 
     def _last_server(self, within: str) -> str | None:
         """The node that serves when all nodes are ready, and the cluster has nothing left to do."""
@@ -85,27 +85,27 @@ class Site:
 
         def settled() -> str | None:
             nonlocal found
-            found = self.server() if all_ready(self.lab) else None
+            found = self.server() if is_all_ready(self.lab) else None
             return found
 
-        happens(settled, within, every=OFTEN)
+        wait_for(settled, within, every=FAST_POLL)
         return found
 
     def _clean_up(self) -> None:
-        happens(lambda: all_ready(self.lab), "fact")
+        wait_for(lambda: is_all_ready(self.lab), "fact")
         with suppress(HalabError):
             if pacemaker.status(self.lab[1]).failures:
                 self.lab[1].run("crm_resource --cleanup")
             elif not self.server():  # the cluster may have missed or ignored the fault
                 self.lab[1].run("crm_resource --refresh")
-        happens(self._healthy, "membership")
+        wait_for(self._healthy, "membership")
 
     def _serve_on(self, node: Node) -> None:
         if self.server() != node.name:
             progress_events.say(f"moving the site to {node.name}")
-        with steered(self.lab, node):
-            happens(lambda: self.server() == node.name and pacemaker.idle(node), "resource")
-        happens(self._healthy, "resource")
+        with standby_all_but(self.lab, node):
+            wait_for(lambda: self.server() == node.name and pacemaker.idle(node), "resource")
+        wait_for(self._healthy, "resource")
 
     def kill_apache(self) -> Outage:
         """Kill Apache on the node that serves."""
@@ -113,7 +113,7 @@ class Site:
         victim = self.lab.node(self._last_server("fact") or 1)
         probe = SiteProbe(self.lab, self.spec)
         with probe:
-            happens(lambda: probe.now, every=OFTEN)
+            wait_for(lambda: probe.now, every=FAST_POLL)
             progress_events.say(f"killing Apache on {victim.name}")
             begun = fencing.clock(victim)
             victim.run(KILL)
@@ -143,7 +143,7 @@ class Site:
         probe = SiteProbe(self.lab, self.spec)
         try:
             with probe:
-                happens(lambda: probe.now, every=OFTEN)
+                wait_for(lambda: probe.now, every=FAST_POLL)
                 progress_events.say(f"cutting the power of {victim.name}")
                 victim.power_off()
                 ended = probe.page_returns(probe.clock)
@@ -155,15 +155,17 @@ class Site:
         """The node that serves when a node has returned; None if it does not return."""
         started = time.monotonic()
         progress_events.say(f"{booting.name} has power again")
-        if not happens(lambda: booting.placed and booting.answers, "boot", every=OFTEN):
+        if not wait_for(lambda: booting.placed and booting.answers, "boot", every=FAST_POLL):
             return None
         if self._only_sleep(booting):
             with suppress(HalabError):
-                boot_delay.cut_short(booting, next(one for one in self.lab if one is not booting))
+                boot_delay.release_and_await_boot(
+                    booting, next(one for one in self.lab if one is not booting)
+                )
         if self.spec.failback:  # an idle cluster may still wait for a node attribute
-            happens(lambda: self.server() == booting.name, "resource", every=OFTEN)
+            wait_for(lambda: self.server() == booting.name, "resource", every=FAST_POLL)
         if server := self._last_server("election"):
-            story.after(started, f"{booting.name} is back, and {server} serves")
+            drill_progress.report_elapsed(started, f"{booting.name} is back, and {server} serves")
         return server
 
     def crash_each(self) -> str:
@@ -198,19 +200,19 @@ class Site:
         if self._only_sleep(*self.lab):
             self.lab.each(lambda node: node.run(boot_delay.RELEASE))
         self.lab.each(lambda node: node.run(boot_delay.BOOTED, timeout=WAITS["election"]))
-        story.after(started, "all nodes have booted")
+        drill_progress.report_elapsed(started, "all nodes have booted")
 
         def down() -> list[str]:
             return [node.name for node in self.lab if not node.runs("pacemakerd")]
 
         # A timer may start the cluster when the boot has ended, and nothing shows that before.
-        if not happens(lambda: not down(), "membership", patience=WAITS["membership"]):
+        if not wait_for(lambda: not down(), "membership", patience=WAITS["membership"]):
             return f"pacemaker does not run on {', '.join(down())}"
         progress_events.say("waiting for the election of a DC, and for the page")
         # The specification sets no limit for this.
-        if not happens(self._healthy, WAITS["boot"] + WAITS["election"]):
+        if not wait_for(self._healthy, WAITS["boot"] + WAITS["election"]):
             return "not all nodes are ready" if self.server() else "the page did not come back"
-        story.after(started, "the page is back")
+        drill_progress.report_elapsed(started, "the page is back")
         return "; ".join(pacemaker.status(self.lab[1]).failures)
 
     def _only_sleep(self, *booting: Node) -> bool:
@@ -222,7 +224,7 @@ class Site:
 
         def known() -> bool:
             nonlocal lengths
-            lengths = set(self.lab.each(boot_delay.length, booting).values())
+            lengths = set(self.lab.each(boot_delay.read_sleep_seconds, booting).values())
             return None not in lengths or not all(map(boot_delay.is_queued, booting))
 
-        return happens(known, "daemon", every=OFTEN) and len(lengths) == 1 and all(lengths)
+        return wait_for(known, "daemon", every=FAST_POLL) and len(lengths) == 1 and all(lengths)

@@ -33,7 +33,7 @@ class WhatIfs:
 
     def restarted(self) -> Element:
         """The CIB after a restart of all nodes. Only a further resource sets attributes again."""
-        return recovery.restarted(self.cib, bool(self.further))
+        return recovery.copy_after_restart(self.cib, bool(self.further))
 
     def _failure(self, resource: str, monitor: effective.Monitor) -> tuple[str, str]:
         """Options for crm_simulate: this monitor returns OCF_NOT_RUNNING."""
@@ -72,7 +72,7 @@ class WhatIfs:
         if not home:
             return ""
         moved = scheduler.carried_out(self.node, self.cib, *self._failure(web, monitor))
-        later = f"--set-datetime={recovery.present() + MUCH_LATER:%Y-%m-%d %H:%M:%SZ}"
+        later = f"--set-datetime={recovery.read_clock() + MUCH_LATER:%Y-%m-%d %H:%M:%SZ}"
         if scheduler.simulate(self.node, moved, later).after({}).get(web) == home:
             return f"the site would move back to {home} without a cleanup, when the failure expires"
         return ""
@@ -82,7 +82,7 @@ class WhatIfs:
         address, web = self.spec.address_resource, self.spec.web_resource
         preferred = self.spec.preferred
         times: list[list[str]] = [[]]
-        times += [[f"--set-datetime={at}"] for at in recovery.changing_times(self.cib)]
+        times += [[f"--set-datetime={at}"] for at in recovery.list_times_to_simulate(self.cib)]
         for heir in [name for name in self.names if name != preferred]:
             # The site begins on the heir. It may move on while the preferred node is away.
             state = self.restarted()

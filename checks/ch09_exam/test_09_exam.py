@@ -25,9 +25,9 @@ from halab.grading.needs import needs_met
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import stonith, story
-from ..common.facts import STARTS_APACHE, starts_at_boot
-from ..common.fence_delays import fence_delay
+from ..common import drill_progress, stonith
+from ..common.facts import STARTS_APACHE, search_boot_scripts
+from ..common.fence_delays import compute_fence_delay
 from ..common.outages import LEAST_WORK, Outage
 from . import _findings, exam_pages
 from .chapter_09 import Specification, specification
@@ -67,7 +67,7 @@ def _drilled[T](drill: Callable[[], T], kind: type[T]) -> T:
     """Run a drill. The evidence keeps its result, which depends on the clock and on the load."""
 
     def run() -> T:
-        with answers.recording.paused(), full_waits(), story.told():
+        with answers.recording.paused(), full_waits(), drill_progress.offer_timelines():
             return drill()
 
     return answers.ask(run, kind, "drill", drill.__name__)
@@ -280,7 +280,7 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
     first, address, web = lab.nodes[0], spec.address_resource, spec.web_resource
 
     def strays(node: Node) -> list[str]:
-        found = [f"{name} starts it at boot" for name in starts_at_boot(node, STARTS_APACHE)]
+        found = [f"{name} starts it at boot" for name in search_boot_scripts(node, STARTS_APACHE)]
         if node.runs("apache2") and lab.where(address) != node.name:
             found.append("it runs there without the address")
         return found
@@ -324,7 +324,7 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
 def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
     """After a start of all nodes, the site runs on the preferred node"""
     started = WhatIfs(lab, spec, cib).restarted()
-    for device in stonith.devices(lab.nodes[0]):
+    for device in stonith.read_devices(lab.nodes[0]):
         started = scheduler.stopped(started, device)
     # Among equal scores, the scheduler takes the node with the fewest resources. So we also ask
     # with another resource on the preferred node.
@@ -408,13 +408,13 @@ def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
         ),
     )
     first = next(node for node in lab if node.name != cut.victim)  # the victim may stay away
-    cib, devices = pacemaker.cib(first), stonith.devices(first)
+    cib, devices = pacemaker.cib(first), stonith.read_devices(first)
 
     def detection(cmap: dict[str, str]) -> float:
         return sum(corosync.timeouts(cmap)) / 1000
 
     now = detection(corosync.cmap(first))
-    delays = {node.name: fence_delay(first, cib, devices, node.name) for node in lab}
+    delays = {node.name: compute_fence_delay(first, cib, devices, node.name) for node in lab}
     work = cut.work(now + delays[cut.victim])
     # If the files differ, the first node that misses the token begins a new membership.
     restarted = min(lab.each(lambda node: detection(_next_start(node))).values())

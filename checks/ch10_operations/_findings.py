@@ -10,7 +10,7 @@ from halab.grading.expect import Finding, listed
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.problem import advice
+from ..common.problem import get_advice
 from .chapter_10 import LIMIT, LOG
 from .own_agent import Flaw
 from .own_alert import Call
@@ -187,7 +187,7 @@ def alert_line(lab: Lab, calls: list[Call], wrong: dict[str, str]) -> Finding:
     nodes, lack = _with_nodes(wrong)
     opening = f"On {nodes}, {LOG} does not have the start of Downloads as the task asks"
     return _silent(lab.node(next(iter(wrong))), calls) or Finding(
-        f"{opening}: {lack}.", advice(lack).hint
+        f"{opening}: {lack}.", get_advice(lack).hint
     )
 
 

@@ -12,9 +12,9 @@ from halab.core.timeouts import WAITS
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import happens, steered
-from ..common.drill_steps import all_back, dropped, forget_failures
-from ..common.lab_views import address
+from ..common.crash_test import standby_all_but, wait_for
+from ..common.drill_steps import drop_packets, forget_failures, wait_for_all_nodes
+from ..common.lab_views import make_address
 from ..common.problem import Problem
 from ..trouble import Trouble
 from .experiments import EXPERIMENTS as EXPERIMENTS
@@ -55,14 +55,14 @@ def no_pings(*nodes: Node) -> Iterator[None]:
     """The gateway does not answer these nodes' pings during the block."""
     with ExitStack() as stack:
         for node in nodes:
-            stack.enter_context(dropped(node, "icmp type echo-request"))
+            stack.enter_context(drop_packets(node, "icmp type echo-request"))
         yield
 
 
 def page_goes(lab: Lab) -> bool:
     """Wait a while for the cluster to stop the site on all nodes."""
     first = lab.nodes[0]
-    return happens(lambda: set(lab.each(pingd).values()) == {"0"} and pacemaker.idle(first)) and (
+    return wait_for(lambda: set(lab.each(pingd).values()) == {"0"} and pacemaker.idle(first)) and (
         not server(lab)
     )
 
@@ -79,8 +79,8 @@ def tour(lab: Lab) -> dict[str, str]:
     home = lab.node(lab.holder() or 1)
     served = _passed_on(lab, home)
     progress_events.say(f"moving the site back to {home.name}")
-    with steered(lab, home):
-        if happens(lambda: _settled_on(lab) == home.name, "failover"):
+    with standby_all_but(lab, home):
+        if wait_for(lambda: _settled_on(lab) == home.name, "failover"):
             served.append(home.name)
             progress_events.say(f"{home.name} serves")
     _tidy(lab)
@@ -90,7 +90,7 @@ def tour(lab: Lab) -> dict[str, str]:
         return {name: _added(before[name], text) for name, text in now.items()}
 
     progress_events.say("reading the alerts of each node")
-    happens(lambda: all(_starts(name, text) for name, text in alerts().items()), WAITS["fact"])
+    wait_for(lambda: all(_starts(name, text) for name, text in alerts().items()), WAITS["fact"])
     return alerts()
 
 
@@ -104,8 +104,8 @@ def _passed_on(lab: Lab, home: Node) -> list[str]:
     with ExitStack() as stack:
         while left:
             progress_events.say(f"moving the site to {' or '.join(left)}")
-            stack.enter_context(steered(lab, *left.values()))
-            if not happens(lambda: _settled_on(lab) in left, "failover"):
+            stack.enter_context(standby_all_but(lab, *left.values()))
+            if not wait_for(lambda: _settled_on(lab) in left, "failover"):
                 break
             name = lab.holder()
             if name not in left:
@@ -147,11 +147,11 @@ def lose_gateway(lab: Lab) -> bool:
     home = lab.node(lab.holder() or 1)
     progress_events.say(f"the gateway ignores the pings of {home.name}")
     with no_pings(home):
-        left = happens(lambda: server(lab) not in (None, home.name), LIMIT)
+        left = wait_for(lambda: server(lab) not in (None, home.name), LIMIT)
     progress_events.say(
         f"the site has {'moved' if left else 'not moved'}; the gateway answers again"
     )
-    happens(lambda: pingd(home) not in ("", "0") and pacemaker.idle(home))
+    wait_for(lambda: pingd(home) not in ("", "0") and pacemaker.idle(home))
     return left
 
 
@@ -161,11 +161,11 @@ def kill_program(lab: Lab) -> bool:
     progress_events.say(f"killing the program at port 8000 on {home.name}")
     killed = set(home.run("fuser --kill 8000/tcp").stdout.split())
     # The cluster may have started the next program already, or have fenced the node.
-    happens(
+    wait_for(
         lambda: not home.answers or killed.isdisjoint(home.run("fuser 8000/tcp").stdout.split()),
         "fact",
     )
-    back = happens(lambda: has_files(lab), LIMIT)
+    back = wait_for(lambda: has_files(lab), LIMIT)
     progress_events.say("the files are back" if back else "the files are not back")
     if not back:
         with suppress(HalabError):
@@ -179,8 +179,8 @@ def _tidy(lab: Lab) -> None:
     if not all(lab.each(lambda node: node.answers).values()):
         progress_events.say("waiting for a node that was fenced")
         lab.close()
-        all_back(lab)
-        happens(lambda: not {"", "0"} & set(lab.each(pingd).values()), "resource")
+        wait_for_all_nodes(lab)
+        wait_for(lambda: not {"", "0"} & set(lab.each(pingd).values()), "resource")
     forget_failures(lab.nodes[0])
 
 
@@ -189,19 +189,19 @@ def _tidy(lab: Lab) -> None:
 
 def _ping_nobody(lab: Lab) -> None:
     lab.nodes[0].check_output(f"cibadmin --query --scope constraints > {CONSTRAINTS}")
-    lab.nodes[0].check_output(f"{HOSTS} --parameter-value %s", "set", address(lab, 254))
+    lab.nodes[0].check_output(f"{HOSTS} --parameter-value %s", "set", make_address(lab, 254))
     page_goes(lab)
 
 
 def _ping_the_gateway(lab: Lab) -> bool:
     first = lab.nodes[0]
-    broken = first.run(HOSTS, "get").stdout.strip() == address(lab, 254)
+    broken = first.run(HOSTS, "get").stdout.strip() == make_address(lab, 254)
     if broken:
         first.check_output(f"{HOSTS} --parameter-value %s", "set", lab.settings.host_address)
     unprotected = pacemaker.cib(first).find(".//rsc_location/rule") is None
     if unprotected:
         first.check_output(f"cibadmin --replace --scope constraints --xml-file {CONSTRAINTS}")
-    happens(lambda: not missing(lab) and pacemaker.idle(first))
+    wait_for(lambda: not missing(lab) and pacemaker.idle(first))
     return broken or unprotected
 
 

@@ -10,8 +10,8 @@ from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.drill_steps import all_back
-from ..common.experiments import Look, bring_service_to, delete_rules, outage
+from ..common.drill_steps import wait_for_all_nodes
+from ..common.experiments import Look, bring_service_to, delete_rules, describe_outage
 
 #: Seconds in which the nodes notice a change of the gateway. Meanwhile the cluster is idle.
 PINGS = 30
@@ -43,7 +43,7 @@ def until_pinged(lab: Lab) -> None:
 def until_back(lab: Lab) -> None:
     """Wait until a fenced node has returned."""
     lab.close()
-    if not all_back(lab):
+    if not wait_for_all_nodes(lab):
         until.all_ready(lab)  # says what is missing
     until_pinged(lab)
 
@@ -82,7 +82,7 @@ def _after_the_update(watch: Watch) -> dict[str, Fact]:
     why = "It moves only when its own node leaves, and then to a node that is already updated."
     return {
         "moves": Fact("How often does the site move?", moves, why),
-        "seconds": outage(watch, "A planned move costs only the stops and the starts."),
+        "seconds": describe_outage(watch, "A planned move costs only the stops and the starts."),
     }
 
 

@@ -13,7 +13,7 @@ from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.timeouts import WAITS, eventually, seconds
 from halab.lab.node import Node
 
-from ..common.facts import starts_at_boot
+from ..common.facts import search_boot_scripts
 from .agent_sandbox import VOLATILE, Sandbox, sandbox
 
 AGENT = "/usr/lib/ocf/resource.d/course/Downloads"
@@ -178,7 +178,7 @@ def _booted(box: Sandbox, text: str) -> Flaw | None:
         name = re.escape(folder.rpartition("/")[2])
         if not re.search(rf"(?m)^[^#\n]*/{name}(?![\w.-])", text) or _within(folder, lost):
             continue
-        if not starts_at_boot(box.node, name) and box.run(AS_AFTER_BOOT, folder).ok:
+        if not search_boot_scripts(box.node, name) and box.run(AS_AFTER_BOOT, folder).ok:
             lost.append(folder)
     if not lost:
         return None

@@ -12,12 +12,12 @@ from halab.grading.needs import needs_met
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import daily_work, invariants, story
-from ..common.drill_steps import drilled
-from ..common.facts import STARTS_APACHE, only_root_reads, starts_at_boot
+from ..common import daily_work, drill_progress, invariants
+from ..common.drill_steps import run_drill
+from ..common.facts import STARTS_APACHE, check_root_only, search_boot_scripts
 from ..common.health import HEALTHY, require_healthy, require_invariants
 from ..common.marker import check
-from ..common.problem import advice
+from ..common.problem import get_advice
 from . import _findings, acl_rights, chapter_10, cib_backup, own_agent, own_alert, ping_rule
 
 #: A failed check shows the errors and files of these services.
@@ -47,8 +47,10 @@ def test_healthy(lab: Lab) -> None:
     require_invariants(lab)
 
     def rivals(node: Node) -> list[str]:
-        found = [f"{name} starts Apache" for name in starts_at_boot(node, STARTS_APACHE)]
-        return found + [f"{name} starts http.server" for name in starts_at_boot(node, STARTS_FILES)]
+        found = [f"{name} starts Apache" for name in search_boot_scripts(node, STARTS_APACHE)]
+        return found + [
+            f"{name} starts http.server" for name in search_boot_scripts(node, STARTS_FILES)
+        ]
 
     require_on_every_node(
         lab,
@@ -131,8 +133,8 @@ def test_ping(lab: Lab, cib: Element) -> None:
 
 @pytest.fixture(scope="module")
 def cut_off(lab: Lab) -> bool:
-    with story.watched(lab):
-        return drilled(chapter_10.lose_gateway, lab, bool)
+    with drill_progress.record_timeline(lab):
+        return run_drill(chapter_10.lose_gateway, lab, bool)
 
 
 @check(
@@ -261,7 +263,7 @@ def test_downloads(lab: Lab, cib: Element) -> None:
 def killed(lab: Lab, flaws: dict[str, own_agent.Flaw]) -> bool:
     if any(flaw.after_death for flaw in flaws.values()):
         return False  # the verdict is known, and the drill could cost a node its power
-    return drilled(chapter_10.kill_program, lab, bool)
+    return run_drill(chapter_10.kill_program, lab, bool)
 
 
 @check(
@@ -302,8 +304,8 @@ def test_restarts(lab: Lab, cib: Element, flaws: dict[str, own_agent.Flaw], kill
 
 @pytest.fixture(scope="module")
 def toured(lab: Lab) -> dict[str, str]:
-    with story.watched(lab):
-        return drilled(chapter_10.tour, lab, dict[str, str])
+    with drill_progress.record_timeline(lab):
+        return run_drill(chapter_10.tour, lab, dict[str, str])
 
 
 @check(
@@ -363,7 +365,7 @@ def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
         expected="one line per event",
         command="crm configure show type:alert",
         says=lambda node, seen: Finding(
-            f"On {node.name}, your alert writes {seen}.", advice(seen).hint
+            f"On {node.name}, your alert writes {seen}.", get_advice(seen).hint
         ),
     )
     require_on_every_node(
@@ -491,7 +493,7 @@ def test_backup(lab: Lab, cib: Element) -> None:
         text = node.run("cat %s", BACKUP).stdout
         if not text:
             return "no backup"
-        if only_root_reads(node, BACKUP) is not True and node.run(OTHERS_READ, BACKUP).ok:
+        if check_root_only(node, BACKUP) is not True and node.run(OTHERS_READ, BACKUP).ok:
             return "others may read it"
         return cib_backup.differences(text, cib) or "good"
 

@@ -12,7 +12,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import clone_findings
-from ..common.facts import starts_at_boot
+from ..common.facts import search_boot_scripts
 from . import _haproxy, next_start
 
 FILE = "/etc/haproxy/haproxy.cfg"
@@ -53,7 +53,7 @@ def rare_monitor(name: str, intervals: list[int], longest: int) -> Finding:
 
 def started_at_boot(unit: str, pattern: str, node: Node, _: object) -> Finding:
     """Something besides the cluster starts a unit, with a command that matches the pattern."""
-    starter = starts_at_boot(node, pattern)[0]
+    starter = search_boot_scripts(node, pattern)[0]
     sentence = f"On {node.name}, {{}} starts {unit} at boot, but only the cluster may start it."
     if starter != f"{unit}.service":
         return Finding(sentence.format(starter))
@@ -197,7 +197,7 @@ def left_behind(side: Lab, mover: str, finding: str) -> Finding:
     node = _node_at(side, finding.partition(";")[0])
     sentence = f"The address {side.virtual_ip} did not follow HAProxy: {finding}."
     if mover == "pacemaker":
-        cause = clone_findings.colocation_flaw(pacemaker.cib(node), "ClusterIP", "ProxyClone")
+        cause = clone_findings.find_colocation_flaw(pacemaker.cib(node), "ClusterIP", "ProxyClone")
         return cause.explain(sentence) if cause else Finding(sentence)
     text, file = _keepalived_text(node), f"on {node.name}, {KEEPALIVED}"
     if not _lines(text, "vrrp_script|vrrp_track_process"):

@@ -21,9 +21,9 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import lanes
-from ..common.crash_test import OFTEN, happens
+from ..common.crash_test import FAST_POLL, wait_for
 from ..common.drill_steps import forget_failures
-from ..common.second_run import require_measured
+from ..common.starting_state import require_measured
 
 #: Seconds: a client waits so long for a page; a restart keeps a back end away so long, which is
 #: enough for a `DOWN` with `inter 2s fall 3`.
@@ -107,14 +107,14 @@ def restart_each(
         for node in lab:
             progress_events.say(f"{node.name} restarts Apache, while a client sends requests")
             with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
-                if not happens(partial(_is_closed, node), "resource", every=OFTEN):
+                if not wait_for(partial(_is_closed, node), "resource", every=FAST_POLL):
                     expected = f"after a ban, the cluster stops Apache on {node.name}"
                     raise StudentError(expected, "it still runs", "crm_mon -1")
                 Event().wait(seconds(away))  # the length of the fault; it scales as PATIENCE does
-            happens(partial(_serves_again, probe, node), "resource", every=OFTEN)
+            wait_for(partial(_serves_again, probe, node), "resource", every=FAST_POLL)
             if then:
                 then()
-    happens(lambda: pacemaker.idle(lab.nodes[0]), "resource", every=OFTEN)
+    wait_for(lambda: pacemaker.idle(lab.nodes[0]), "resource", every=FAST_POLL)
     return Requests.of(probe.history)
 
 
@@ -137,7 +137,7 @@ def crash_one(lab: Lab) -> Requests:
     progress_events.say("waiting for the cluster to restart that Apache")
     # A probe finds the death at once, and the monitor only after its interval.
     victim.run("crm_resource --refresh --resource WebClone --node %s", victim.name)
-    happens(lambda: not missing(lab), every=OFTEN)
+    wait_for(lambda: not missing(lab), every=FAST_POLL)
     forget_failures(victim)
     return Requests.of(probe.history)
 
@@ -148,4 +148,6 @@ def draw_requests(drills: dict[str, Requests]) -> Picture:
     titles = {f"{name}: {seen!r}": seen for name, seen in drills.items()}
     drawn = [seen.lane(title) for title, seen in titles.items()]
     sentence = f"Each back end restarts once. Requests {'; '.join(titles)}."
-    return lanes.picture(sentence, drawn, {"a page": lanes.WELL, "failed": BAD}, "the first stop")
+    return lanes.draw_lanes(
+        sentence, drawn, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the first stop"
+    )

@@ -2,7 +2,7 @@
 
 from halab.lab.lab import Lab
 
-from ..common.crash_test import happens
+from ..common.crash_test import wait_for
 from ..trouble import Trouble
 from .back_ends import (
     missing,
@@ -32,7 +32,7 @@ PAGE = "/var/www/html/index.html"
 
 def _hide_a_page(lab: Lab) -> None:
     lab[2].check_output("chmod 600 %s", PAGE)
-    happens(lambda: None not in servers(lab), 12)
+    wait_for(lambda: None not in servers(lab), 12)
 
 
 def _show_the_page(lab: Lab) -> bool:

@@ -15,8 +15,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import partition
-from ..common.crash_test import happens
-from ..common.experiments import Look, delete_rules, once, power_on
+from ..common.crash_test import wait_for
+from ..common.experiments import Look, delete_rules, power_on, skip_if_done
 from . import two_addresses
 from .back_ends import PATIENCE, Requests, draw_requests, missing, until_balanced
 from .two_addresses import both_on_one_node, until_whole, vrrp_holder
@@ -89,7 +89,7 @@ def _at_both(watch: Watch) -> Iterator[dict[str, Probe]]:
 
 def _until_moved(watch: Watch) -> None:
     gone = (None, watch.variables["HOLDER"])
-    happens(lambda: watch.lab.holder() not in gone, WAITS["failover"])
+    wait_for(lambda: watch.lab.holder() not in gone, WAITS["failover"])
 
 
 @contextmanager
@@ -98,7 +98,7 @@ def _race(watch: Watch) -> Iterator[None]:
         yield
         watch.lab.close()
         _until_moved(watch)
-        happens(lambda: all(probe.now for probe in probes.values()), "resource", every=0.1)
+        wait_for(lambda: all(probe.now for probe in probes.values()), "resource", every=0.1)
     gap = watch.measured["pacemaker"].longest
     watch.failover = (watch.variables["HOLDER"], watch.lab.holder(), gap)
 
@@ -116,7 +116,7 @@ def _no_vrrp(watch: Watch) -> Iterator[None]:
     with _at_both(watch) as probes:
         yield
         seen = probes["keepalived"].history.observations
-        happens(lambda: len(seen[-1].holders) == 1, "fact")
+        wait_for(lambda: len(seen[-1].holders) == 1, "fact")
 
 
 def _cut_off(lab: Lab) -> Node:
@@ -158,7 +158,7 @@ def _reconnected(watch: Watch) -> Iterator[None]:
 
 
 EXPERIMENTS: dict[str, Experiment] = {
-    "not at boot": once(
+    "not at boot": skip_if_done(
         "crm_resource --resource Proxy --locate", "the cluster runs HAProxy now", 1
     ),
     "restarts": Look(

@@ -14,7 +14,7 @@ from halab.drills.drill_notes import undone_by
 from halab.lab.node import Node
 
 from ..common import agents
-from ..common.facts import starts_at_boot
+from ..common.facts import search_boot_scripts
 from ..common.problem import Problem
 
 #: Sets the variables and the arguments with which systemd starts $unit. $files has each `-f FILE`.
@@ -125,7 +125,7 @@ def unbindable(node: Node, second: str) -> list[str]:
     script = quote("SECOND=%s TEXT=%s\n", second, text) + BOOTED
     errors = agents.run_isolated(node, "Proxy", {}, script).stderr
     found = re.findall(r"Cannot assign requested address\) for \[([\d.]+):", errors)
-    if not found or starts_at_boot(node, NONLOCAL):
+    if not found or search_boot_scripts(node, NONLOCAL):
         return []
     return [] if node.run("systemctl cat haproxy | grep -q '^[^#]*'%s", NONLOCAL).ok else found
 

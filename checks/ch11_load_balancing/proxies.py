@@ -17,7 +17,7 @@ from halab.grading.expect import describe, holder_names, require_soon
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import OFTEN, happens
+from ..common.crash_test import FAST_POLL, wait_for
 from ..common.drill_steps import forget_failures
 from . import _findings, back_ends, chapter_11, next_start, two_addresses
 from .back_ends import PATIENCE, Requests
@@ -87,7 +87,7 @@ def at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings:
     with _steering(lab, "ClusterIP") as keep_off:
         for node in hidden:
             keep_off("ne", node.name)
-            if not happens(partial(_serves, lab, node), WAITS["resource"]):
+            if not wait_for(partial(_serves, lab, node), WAITS["resource"]):
                 return {node.name: "no page, neither at its own address nor at the virtual IP"}
             if found := test({node.name: virtual}):
                 return found
@@ -164,7 +164,7 @@ def _break(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
             mode = node.check_output("stat --format %%a %s", PAGE).strip()
             undo.enter_context(undone_by(node, "chmod %s %s", mode, PAGE))
             node.check_output("chmod 600 %s", PAGE)
-        happens(noticed, NOTICED)
+        wait_for(noticed, NOTICED)
     require_balanced(lab, places, ", after their pages work again")
     return dict.fromkeys(waiting, "clients still get the error")
 
@@ -232,7 +232,7 @@ def wandering_proxy(lab: Lab) -> Findings:
         for heir in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
             if tested := {name: side for name, side in sides.items() if name not in found}:
                 found |= _follow(lab, tested, heir, keep_off)
-    happens(lambda: len(_proxies(lab)) == len(lab.nodes) and not chapter_11.missing(lab))
+    wait_for(lambda: len(_proxies(lab)) == len(lab.nodes) and not chapter_11.missing(lab))
     forget_failures(lab.nodes[0])
     return found
 
@@ -247,7 +247,7 @@ def _follow(
     """Let only `heir` run HAProxy, and return what is wrong with each address."""
     progress_events.say(f"letting only {heir.name} run HAProxy")
     keep_off("ne", heir.name)
-    if not happens(lambda: _proxies(lab) == (heir.name,), WAITS["resource"]):
+    if not wait_for(lambda: _proxies(lab) == (heir.name,), WAITS["resource"]):
         return dict.fromkeys(sides, f"the cluster did not run HAProxy on {heir.name} alone")
     waiting = dict(sides)
 
@@ -257,7 +257,7 @@ def _follow(
                 del waiting[name]
         return not waiting
 
-    happens(arrived, WAITS[FOLLOWS], every=OFTEN)
+    wait_for(arrived, WAITS[FOLLOWS], every=FAST_POLL)
     found = {}
     for name, holders in {name: holder_names(side) for name, side in waiting.items()}.items():
         if holders == [heir.name]:
@@ -276,6 +276,6 @@ def _leaves(side: Lab, name: str, keep_off: Callable[[str, str], None]) -> bool:
     """
     progress_events.say(f"stopping HAProxy on {name} alone")
     keep_off("eq", name)
-    happens(lambda: len(_proxies(side)) == len(side.nodes) - 1, WAITS["resource"])
+    wait_for(lambda: len(_proxies(side)) == len(side.nodes) - 1, WAITS["resource"])
     others = [node for node in side if node.name != name]
-    return happens(lambda: any(_serves(side, node) for node in others), WAITS[FOLLOWS])
+    return wait_for(lambda: any(_serves(side, node) for node in others), WAITS[FOLLOWS])

@@ -23,12 +23,12 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import clone_findings, recovery
-from ..common.drill_steps import drilled
-from ..common.facts import STARTS_APACHE, boot_problem, service_state, starts_at_boot
+from ..common.drill_steps import run_drill
+from ..common.facts import STARTS_APACHE, find_boot_problem, read_service_state, search_boot_scripts
 from ..common.health import HEALTHY, require_healthy, require_invariants
-from ..common.lab_views import address
+from ..common.lab_views import make_address
 from ..common.marker import check
-from ..common.problem import Problem, on_node
+from ..common.problem import Problem, explain_on_node
 from . import _findings, back_ends, next_start, proxies, two_addresses
 from .proxies import Findings
 
@@ -59,7 +59,7 @@ def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
         within="resource",
         expected=f"the cluster runs {name} on every node",
         command="crm_mon -1 --inactive",
-        says=lambda _: clone_findings.banned(lab, name),
+        says=lambda _: clone_findings.explain_ban(lab, name),
     )
     require(
         name in resource_tree.members(cib, f"{name}Clone"),
@@ -87,7 +87,9 @@ def _require_managed(lab: Lab, name: str, resource: effective.Resource, unit: st
     )
     require_on_every_node(
         lab,
-        lambda node: [f"{one} starts it at boot" for one in starts_at_boot(node, STARTS[unit])],
+        lambda node: [
+            f"{one} starts it at boot" for one in search_boot_scripts(node, STARTS[unit])
+        ],
         [],
         within="now",
         expected=f"nothing but the cluster starts {unit}, also at boot",
@@ -154,7 +156,7 @@ def test_back_ends(lab: Lab, cib: Element) -> None:
         within="now",
         expected="after its next start, too, Apache serves its page at port 8080 only",
         command="apache2ctl -S; grep -R Listen /etc/apache2",
-        says=on_node,
+        says=explain_on_node,
     )
 
 
@@ -183,7 +185,7 @@ def test_configured(lab: Lab) -> None:
     needs_met()
 
     def unbindable(node: Node) -> list[str]:
-        found = next_start.unbindable(node, address(lab, two_addresses.VRRP))
+        found = next_start.unbindable(node, make_address(lab, two_addresses.VRRP))
         return [f"it could not bind {one}" for one in found[:1]]
 
     require_on_every_node(
@@ -276,7 +278,7 @@ def _require_none(
 
 @pytest.fixture(scope="module")
 def broken_page(lab: Lab) -> Findings:
-    return drilled(proxies.broken_pages, lab, Findings)
+    return run_drill(proxies.broken_pages, lab, Findings)
 
 
 @check(
@@ -295,7 +297,7 @@ def test_health_check(lab: Lab, broken_page: Findings) -> None:
 
 @pytest.fixture(scope="module")
 def restarts(lab: Lab) -> Findings:
-    return drilled(proxies.restarted_back_ends, lab, Findings)
+    return run_drill(proxies.restarted_back_ends, lab, Findings)
 
 
 @check(
@@ -313,7 +315,7 @@ def test_restart(lab: Lab, restarts: Findings) -> None:
 
 @pytest.fixture(scope="module")
 def crashed(lab: Lab) -> Findings:
-    return drilled(proxies.crashed_back_end, lab, Findings)
+    return run_drill(proxies.crashed_back_end, lab, Findings)
 
 
 @check(
@@ -331,7 +333,7 @@ def test_crash(lab: Lab, crashed: Findings) -> None:
 
 def _keepalived_problem(node: Node) -> str:
     """Why keepalived does not run on a node, now or after a boot; empty if it does."""
-    if (state := service_state(node, "keepalived")) != "active":
+    if (state := read_service_state(node, "keepalived")) != "active":
         return f"keepalived is {state}"
     if node.run("systemctl is-enabled keepalived").stdout.strip() == "enabled-runtime":
         return Problem(
@@ -340,7 +342,7 @@ def _keepalived_problem(node: Node) -> str:
             "`systemctl enable keepalived`, without `--runtime`",
             "systemctl is-enabled keepalived",
         )
-    return boot_problem(node, "keepalived.service")
+    return find_boot_problem(node, "keepalived.service")
 
 
 def _unserved(side: Lab) -> str:
@@ -390,7 +392,7 @@ def test_vrrp(lab: Lab, cib: Element) -> None:
         "",
         expected="keepalived runs, and starts at boot",
         command="systemctl status keepalived",
-        says=on_node,
+        says=explain_on_node,
     )
     require_on_every_node(
         lab,
@@ -416,7 +418,7 @@ def test_vrrp(lab: Lab, cib: Element) -> None:
 
 @pytest.fixture(scope="module")
 def proxy_stopped(lab: Lab) -> Findings:
-    return drilled(proxies.wandering_proxy, lab, Findings)
+    return run_drill(proxies.wandering_proxy, lab, Findings)
 
 
 def _require_left(lab: Lab, found: Findings, mover: str, command: str) -> None:
@@ -444,7 +446,9 @@ def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
     # The drill has stopped HAProxy. What follows its death is up to the monitor.
     first = lab.nodes[0]
     cib = scheduler.without_failures(pacemaker.cib(first))
-    done = scheduler.simulate(first, cib, *recovery.failure_of(lab, cib, "Proxy")).operations
+    done = scheduler.simulate(
+        first, cib, *recovery.build_failure_options(lab, cib, "Proxy")
+    ).operations
     require(
         any(one.task == "start" for one in done),
         expected="when HAProxy dies, the cluster starts it again or moves the address",

@@ -15,9 +15,9 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import lanes
-from ..common.drill_steps import all_back
-from ..common.lab_views import at_address
-from ..common.second_run import move_address
+from ..common.drill_steps import wait_for_all_nodes
+from ..common.lab_views import with_virtual_ip
+from ..common.starting_state import move_address
 from .back_ends import (
     SOON,
     Requests,
@@ -33,7 +33,7 @@ Both = dict[str, History]
 
 def addresses(lab: Lab) -> dict[str, Lab]:
     """Who moves an address -> the lab with that address."""
-    return {"pacemaker": lab, "keepalived": at_address(lab, VRRP)}
+    return {"pacemaker": lab, "keepalived": with_virtual_ip(lab, VRRP)}
 
 
 def vrrp_holder(lab: Lab) -> Node:
@@ -76,7 +76,7 @@ def until_whole(lab: Lab) -> None:
     """Wait until every node is ready, and gets requests."""
     lab.close()
     progress_events.say("waiting until all nodes are ready")
-    if not all_back(lab):
+    if not wait_for_all_nodes(lab):
         until.all_ready(lab)  # says what is missing
     until_everywhere(lab, "Proxy")
     until_balanced(lab)
@@ -97,17 +97,19 @@ def draw_race(drill: Both) -> Picture:
     titles = {name: f"{name}: no page for {gap:.1f} s" for name, gap in gaps(drill).items()}
     drawn = [Requests.of(drill[name]).lane(title) for name, title in titles.items()]
     sentence = f"A power cut of the holder of both addresses. {'; '.join(titles.values())}."
-    return lanes.picture(sentence, drawn, {"a page": lanes.WELL, "failed": BAD}, "the power cut")
+    return lanes.draw_lanes(
+        sentence, drawn, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the power cut"
+    )
 
 
 def draw_holders(drill: Both, fault: str) -> Picture:
     """Draw how many nodes held each address."""
-    colours = {"no holder": PALE, "one holder": lanes.WELL, "several holders": BAD}
+    colours = {"no holder": PALE, "one holder": lanes.GOOD_COLOUR, "several holders": BAD}
     drawn = []
     for name, history in drill.items():
         events = [(one.at, list(colours)[min(len(one.holders), 2)]) for one in history.observations]
         double = f"several holders for {history.double_seconds:.1f} s"
         title = f"{name}: {double if history.doubles else 'never several holders'}"
-        drawn.append(lanes.Lane(title, lanes.since(history.fault_at, events)))
+        drawn.append(lanes.Lane(title, lanes.shift_to_zero(history.fault_at, events)))
     sentence = f"The holders of 2 addresses. {'; '.join(lane.title for lane in drawn)}."
-    return lanes.picture(sentence, drawn, colours, fault)
+    return lanes.draw_lanes(sentence, drawn, colours, fault)

@@ -12,7 +12,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import clone_findings
-from ..common.facts import STARTS_CLUSTER, starts_at_boot
+from ..common.facts import STARTS_CLUSTER, search_boot_scripts
 from ..common.problem import Cause
 from . import database, standbys, switchover
 from .database import CONFIG, DATA
@@ -90,7 +90,7 @@ def roles(
     lab: Lab, promoted: list[str], writable: list[str], refusals: dict[str, str]
 ) -> Finding | None:
     """The cluster and the servers do not agree on one primary."""
-    if found := clone_findings.banned(lab, "Db") or _absent(lab):
+    if found := clone_findings.explain_ban(lab, "Db") or _absent(lab):
         return found
     for name, said in refusals.items():
         if said == PASSWORD or "pg_hba.conf" in said:
@@ -120,7 +120,7 @@ def unwatched(roles: dict[str, bool | str]) -> Finding:
 
 
 def _colocation(cib: Element) -> Cause | None:
-    return clone_findings.colocation_flaw(cib, "DbIP", "DbClone", promoted=True)
+    return clone_findings.find_colocation_flaw(cib, "DbIP", "DbClone", promoted=True)
 
 
 def misplaced(there: Lab, holders: list[str], promoted: list[str]) -> Finding:
@@ -221,7 +221,7 @@ def started_at_boot(node: Node, found: list[str]) -> Finding:
     """Units or scripts that start the cluster or the database."""
     units = [one for one in found if one in ("corosync", "pacemaker", "postgresql")]
     if not units:
-        script = starts_at_boot(node, STARTS_CLUSTER)[0]
+        script = search_boot_scripts(node, STARTS_CLUSTER)[0]
         return Finding(
             f"On {node.name}, {script} starts the cluster at boot.",
             f"remove that command from {script}",

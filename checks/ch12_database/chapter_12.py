@@ -8,8 +8,8 @@ from halab.core.errors import StudentError
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import happens
-from ..common.lab_views import address
+from ..common.crash_test import wait_for
+from ..common.lab_views import make_address
 from ..trouble import Trouble
 from .database import (
     PRIMARY,
@@ -51,7 +51,7 @@ def stale(lab: Lab) -> list[str]:
     run = secrets.randbits(60)
     # Whether a standby confirms the row is the question of another check.
     sql = f"set synchronous_commit = local; insert into rows values ({run}, 0)"
-    query(address(lab, PRIMARY), sql, "app")
+    query(make_address(lab, PRIMARY), sql, "app")
     waiting = list(lab.nodes)
 
     def arrived() -> bool:
@@ -61,7 +61,7 @@ def stale(lab: Lab) -> list[str]:
                     waiting.remove(node)
         return not waiting
 
-    happens(arrived, "fact")
+    wait_for(arrived, "fact")
     return [node.name for node in waiting]
 
 
@@ -75,7 +75,7 @@ def _standbys(lab: Lab) -> list[Node]:
 
 def _pause(lab: Lab) -> None:
     query(_standbys(lab)[-1].address, "select pg_wal_replay_pause()")
-    query(address(lab, PRIMARY), f"insert into rows values ({secrets.randbits(60)}, 0)", "app")
+    query(make_address(lab, PRIMARY), f"insert into rows values ({secrets.randbits(60)}, 0)", "app")
 
 
 def _resume(lab: Lab) -> bool:

@@ -13,8 +13,8 @@ from halab.experiments.experiment import announce
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import happens
-from ..common.lab_views import address
+from ..common.crash_test import wait_for
+from ..common.lab_views import make_address
 from . import logins
 from .writer import query
 
@@ -50,7 +50,7 @@ SLOW = WAITS["boot"] + WAITS["resource"]
 def streaming(lab: Lab) -> list[str]:
     """The standbys that follow the primary, as the primary says. Raises StudentError."""
     sql = "select application_name from pg_stat_replication where state = 'streaming' order by 1"
-    return [row[0] for row in query(address(lab, PRIMARY), sql)]
+    return [row[0] for row in query(make_address(lab, PRIMARY), sql)]
 
 
 def missing(lab: Lab) -> dict[str, object]:
@@ -81,7 +81,7 @@ def flaw_of(setting: str, standbys: list[str]) -> str:
 
 def primary(lab: Lab) -> Node:
     """The node that answers at the primary's address. Raises StudentError."""
-    name = query(address(lab, PRIMARY), "show cluster_name")[0][0]
+    name = query(make_address(lab, PRIMARY), "show cluster_name")[0][0]
     if name not in [node.name for node in lab]:
         raise StudentError("each server has its node's name", f"its cluster_name is '{name}'")
     return lab.node(name)
@@ -89,7 +89,7 @@ def primary(lab: Lab) -> Node:
 
 def until_primary(lab: Lab) -> Node:
     """Wait for a primary: an interrupted drill may leave a failover behind. Raises StudentError."""
-    happens(lambda: primary(lab), "failover")
+    wait_for(lambda: primary(lab), "failover")
     return primary(lab)
 
 
@@ -144,7 +144,7 @@ def rejoin(node: Node) -> None:
 def _login(node: Node) -> str:
     """How a node logs in for streaming: maybe no other user may copy."""
     own = node.run(f"{logins.AS_POSTGRES} {BIN}/postgres -D {CONFIG} -C primary_conninfo").stdout
-    options, there = logins.parse_conninfo(own.strip()), address(node.lab, PRIMARY)
+    options, there = logins.parse_conninfo(own.strip()), make_address(node.lab, PRIMARY)
     names = logins.hosts(node, options)
     name = names.get(there) or names.get(str(primary(node.lab).address), there)
     return logins.conninfo(logins.redirected(options, name, there))
@@ -152,7 +152,7 @@ def _login(node: Node) -> str:
 
 def copy_owed(node: Node) -> AbstractContextManager[None]:
     """If a drill is killed in the block, the primary that it has crashed still gets its copy."""
-    serves = f"ip -oneline address | grep -qF ' {address(node.lab, PRIMARY)}/'"
+    serves = f"ip -oneline address | grep -qF ' {make_address(node.lab, PRIMARY)}/'"
     command = f"{serves} || pgrep -f '[w]alreceiver streaming' || {{ {COPY}; }}"
     return record_undo(node, command, _login(node), "true", before_joining=True)
 

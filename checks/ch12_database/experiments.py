@@ -17,8 +17,8 @@ from halab.experiments.watch import Series, Watch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.experiments import Look, delete_rules, once, power_on
-from ..common.lab_views import address
+from ..common.experiments import Look, delete_rules, power_on, skip_if_done
+from ..common.lab_views import make_address
 from . import crashed_folder, failover, power_failure
 from .database import PRIMARY, until_primary, until_whole
 from .writer import Writer
@@ -75,7 +75,7 @@ def _writing(title: str, watch: Watch) -> Iterator[None]:
     lab, ended = watch.lab, Event()
     assert isinstance(watch.prepared, Node)
     watch.variables["PRIMARY"] = watch.prepared.name
-    with Writer(address(lab, PRIMARY)) as client, ThreadPoolExecutor(1) as pool:
+    with Writer(make_address(lab, PRIMARY)) as client, ThreadPoolExecutor(1) as pool:
         latency = failover.usual_latency(client)
         cut = pool.submit(_time_of_the_cut, lab, ended)
         try:
@@ -123,7 +123,7 @@ def _all_crashes(watch: Watch) -> object:
 
 # None leaves a note for the undo: a crashed primary must not simply rejoin.
 EXPERIMENTS = {
-    "first start": once(STARTED, "the server runs, or belongs to the cluster now", 1),
+    "first start": skip_if_done(STARTED, "the server runs, or belongs to the cluster now", 1),
     "asynchronous": Look(
         _before_the_crash_to_rewind,
         during=partial(_writing, "asynchronous"),
@@ -131,7 +131,9 @@ EXPERIMENTS = {
         picture=_all_crashes,
     ),
     "power back": power_on("OLD_PRIMARY"),
-    "rescue": once("pgrep -x postgres", "the old primary has rejoined, so its extra rows are gone"),
+    "rescue": skip_if_done(
+        "pgrep -x postgres", "the old primary has rejoined, so its extra rows are gone"
+    ),
     "synchronous": Look(
         _before_a_crash,
         during=partial(_writing, "synchronous"),

@@ -16,10 +16,10 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import lanes
-from ..common.crash_test import happens
-from ..common.drill_steps import dropped, forget_failures
-from ..common.lab_views import address
-from ..common.second_run import require_measured
+from ..common.crash_test import wait_for
+from ..common.drill_steps import drop_packets, forget_failures
+from ..common.lab_views import make_address
+from ..common.starting_state import require_measured
 from .database import (
     PRIMARY,
     copy_owed,
@@ -38,7 +38,7 @@ BEHIND = 2
 #: What the drill expects before it breaks anything.
 WRITES_AT_FIRST = "the primary acknowledges rows before the fault"
 COLOURS = {
-    "acknowledged": lanes.WELL,
+    "acknowledged": lanes.GOOD_COLOUR,
     "acknowledged, and lost": BAD,
     "unknown": OFF,
     "not written": PALE,
@@ -112,11 +112,11 @@ def _crash(victim: Node, patience: str | float) -> Rows:
     lab = victim.lab
     replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
     progress_events.say(f"a client writes rows to {victim.name}")
-    with Writer(address(lab, PRIMARY), patience) as client:
+    with Writer(make_address(lab, PRIMARY), patience) as client:
         latency = usual_latency(client)
         try:
             progress_events.say("cutting the replication")
-            with dropped(victim, replication):
+            with drop_packets(victim, replication):
                 cut = time.monotonic()
                 Event().wait(BEHIND)
                 progress_events.say(f"cutting the power of {victim.name}")
@@ -134,7 +134,7 @@ def _crash(victim: Node, patience: str | float) -> Rows:
 def _acknowledged(client: Writer, count: int, *, since: float, within: str) -> list[Write]:
     """Wait for so many acknowledgements, and return those that came."""
     # The cluster is idle while a standby reconnects, so an idle cluster is no reason to give up.
-    happens(lambda: len(client.acknowledged(since=since)) >= count, within, patience=inf)
+    wait_for(lambda: len(client.acknowledged(since=since)) >= count, within, patience=inf)
     return client.acknowledged(since=since)
 
 
@@ -185,4 +185,6 @@ def draw(drills: dict[str, Rows]) -> Picture:
         events = [(at, "not written" if fate == "failed" else fate) for at, fate in rows.events]
         drawn.append(lanes.Lane(f"{name}: {rows!r}", events))
         facts.append(f"{name}: {rows!r}, no write for {rows.gap:.1f} s")
-    return lanes.picture(f"The primary dies. {'; '.join(facts)}.", drawn, COLOURS, "the power cut")
+    return lanes.draw_lanes(
+        f"The primary dies. {'; '.join(facts)}.", drawn, COLOURS, "the power cut"
+    )

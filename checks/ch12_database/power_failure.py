@@ -11,7 +11,7 @@ from halab.grading.expect import describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import happens
+from ..common.crash_test import wait_for
 from .database import cold_start, eager, in_cluster, missing, until_whole
 
 #: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
@@ -59,10 +59,10 @@ def _power_cycle(lab: Lab) -> None:
 
 def _comes_up(lab: Lab) -> bool:
     """Wait for the database, if pacemaker runs on all nodes or is about to."""
-    if not happens(lambda: all(map(in_cluster, lab)), "daemon", patience=inf):
+    if not wait_for(lambda: all(map(in_cluster, lab)), "daemon", patience=inf):
         return False
     progress_events.say("waiting for the election of a DC, and for the promotion")
-    return happens(lambda: not missing(lab), "election", patience=inf)
+    return wait_for(lambda: not missing(lab), "election", patience=inf)
 
 
 def give_it_time(lab: Lab) -> None:

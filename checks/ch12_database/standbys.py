@@ -10,7 +10,7 @@ import re
 from halab.core.errors import StudentError
 from halab.lab.node import Node
 
-from ..common.lab_views import address
+from ..common.lab_views import make_address
 from ..common.problem import Problem
 from . import hba, logins
 from .chapter_12 import PRIMARY
@@ -82,7 +82,7 @@ def cannot_follow(node: Node, heirs: list[Node]) -> str:
         for heir in heirs:
             options = _towards(node, heir, values["primary_conninfo"])
             if not options:
-                ip = address(node.lab, PRIMARY)
+                ip = make_address(node.lab, PRIMARY)
                 return Problem(
                     f"its primary_conninfo would not lead to {heir.name}",
                     f"set its `host` to {ip}, the address that follows the primary, and reload",
@@ -109,7 +109,7 @@ def _towards(node: Node, heir: Node, conninfo: str) -> logins.Options:
     """The options with which a node would follow this primary; empty if it would not find it."""
     options = parse_conninfo(conninfo)
     names = logins.hosts(node, options)
-    name = names.get(address(node.lab, PRIMARY)) or names.get(str(heir.address))
+    name = names.get(make_address(node.lab, PRIMARY)) or names.get(str(heir.address))
     return logins.redirected(options, name, heir.address) if name else {}
 
 
@@ -172,7 +172,7 @@ def _listens(node: Node, value: str) -> bool:
     names = [name.strip().strip('"') for name in value.split(",")]
     if {"*", "0.0.0.0"} & set(names):
         return True
-    return address(node.lab, PRIMARY) in logins.hosts(node, {"host": ",".join(names)})
+    return make_address(node.lab, PRIMARY) in logins.hosts(node, {"host": ",".join(names)})
 
 
 def flaw_of(values: Settings, of_primary: Settings, standbys: int) -> str:

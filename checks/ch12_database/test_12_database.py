@@ -22,12 +22,12 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import daily_work, promotions, recovery
-from ..common.drill_steps import drilled
-from ..common.facts import STARTS_CLUSTER, starts_at_boot, units_that_start
+from ..common.drill_steps import run_drill
+from ..common.facts import STARTS_CLUSTER, find_starting_units, search_boot_scripts
 from ..common.health import HEALTHY, require_healthy, require_invariants
-from ..common.lab_views import address, at_address
+from ..common.lab_views import make_address, with_virtual_ip
 from ..common.marker import check
-from ..common.problem import explained, on_node
+from ..common.problem import explain_on_node, explain_problem
 from . import _findings, chapter_12, database, failover, standbys, switchover
 from .chapter_12 import PRIMARY
 from .database import BIN, CONFIG, DATA
@@ -182,7 +182,7 @@ def test_roles(lab: Lab) -> None:
         says=lambda seen: _findings.roles(lab, seen["it has promoted"], seen["writable"], refusals),
     )
     needs_met()
-    unwatched = promotions.unwatched(lab.nodes[0], pacemaker.cib(lab.nodes[0]))
+    unwatched = promotions.find_unmonitored_roles(lab.nodes[0], pacemaker.cib(lab.nodes[0]))
     require(
         not unwatched,
         expected="the cluster watches Db in both roles",
@@ -201,7 +201,7 @@ def test_roles(lab: Lab) -> None:
 )
 def test_address(lab: Lab, cib: Element) -> None:
     """The address is on the primary, and would follow it in the right order"""
-    first, there = lab.nodes[0], at_address(lab, PRIMARY)
+    first, there = lab.nodes[0], with_virtual_ip(lab, PRIMARY)
     promoted = [node for name, node in pacemaker.status(first).promoted if name == "Db"]
     require_soon(
         lambda: holder_names(there),
@@ -233,7 +233,7 @@ def test_address(lab: Lab, cib: Element) -> None:
         ),
     )
     expected = "at a planned switch: demote, stop the address; promote, start the address"
-    cib = promotions.managed(cib)  # maintenance is a finding of `healthy`
+    cib = promotions.copy_as_managed(cib)  # maintenance is a finding of `healthy`
     free = scheduler.unplaced(cib)
     for heir in reversed([node.name for node in lab if node.name not in promoted]):
         wrong = switchover.flaw_of_switch(first, free, heir)
@@ -251,7 +251,7 @@ def test_address(lab: Lab, cib: Element) -> None:
             command="crm configure show type:location",
             says=partial(_findings.kept_from, first, cib, heir),
         )
-    steps = promotions.steps_of(scheduler.graph(first, promotions.with_another_primary(free, None)))
+    steps = promotions.index_steps(scheduler.graph(first, promotions.copy_with_primary(free, None)))
     require(
         ("DbIP", "stop") in steps and ("DbIP", "start") not in steps,
         expected="the address runs only on a primary",
@@ -259,9 +259,9 @@ def test_address(lab: Lab, cib: Element) -> None:
         command="crm configure show type:colocation",
         says=lambda: _findings.on_a_standby(cib),
     )
-    restarted = promotions.with_another_primary(recovery.restarted(cib), promoted[0])
+    restarted = promotions.copy_with_primary(recovery.copy_after_restart(cib), promoted[0])
     require(
-        promotions.all_done(
+        promotions.can_complete(
             scheduler.graph(first, restarted), ("Db", "promote"), ("DbIP", "start")
         ),
         expected="after a stop of the whole cluster: start Db, promote it, start the address",
@@ -285,9 +285,9 @@ def test_streaming(lab: Lab) -> None:
         lambda lacks: not lacks,
         within="election",
         expected="every other node streams from the primary",
-        command=f"psql -h {address(lab, PRIMARY)} -U postgres -c 'table pg_stat_replication'",
+        command=f"psql -h {make_address(lab, PRIMARY)} -U postgres -c 'table pg_stat_replication'",
     )
-    behind = drilled(chapter_12.stale, lab, list[str])
+    behind = run_drill(chapter_12.stale, lab, list[str])
     require(
         not behind,
         expected="a new row is soon on every node",
@@ -308,7 +308,9 @@ def test_streaming(lab: Lab) -> None:
         within="resource",
         expected="each node could stream from whichever node becomes the primary",
         command=f"cat {CONFIG}/pg_hba.conf; grep -r ^primary_conninfo {CONFIG}",
-        says=lambda node, seen: explained(f"If {node.name} had to follow another primary", seen),
+        says=lambda node, seen: explain_problem(
+            f"If {node.name} had to follow another primary", seen
+        ),
     )
     require_on_every_node(
         lab,
@@ -316,7 +318,7 @@ def test_streaming(lab: Lab) -> None:
         "",
         expected="after its next reload, each server still admits all who need it",
         command="psql -h NODE -U postgres -c 'table pg_hba_file_rules'",
-        says=on_node,
+        says=explain_on_node,
     )
     require_on_every_node(
         lab,
@@ -324,7 +326,7 @@ def test_streaming(lab: Lab) -> None:
         "",
         expected="each server's settings suit both roles",
         command="psql -h NODE -U postgres -c 'table pg_file_settings'",
-        says=on_node,
+        says=explain_on_node,
     )
 
 
@@ -338,12 +340,14 @@ def test_stays_out(lab: Lab) -> None:
     """No node starts the cluster or the database at boot"""
 
     def at_boot(node: Node) -> list[str]:
-        units = starts_at_boot(node, "^ExecStart")  # a masked unit has no text
+        units = search_boot_scripts(node, "^ExecStart")  # a masked unit has no text
         found = [name for name in ("corosync", "pacemaker") if f"{name}.service" in units]
-        found += [f"{name} starts the cluster" for name in starts_at_boot(node, STARTS_CLUSTER)]
+        found += [
+            f"{name} starts the cluster" for name in search_boot_scripts(node, STARTS_CLUSTER)
+        ]
         # Debian's generator takes a missing file for `auto`. Only `disabled` forbids every start.
         mode = node.run(f"sed 's/#.*//' {CONFIG}/start.conf || echo auto").stdout.strip()
-        others = units_that_start(node, "postgresql@17-main", besides="postgresql.service")
+        others = find_starting_units(node, "postgresql@17-main", besides="postgresql.service")
         own_unit = "multi-user.target" in others or others.intersection(units)
         if (mode == "auto" and "postgresql.service" in units) or (own_unit and mode != "disabled"):
             found.append("postgresql")
@@ -408,7 +412,7 @@ def _mode(node: Node, *, restarted: bool = False) -> str:
 @pytest.fixture(scope="module")
 def crashed(lab: Lab) -> Rows:
     try:
-        return drilled(failover.crash_and_rejoin, lab, Rows)
+        return run_drill(failover.crash_and_rejoin, lab, Rows)
     except StudentError as error:
         if error.expected != failover.WRITES_AT_FIRST:
             raise

@@ -9,16 +9,16 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import corosync_conf
-from ..common.facts import service_state
+from ..common.facts import read_service_state
 from ..common.pair import FILE
-from ..common.problem import Problem, on_node
+from ..common.problem import Problem, explain_on_node
 from .chapter_13 import members, vote_problem
 from .member_boot import second_address
 from .quorum_device import RELOAD, SERVER, state
 
 
 def _in_nodelist(node: Node) -> list[str]:
-    return [value for _, value in corosync_conf.on_disk(node, "nodelist.node")]
+    return [value for _, value in corosync_conf.read_section(node, "nodelist.node")]
 
 
 def _invalid(lab: Lab) -> Finding | None:
@@ -51,12 +51,12 @@ def links(node: Node, problem: str) -> Finding | None:
                 f"{second_address(one)}/24",
                 command="ip route; ip -brief address",
             )
-    return on_node(node, problem)
+    return explain_on_node(node, problem)
 
 
 def newcomer(new: Node, seen: Mapping[str, object]) -> Finding | None:
     if seen["ready"] and isinstance(seen["at boot"], Problem):
-        return on_node(new, seen["at boot"])
+        return explain_on_node(new, seen["at boot"])
     return _invalid(new.lab)
 
 
@@ -75,7 +75,7 @@ def listed_in_file(node: Node, old: Node, its_own: set[str]) -> Finding | None:
 def slow_link(lab: Lab) -> Finding:
     last, values = members(lab)[-1], corosync.cmap(lab[1])
     token = corosync.timeouts(values)[0]
-    options = corosync_conf.on_disk(lab[1], "totem.interface")
+    options = corosync_conf.read_section(lab[1], "totem.interface")
     pings = [f"`{name}: {value}`" for name, value in options if name.startswith("knet_ping")]
     sentence = (
         f"When link 0 of {last.name} failed, corosync lost a member instead of going on over "
@@ -108,8 +108,8 @@ def alone(node: Node, problem: str) -> Finding:
 
 def no_vote(lab: Lab) -> Finding | None:
     """Explain a vote that is not back after a restart of the server and the clients."""
-    if service_state(lab[2], SERVER) != "active":
-        return on_node(lab[2], state(lab[2], SERVER))
+    if read_service_state(lab[2], SERVER) != "active":
+        return explain_on_node(lab[2], state(lab[2], SERVER))
     return lasting(lab, vote_problem)
 
 
@@ -117,5 +117,5 @@ def lasting(lab: Lab, problem: Callable[[Node], str]) -> Finding | None:
     """Ask the members again for a problem that a drill has found, and explain the first one."""
     for node in members(lab):
         if seen := problem(node):
-            return on_node(node, seen)
+            return explain_on_node(node, seen)
     return None

@@ -14,9 +14,9 @@ from halab.grading.expect import attempt, describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import happens
-from ..common.drill_steps import dropped
-from ..common.facts import service_state
+from ..common.crash_test import wait_for
+from ..common.drill_steps import drop_packets
+from ..common.facts import read_service_state
 from ..trouble import Trouble
 from . import experiments, member_boot, quorum_device
 from .experiments import links
@@ -81,10 +81,10 @@ def link_cut(node: Node) -> Iterator[bool]:
 
     samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
     progress_events.say(f"cutting link 0 of {node.name} for longer than token and consensus")
-    with dropped(node, f"ip saddr {node.address} meta l4proto udp"):
+    with drop_packets(node, f"ip saddr {node.address} meta l4proto udp"):
         yield stays(all_stay, samples=samples, every=0.5)
     progress_events.say("waiting for link 0 to connect again")
-    happens(lambda: links(node) > 1, "membership")
+    wait_for(lambda: links(node) > 1, "membership")
 
 
 def _machines(lab: Lab) -> list[object]:
@@ -114,7 +114,7 @@ def lose_a_link(lab: Lab) -> bool:
         if not stayed:  # a node that returns before its fencing would be fenced at any later moment
             with suppress(HalabError):
                 until_one_is_fenced(lab)
-    happens(lambda: not missing(lab), "election")
+    wait_for(lambda: not missing(lab), "election")
     return stayed
 
 
@@ -133,15 +133,15 @@ def ask_without_a_link(lab: Lab) -> list[tuple[int, str]]:
         done = first.run("timeout 20 %s", CHECK_CLUSTER)
         return done.status, done.stdout
 
-    if not first.run("test -x %s", CHECK_CLUSTER).ok or not happens(well, "fact"):
+    if not first.run("test -x %s", CHECK_CLUSTER).ok or not wait_for(well, "fact"):
         return []
     progress_events.say(f"asking your program, then cutting link 1 of {last.name} and asking again")
     answers = [answer()]
     # Link 0 carries the traffic, so no member is at risk.
-    with dropped(last, f"ip saddr {member_boot.second_address(last)} meta l4proto udp"):
-        if happens(lambda: "disconnected" in first.run(LINKS).stdout, "daemon"):
+    with drop_packets(last, f"ip saddr {member_boot.second_address(last)} meta l4proto udp"):
+        if wait_for(lambda: "disconnected" in first.run(LINKS).stdout, "daemon"):
             answers.append(answer())
-    happens(well, "membership")
+    wait_for(well, "membership")
     return answers if len(answers) == 2 else []
 
 
@@ -169,7 +169,7 @@ def lose_each_other(lab: Lab) -> Split:
         with suppress(HalabError):
             until_one_is_fenced(lab)
         progress_events.say(f"fenced: {', '.join(fenced()) or 'no member'}; waiting for the page")
-        served = happens(lambda: ask(probe.url, 1) not in (None, *fenced()), "resource")
+        served = wait_for(lambda: ask(probe.url, 1) not in (None, *fenced()), "resource")
     during = ""
     if len(fenced()) != 1:
         during = f"fenced: {', '.join(fenced()) or 'no member'}"
@@ -179,21 +179,21 @@ def lose_each_other(lab: Lab) -> Split:
     progress_events.say("the links are whole again; waiting for both members")
     survivors = [node for node in members(lab) if node.name not in fenced()]
     next_boot = "" if during else _lasting(member_boot.next_boot_problem, "fact", *survivors)
-    if happens(lambda: not missing(lab) and min(map(links, members(lab))) > 1, "election"):
-        happens(lambda: pacemaker.idle(lab[1]), "resource")
+    if wait_for(lambda: not missing(lab) and min(map(links, members(lab))) > 1, "election"):
+        wait_for(lambda: pacemaker.idle(lab[1]), "resource")
         return Split(during, "", next_boot)
     return Split(during, _lasting(return_problem, "now", *members(lab)) or "a client gets no page")
 
 
 def return_problem(node: Node) -> str:
     """The first thing that a member lacks after the split; empty if nothing."""
-    if (state := service_state(node, "corosync")) != "active":
+    if (state := read_service_state(node, "corosync")) != "active":
         return f"corosync is {state}, {corosync.start_problem(node)}"
     if problem := vote_problem(node):
         return problem
     if (count := links(node)) < 2:
         return f"connected links: {count}"
-    if (state := service_state(node, "pacemaker")) != "active":
+    if (state := read_service_state(node, "pacemaker")) != "active":
         return f"pacemaker is {state}"
     return "" if node.name in pacemaker.status(node).ready else "it is not ready for resources"
 
@@ -223,7 +223,7 @@ def restart_the_device(lab: Lab) -> str:
     """
     progress_events.say("restarting the server of the quorum device, then its clients")
     quorum_device.restart(lab[2], SERVER)
-    if service_state(lab[2], SERVER) != "active":
+    if read_service_state(lab[2], SERVER) != "active":
         return f"{lab[2].name}: {quorum_device.state(lab[2], SERVER)}"
     lab.each(lambda node: quorum_device.restart(node, CLIENT), members(lab))
     return _lasting(vote_problem, "membership", *members(lab))
@@ -235,11 +235,11 @@ def restart_the_device(lab: Lab) -> str:
 def _other_port(lab: Lab) -> None:
     change = f"""sed -i 's/-p 5404//; s/^COROSYNC_QNETD_OPTIONS="/&-p 5404/' {OPTIONS}"""
     lab[2].check_output(f"{change} && systemctl restart corosync-qnetd")
-    happens(lambda: votes(lab[1]) != all_votes(lab), "membership")
+    wait_for(lambda: votes(lab[1]) != all_votes(lab), "membership")
 
 
 def _usual_port(lab: Lab) -> bool:
-    broken = not happens(lambda: not missing(lab), "fact")
+    broken = not wait_for(lambda: not missing(lab), "fact")
     if broken:
         lab[2].check_output(f"sed -i 's/-p 5404//' {OPTIONS}; systemctl restart corosync-qnetd")
     until_whole(lab)

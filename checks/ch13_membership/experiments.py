@@ -13,8 +13,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import partition
-from ..common.crash_test import happens
-from ..common.experiments import Look, bring_service_to, delete_rules, once
+from ..common.crash_test import wait_for
+from ..common.experiments import Look, bring_service_to, delete_rules, skip_if_done
 from .membership import members, missing, until_whole
 
 
@@ -36,7 +36,7 @@ def status_complains(node: Node) -> bool:
 def _reconnect(lab: Lab) -> None:
     if what := delete_rules(lab):
         announce(what)
-        happens(lambda: links(lab[1]) > 1, "membership")
+        wait_for(lambda: links(lab[1]) > 1, "membership")
 
 
 def _before_the_cut(lab: Lab) -> object:
@@ -101,7 +101,7 @@ def _rejoined(watch: Watch) -> bool:
 
 
 EXPERIMENTS = {
-    "second address": once(
+    "second address": skip_if_done(
         "grep eth0:1 /etc/network/interfaces && ifup eth0:1", "each node has that address already"
     ),
     "link 0 fails": Look(_before_the_cut, over=_would_be_missed, facts=_after_the_cut, patience=60),

@@ -9,7 +9,7 @@ from halab.cluster import corosync, trial_start
 from halab.grading.expect import describe
 from halab.lab.node import Node
 
-from ..common.facts import boot_problem, starts_at_boot
+from ..common.facts import find_boot_problem, search_boot_scripts
 from ..common.problem import Problem
 from .quorum_device import CLIENT
 
@@ -46,7 +46,7 @@ def shared(node: Node) -> str:
 def next_boot_problem(node: Node) -> str:
     """What would be different after a boot; empty if nothing."""
     for unit in ("pacemaker", CLIENT):
-        if problem := boot_problem(node, f"{unit}.service"):
+        if problem := find_boot_problem(node, f"{unit}.service"):
             return problem
     if problem := _address_problem(node):
         return problem
@@ -62,14 +62,14 @@ def next_boot_problem(node: Node) -> str:
 def _address_problem(node: Node) -> str:
     address = second_address(node)
     # A script may compute the last number.
-    setters = starts_at_boot(node, rf"{re.escape(address)}\b|10\.0\.1\.\$")
+    setters = search_boot_scripts(node, rf"{re.escape(address)}\b|10\.0\.1\.\$")
     if not setters:
         return Problem(
             f"nothing sets the address {address} at boot",
             "/etc/network/interfaces needs both `auto eth0:1` and the `iface` with that address",
             command="ifquery --list; cat /etc/network/interfaces",
         )
-    alone = starts_at_boot(node, rf"{re.escape(address)}(/32|\nnetmask: 255\.255\.255\.255)")
-    if setters == alone and not starts_at_boot(node, r"route .*10\.0\.1\."):
+    alone = search_boot_scripts(node, rf"{re.escape(address)}(/32|\nnetmask: 255\.255\.255\.255)")
+    if setters == alone and not search_boot_scripts(node, r"route .*10\.0\.1\."):
         return f"at boot, {address} gets the prefix /32, and so no route to the other member"
     return ""

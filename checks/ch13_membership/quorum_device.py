@@ -8,7 +8,7 @@ import re
 from halab.cluster import corosync
 from halab.lab.node import Node
 
-from ..common.facts import service_state
+from ..common.facts import read_service_state
 from ..common.problem import Problem
 
 CLIENT, SERVER = "corosync-qdevice", "corosync-qnetd"
@@ -67,7 +67,7 @@ def quorum(member: Node) -> str:
 def state(node: Node, unit: str) -> str:
     """The state of a unit, with the error in its journal that explains it."""
     errors = node.run(ERRORS, unit).stdout.strip().splitlines()
-    seen = f"{unit} is {service_state(node, unit)}"
+    seen = f"{unit} is {read_service_state(node, unit)}"
     if not errors:
         return seen
     seen += f" (journal: {errors[0].strip()})"

@@ -14,8 +14,13 @@ from halab.lab.node import Node
 
 from ..common import corosync_conf, daily_work, invariants, survivor
 from ..common.apache_trial import test_every_node_could_serve as could_serve
-from ..common.drill_steps import drilled
-from ..common.facts import STARTS_CLUSTER, boot_problem, service_state, starts_at_boot
+from ..common.drill_steps import run_drill
+from ..common.facts import (
+    STARTS_CLUSTER,
+    find_boot_problem,
+    read_service_state,
+    search_boot_scripts,
+)
 from ..common.health import (
     HEALTHY,
     require_healthy,
@@ -23,10 +28,10 @@ from ..common.health import (
     require_invariants,
     require_no_problem,
 )
-from ..common.lab_views import only
+from ..common.lab_views import restrict_to
 from ..common.marker import check
-from ..common.pair_findings import cannot_fence
-from ..common.problem import Problem, on_node
+from ..common.pair_findings import explain_cannot_fence
+from ..common.problem import Problem, explain_on_node
 from . import _findings, chapter_13, member_boot, quorum_device
 from .chapter_13 import Split, members
 from .quorum_device import CERTIFICATE, CLIENT, SERVER
@@ -46,7 +51,7 @@ def test_healthy(lab: Lab) -> None:
     """The members are ready, nothing has failed, and fencing is on"""
     require_healthy(*members(lab))
     require_invariant(invariants.test_one_holder_each, lab)
-    require_invariant(invariants.test_runs_with_the_address, only(*members(lab)))
+    require_invariant(invariants.test_runs_with_the_address, restrict_to(*members(lab)))
     require_invariants(lab, *members(lab))
 
 
@@ -89,7 +94,7 @@ def test_newcomer(lab: Lab) -> None:
         return {
             "its ids in the CIB": [entry.get("id") for entry in entries],
             "ready": new.name in pacemaker.status(first).ready,
-            "at boot": boot_problem(new, "pacemaker.service") or "pacemaker",
+            "at boot": find_boot_problem(new, "pacemaker.service") or "pacemaker",
         }
 
     require_soon(
@@ -115,7 +120,7 @@ def test_retired(lab: Lab) -> None:
 
     def remembered(node: Node) -> list[str]:
         loaded = [value for key, value in corosync.cmap(node).items() if key.startswith("nodelist")]
-        in_file = [value for _, value in corosync_conf.on_disk(node, "nodelist.node")]
+        in_file = [value for _, value in corosync_conf.read_section(node, "nodelist.node")]
         entries = pacemaker.cib(node).iterfind("./configuration/nodes/node")
         places = {
             "the running corosync": loaded,
@@ -129,7 +134,7 @@ def test_retired(lab: Lab) -> None:
     in_corosync = {"the running corosync", "corosync.conf"}
     if not found and all(in_corosync.isdisjoint(remembered(one)) for one in members(lab)):
         needs_met()
-    found += [f"it starts {name} at boot" for name in starts_at_boot(old, STARTS_THE_CLUSTER)]
+    found += [f"it starts {name} at boot" for name in search_boot_scripts(old, STARTS_THE_CLUSTER)]
     with hinted(lambda: _pulled_in(old)):
         require(
             not found,
@@ -172,20 +177,20 @@ def test_arbiter(lab: Lab) -> None:
     server = lab[2]
     with suppress(StudentError):
         problems = [quorum_device.certificate_problem(node, server) for node in members(lab)]
-        if service_state(server, SERVER) == "active" and not any(problems):
+        if read_service_state(server, SERVER) == "active" and not any(problems):
             needs_met()
 
     def problem() -> str:
-        if service_state(server, SERVER) != "active":
+        if read_service_state(server, SERVER) != "active":
             return quorum_device.state(server, SERVER)
-        return boot_problem(server, f"{SERVER}.service")
+        return find_boot_problem(server, f"{SERVER}.service")
 
     require_soon(
         problem,
         lambda text: not text,
         expected=f"{server.name} runs {SERVER}, and starts it at boot",
         command=f"systemctl status {SERVER}",
-        says=partial(on_node, server),
+        says=partial(explain_on_node, server),
     )
     require_no_problem(
         members(lab),
@@ -222,7 +227,7 @@ def test_tls(lab: Lab) -> None:
 
     def problem(node: Node) -> str:
         running = quorum_device.status(node).get("TLS", "unknown")
-        in_file = dict(corosync_conf.on_disk(node, "quorum.device.net")).get("tls", "no value")
+        in_file = dict(corosync_conf.read_section(node, "quorum.device.net")).get("tls", "no value")
         if running == "Required" and in_file.lower() == "required":
             return ""
         seen = f"the running client has TLS: {running}, and corosync.conf has {in_file} for `tls`"
@@ -241,7 +246,7 @@ def test_tls(lab: Lab) -> None:
 
 @pytest.fixture(scope="module")
 def link_lost(lab: Lab) -> bool:
-    return drilled(chapter_13.lose_a_link, lab, bool)
+    return run_drill(chapter_13.lose_a_link, lab, bool)
 
 
 @check(
@@ -285,15 +290,15 @@ def split(lab: Lab) -> Split:
     )
     require_no_problem(
         members(lab),
-        lambda node: survivor.fencing_problem(node, other(node)),
+        lambda node: survivor.find_fencing_problem(node, other(node)),
         "each member could fence the other one",
         "fence_xvm -o status -H NAME; crm configure show",
         "membership",
-        says=lambda node, seen: cannot_fence(node, other(node), seen),
+        says=lambda node, seen: explain_cannot_fence(node, other(node), seen),
     )
     require_no_problem(
         members(lab),
-        lambda node: survivor.takeover_problem(node, other(node)),
+        lambda node: survivor.find_takeover_problem(node, other(node)),
         "each member could serve the page without the other one",
         "crm configure show",
         "membership",
@@ -301,8 +306,8 @@ def split(lab: Lab) -> Split:
     )
     # A wrong statusurl has cost its point in chapter 05, and the survivor serves with it.
     serves = wraps(could_serve)(partial(could_serve, status_page=False))
-    require_invariant(serves, only(*members(lab)))
-    return drilled(chapter_13.lose_each_other, lab, Split)
+    require_invariant(serves, restrict_to(*members(lab)))
+    return run_drill(chapter_13.lose_each_other, lab, Split)
 
 
 @check(
@@ -355,7 +360,7 @@ def test_returns(lab: Lab, split: Split) -> None:
             "give both the same key and corosync.conf, or a member that boots cannot join",
         ),
     )
-    lacking = drilled(chapter_13.restart_the_device, lab, str)
+    lacking = run_drill(chapter_13.restart_the_device, lab, str)
     require(
         not lacking,
         expected="the vote is back after a restart of the server and of both clients",
@@ -367,7 +372,7 @@ def test_returns(lab: Lab, split: Split) -> None:
 
 @pytest.fixture(scope="module")
 def alarmed(lab: Lab) -> list[tuple[int, str]]:
-    return drilled(chapter_13.ask_without_a_link, lab, list[tuple[int, str]])
+    return run_drill(chapter_13.ask_without_a_link, lab, list[tuple[int, str]])
 
 
 @daily_work.feedback(

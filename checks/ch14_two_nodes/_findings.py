@@ -10,10 +10,10 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import corosync_conf, pair
-from ..common.facts import service_state
+from ..common.facts import read_service_state
 from ..common.pair import ADDRESS, FILE, WEB, members
-from ..common.problem import Problem, on_node
-from ..trouble import diagnosis_runs
+from ..common.problem import Problem, explain_on_node
+from ..trouble import is_diagnosis_running
 from .fence_race import LONGEST_OUTAGE
 
 DELAYS = "pcs config | grep -E 'Resource:|Group:|priority|delay'"
@@ -34,8 +34,8 @@ def login(lab: Lab, lines: list[str]) -> Finding:
 
 
 def created(node: Node, seen: Mapping[str, object], want: Mapping[str, object]) -> Finding:
-    other = pair.other(node)
-    theirs = dict(corosync_conf.on_disk(other, "totem")) if other.state == "running" else {}
+    other = pair.get_peer(node)
+    theirs = dict(corosync_conf.read_section(other, "totem")) if other.state == "running" else {}
     name = theirs.get("cluster_name")
     hint = "`pcs cluster setup` takes the cluster's name, then both nodes, then `totem` options"
     if not any(seen.values()):
@@ -51,7 +51,7 @@ def created(node: Node, seen: Mapping[str, object], want: Mapping[str, object]) 
         ]
         sentence = f"On {node.name}, corosync.conf has {', and '.join(wrong)}."
     if (name, theirs.get("token")) == (want["name"], want["token"]):
-        nodes = corosync_conf.on_disk(other, "nodelist.node")
+        nodes = corosync_conf.read_section(other, "nodelist.node")
         if sorted(value for option, value in nodes if option == "name") == want["nodes"]:
             hint = f"the file on {other.name} is right, so copy it to {node.name}"
     return Finding(sentence, hint, "`pcs cluster setup --help` shows the order of the arguments")
@@ -59,14 +59,14 @@ def created(node: Node, seen: Mapping[str, object], want: Mapping[str, object]) 
 
 def started(node: Node, problem: str) -> Finding | None:
     for one in members(node.lab):
-        if service_state(one, "pacemaker") == "inactive":
+        if read_service_state(one, "pacemaker") == "inactive":
             return Finding(
                 f"The cluster does not run on {one.name}.",
                 "start it on both nodes; without `--all`, pcs acts only on the node where you type",
                 "run `pcs cluster start --all`",
                 "systemctl status corosync pacemaker",
             )
-    return on_node(node, problem)
+    return explain_on_node(node, problem)
 
 
 def page(node: Node) -> Finding | None:
@@ -113,7 +113,7 @@ def preferences(cib: Element) -> str:
 def moves(node: Node, cib: Element) -> Finding:
     return Finding(
         because(
-            f"The site would leave {node.name} as soon as {pair.other(node).name} is ready.",
+            f"The site would leave {node.name} as soon as {pair.get_peer(node).name} is ready.",
             f"the stickiness ({_settings(cib, 'resource-stickiness')}) does not outweigh the "
             f"preference ({preferences(cib)})",
         ),
@@ -130,10 +130,10 @@ def _delays(lab: Lab) -> str:
 def head_start(node: Node, problem: str) -> Finding | None:
     """During the diagnosis, do not name the priority that the student must find."""
     if isinstance(problem, Problem):
-        return on_node(node, problem)
-    if diagnosis_runs(node.lab):
+        return explain_on_node(node, problem)
+    if is_diagnosis_running(node.lab):
         return Finding(
-            f"While {node.name} serves, {pair.other(node).name} could still fence it without "
+            f"While {node.name} serves, {pair.get_peer(node).name} could still fence it without "
             "waiting, however long the delay is.",
             "a node's priority is the sum of those of all resources that it runs; work out both",
         )
@@ -149,7 +149,7 @@ def head_start(node: Node, problem: str) -> Finding | None:
 def lost_race(lab: Lab, problem: str) -> Finding:
     return Finding(
         f"When the link was cut, {problem}.",
-        f"{pair.FOLLOW}, whereas a device's delay protects a fixed node; your delays are: "
+        f"{pair.USE_PRIORITY_DELAY}, whereas a device's delay protects a fixed node; your delays are: "
         f"{_delays(lab)}",
         command=DELAYS,
     )
@@ -157,7 +157,7 @@ def lost_race(lab: Lab, problem: str) -> Finding:
 
 def fence_loop(lab: Lab, problem: str) -> Finding:
     for node in members(lab):
-        if ("wait_for_all", "0") in corosync_conf.on_disk(node, "quorum"):
+        if ("wait_for_all", "0") in corosync_conf.read_section(node, "quorum"):
             return Finding(
                 because(problem, f"{node.name} has `wait_for_all: 0`"),
                 f"a node that boots must wait for the other one, so remove that line from {FILE}",

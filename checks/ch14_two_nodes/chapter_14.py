@@ -9,7 +9,7 @@ from halab.experiments.undo import undo_experiments
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 
-from ..common.pair import members, missing, until_whole
+from ..common.pair import members, missing, wait_until_whole
 from ..trouble import Trouble
 from .experiments import EXPERIMENTS as EXPERIMENTS
 from .power import (
@@ -102,7 +102,7 @@ def _ordinary_device(lab: Lab) -> bool:
         if lab[1].run(PRIORITY, device, "get").stdout.strip() == HIGHEST:
             _set_priority(lab, device, lab[1].run("cat %s", BEFORE.format(device)).stdout)
             broken = True
-    until_whole(lab)
+    wait_until_whole(lab)
     return broken
 
 

@@ -12,7 +12,13 @@ from halab.lab.lab import Lab
 lazy from halab.desk import figures
 
 from ..common import pair, partition
-from ..common.experiments import Look, bring_service_to, has_power, once, outage
+from ..common.experiments import (
+    Look,
+    bring_service_to,
+    describe_outage,
+    find_reason_not_to_start,
+    skip_if_done,
+)
 from . import fence_race, power
 
 Facts = dict[str, Fact]
@@ -44,7 +50,7 @@ def _waits(watch: Watch) -> Facts:
 def _both_back(watch: Watch) -> Iterator[None]:
     yield
     power.power_back(watch.lab)
-    pair.until_whole(watch.lab)
+    pair.wait_until_whole(watch.lab)
 
 
 # -- the race --------------------------------------------------------------------------------------
@@ -52,7 +58,7 @@ def _both_back(watch: Watch) -> Iterator[None]:
 
 def _before_a_race(lab: Lab) -> None:
     _both_on(lab)
-    pair.serving(lab)
+    pair.wait_for_server(lab)
     partition.expect(lab[2], others=[lab[1].name])
 
 
@@ -105,13 +111,13 @@ def _mended(watch: Watch) -> Iterator[None]:
 
 
 def _on_the_second(lab: Lab) -> None:
-    pair.until_whole(lab)
+    pair.wait_until_whole(lab)
     bring_service_to(lab[2])
 
 
 def _price(watch: Watch) -> Facts:
     why = "The survivor waits for token and consensus, then for your delay, and then it fences."
-    return {"seconds": outage(watch, why)}
+    return {"seconds": describe_outage(watch, why)}
 
 
 def _timeline(lab: Lab, history: History) -> object:
@@ -140,10 +146,14 @@ def _race(facts: Callable[[Watch], Facts]) -> Experiment:
 
 
 EXPERIMENTS = {
-    "section system": once(f"grep allow_knet {pair.FILE}", "the file has that section already", 1),
-    "key": once(f"test -s {fencing.KEY}", "both nodes have their key already", 2),
+    "section system": skip_if_done(
+        f"grep allow_knet {pair.FILE}", "the file has that section already", 1
+    ),
+    "key": skip_if_done(f"test -s {fencing.KEY}", "both nodes have their key already", 2),
     "power failure": Look(_both_on, during=_alone, facts=_waits, noted=True),
-    "power back": Look(during=_both_back, skip=lambda lab: has_power(lab[2]), continues=True),
+    "power back": Look(
+        during=_both_back, skip=lambda lab: find_reason_not_to_start(lab[2]), continues=True
+    ),
     "race": _race(facts=_lost_race),
     "race with a head start": _race(facts=_won_race),
     "reconnect": Look(during=_mended, continues=True),

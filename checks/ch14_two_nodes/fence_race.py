@@ -18,11 +18,11 @@ from halab.grading.settled import CONTROLLER
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import boot_delay, outages, pair, stonith, story
-from ..common.crash_test import OFTEN, happens, steered
-from ..common.drill_steps import Verdicts, dropped
-from ..common.fence_delays import device_delay
-from ..common.lab_views import only
+from ..common import boot_delay, drill_progress, outages, pair, stonith
+from ..common.crash_test import FAST_POLL, standby_all_but, wait_for
+from ..common.drill_steps import Verdicts, drop_packets
+from ..common.fence_delays import compute_device_delay
+from ..common.lab_views import restrict_to
 
 #: A node's requests to the fence device (fence_xvm(8)).
 REQUESTS = "udp dport 1229"
@@ -53,8 +53,8 @@ def race(lab: Lab, handicap: bool = True) -> Race:
     Without `handicap`, both ways are equal. Both members are back at the end, if they return by
     themselves.
     """
-    server = pair.serving(lab)
-    spare = pair.other(server)
+    server = pair.wait_for_server(lab)
+    spare = pair.get_peer(server)
     ways = ([server.name], [spare.name]), ([spare.name], [server.name])
     progress_events.say(f"cutting the link while {server.name} serves")
     machines = machines_of(lab)
@@ -86,12 +86,12 @@ def await_winner(
     lab, cut, fenced = server.lab, time.monotonic(), partial(restarted, machines)
     if handicap:
         _hold_requests(server, fenced)
-    happens(fenced, "failover", every=OFTEN)
+    wait_for(fenced, "failover", every=FAST_POLL)
     for node in fenced():
         probe.mark(f"{node.name} fenced")
-        story.after(cut, f"{node.name} is fenced")
+        drill_progress.report_elapsed(cut, f"{node.name} is fenced")
     lab.close()
-    happens(lambda: pair.page(lab), "resource", every=OFTEN)
+    wait_for(lambda: pair.fetch_page(lab), "resource", every=FAST_POLL)
 
 
 def of_members(lab: Lab, history: History) -> History:
@@ -105,8 +105,8 @@ def of_members(lab: Lab, history: History) -> History:
 
 def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
     """Let the requests of a node arrive late, once it has noticed the loss of the other one."""
-    with dropped(server, REQUESTS):
-        happens(lambda: fenced() or len(corosync.joined(server)) == 1, every=OFTEN)
+    with drop_packets(server, REQUESTS):
+        wait_for(lambda: fenced() or len(corosync.joined(server)) == 1, every=FAST_POLL)
         end = time.monotonic() + pair.HANDICAP - REPEATS
         stays(lambda: time.monotonic() < end and not fenced(), samples=100, every=0.1)
 
@@ -121,12 +121,12 @@ def until_started(node: Node) -> bool:
     """Wait until a fenced node runs the cluster again. Returns whether its corosync answers."""
     # fence_virtd must see the machine off before it starts it. If we were faster, it would report
     # a failure 15 s later, and the winner would fence again (fence-virt, server/virt.c).
-    happens(lambda: node.lab.hypervisor.pid(node.name), "daemon", every=OFTEN)
+    wait_for(lambda: node.lab.hypervisor.pid(node.name), "daemon", every=FAST_POLL)
     _power_on(node)
-    if not happens(lambda: corosync.quorate(node) is not None, "boot", every=OFTEN):
+    if not wait_for(lambda: corosync.quorate(node) is not None, "boot", every=FAST_POLL):
         return False
     # A controller that still starts would miss the DC's offer, and wait for dc-deadtime.
-    happens(lambda: STARTED.search(node.run(CONTROLLER).stdout), "daemon", every=OFTEN)
+    wait_for(lambda: STARTED.search(node.run(CONTROLLER).stdout), "daemon", every=FAST_POLL)
     return True
 
 
@@ -141,7 +141,7 @@ def bring_back(lab: Lab) -> None:
     """Give both members their power, and the time to join."""
     for node in pair.members(lab):
         _power_on(node)
-    happens(lambda: pair.is_whole(lab), "election", every=OFTEN)
+    wait_for(lambda: pair.is_whole(lab), "election", every=FAST_POLL)
     for node in pair.members(lab):
         with suppress(HalabError):  # pcsd is ready later than pacemaker
             node.run(boot_delay.BOOTED, timeout=WAITS["boot"])
@@ -149,20 +149,20 @@ def bring_back(lab: Lab) -> None:
 
 def _death(server: Node) -> tuple[History, float]:
     """Also returns the machine's load during the outage."""
-    lab, heir = server.lab, pair.other(server).name
+    lab, heir = server.lab, pair.get_peer(server).name
     loads = []
 
     def is_back() -> bool:
-        loads.append(outages.load())
+        loads.append(outages.read_load())
         return probe.now == heir
 
     progress_events.say(f"cutting the power of {server.name}")
     with Probe(lab, every=0.1, holders=True) as probe:
-        happens(lambda: probe.now, "http", every=OFTEN)
+        wait_for(lambda: probe.now, "http", every=FAST_POLL)
         probe.mark("power cut")
         server.power_off()
         server.close()
-        happens(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=OFTEN)
+        wait_for(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=FAST_POLL)
     progress_events.say(f"waiting for {server.name}")
     bring_back(lab)
     return of_members(lab, probe.history), fmean(loads)
@@ -173,14 +173,14 @@ def _death(server: Node) -> tuple[History, float]:
 
 def race_with_each_server(lab: Lab) -> Verdicts:
     """Let each member serve, and cut the link. A lost race ends the drill."""
-    first = pair.serving(lab)
+    first = pair.wait_for_server(lab)
     # The length of a priority delay is known. A handicap that load stretches could only wrong it.
-    handicap = not pair.priority_delay(first, pacemaker.cib(first))
+    handicap = not pair.read_priority_delay(first, pacemaker.cib(first))
     after = ""
-    for server in (first, pair.other(first)):
+    for server in (first, pair.get_peer(first)):
         if not _move_to(server):
             return Verdicts(f"{server.name} does not serve the page when it is the only ready node")
-        seen, spare = race(lab, handicap), pair.other(server).name
+        seen, spare = race(lab, handicap), pair.get_peer(server).name
         if seen.fenced != [spare]:
             losers = " and ".join(seen.fenced) or "no node"
             return Verdicts(f"{server.name} served, and the cluster fenced {losers}")
@@ -197,28 +197,33 @@ def race_with_each_server(lab: Lab) -> Verdicts:
 
 def _move_to(server: Node) -> bool:
     lab = server.lab
-    if pair.page(lab) == server.name:
+    if pair.fetch_page(lab) == server.name:
         return True
     progress_events.say(f"moving the site to {server.name}")
-    with steered(only(*pair.members(lab)), server):
-        moved = happens(lambda: pair.page(lab) == server.name, "resource", every=OFTEN)
-    return moved and happens(lambda: pair.is_whole(lab), "resource", every=OFTEN)
+    with standby_all_but(restrict_to(*pair.members(lab)), server):
+        moved = wait_for(lambda: pair.fetch_page(lab) == server.name, "resource", every=FAST_POLL)
+    return moved and wait_for(lambda: pair.is_whole(lab), "resource", every=FAST_POLL)
 
 
 def waited(attempts: list[str], devices: dict[str, stonith.Device]) -> int:
     """The seconds that a fencing was delayed, by the fencer's log and by the agents' `delay`."""
     delays = dict(re.findall(r"Delaying .* using (\S+) for (\d+)s", "\n".join(attempts)))
     own = [one.params.get("delay", "") for name, one in devices.items() if name in delays]
-    return sum(map(int, delays.values())) + sum(device_delay({"delay": one}, "") for one in own)
+    return sum(map(int, delays.values())) + sum(
+        compute_device_delay({"delay": one}, "") for one in own
+    )
 
 
 def lose_the_server(lab: Lab) -> str:
     """What went wrong after the death of the serving node; empty if nothing did."""
-    server = pair.serving(lab)
-    heir, cib = pair.other(server), pacemaker.cib(server)
+    server = pair.wait_for_server(lab)
+    heir, cib = pair.get_peer(server), pacemaker.cib(server)
     values = corosync.cmap(heir)
     waits = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1000
-    priority, (least, most) = pair.priority_delay(heir, cib), pair.device_delays(heir, cib)
+    priority, (least, most) = (
+        pair.read_priority_delay(heir, cib),
+        pair.compute_device_delays(heir, cib),
+    )
     waits += priority + most
     since = fencing.clock(heir)
     history, load = _death(server)
@@ -226,7 +231,10 @@ def lose_the_server(lab: Lab) -> str:
         return f"the other node did not serve the page within {LONGEST_OUTAGE} s"
     worst = history.longest
     if least < most:  # add what a lucky draw has saved
-        drawn = waited(stonith.attempts(heir, server.name, since), stonith.devices(heir)) - priority
+        drawn = (
+            waited(stonith.read_attempts(heir, server.name, since), stonith.read_devices(heir))
+            - priority
+        )
         worst += max(0, most - max(least, drawn))
     work = outages.Outage(server.name, worst, heir.name, load=load).work(waits)
     if min(worst, waits + work) > seconds(LONGEST_OUTAGE):

@@ -11,7 +11,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import boot_delay, pair
-from ..common.crash_test import happens
+from ..common.crash_test import wait_for
 from ..common.pair import members
 
 #: Is on the members once this chapter has begun on empty nodes.
@@ -57,7 +57,7 @@ def boots_alone(first: Node) -> bool:
     first.wait_for_ssh()
     first.put("", ALONE)
     progress_events.say(f"waiting until {first.name} has elected itself")
-    if not happens(lambda: pacemaker.status(first).dc, "election", patience=90):
+    if not wait_for(lambda: pacemaker.status(first).dc, "election", patience=90):
         raise StudentError(
             f"{first.name} starts the cluster at boot",
             "its pacemaker does not answer",

@@ -14,17 +14,17 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import corosync_conf, pair, pair_findings, recovery, stonith, survivor
-from ..common.drill_steps import Verdicts, drilled
+from ..common.drill_steps import Verdicts, run_drill
 from ..common.facts import (
     STARTS_APACHE,
-    boot_problem,
-    only_root_reads,
-    service_state,
-    starts_at_boot,
-    watched,
+    check_monitors,
+    check_root_only,
+    find_boot_problem,
+    read_service_state,
+    search_boot_scripts,
 )
 from ..common.health import require_healthy, require_invariants, require_no_problem
-from ..common.lab_views import only
+from ..common.lab_views import restrict_to
 from ..common.marker import check
 from ..common.pair import ADDRESS, WEB, members
 from ..common.problem import Problem
@@ -51,9 +51,9 @@ def test_login(lab: Lab) -> None:
     """pcsd runs on both nodes, and pcs on the first one may use both"""
 
     def problem(node: Node) -> str:
-        if (state := service_state(node, "pcsd")) != "active":
+        if (state := read_service_state(node, "pcsd")) != "active":
             return f"pcsd is {state}"
-        return boot_problem(node, "pcsd.service")
+        return find_boot_problem(node, "pcsd.service")
 
     expected = "pcsd runs, and starts at boot"
     require_no_problem(members(lab), problem, expected, "systemctl status pcsd", "boot")
@@ -94,7 +94,7 @@ def test_created(lab: Lab) -> None:
         if seen[0] == seen[1] and seen[0]["nodes"] == names:
             needs_met()
     require_on_every_node(
-        only(*members(lab)),
+        restrict_to(*members(lab)),
         view,
         want,
         expected=f"the cluster {NAME} of {' and '.join(names)}, with a token of {TOKEN} ms",
@@ -115,18 +115,18 @@ def test_started(lab: Lab) -> None:
     names = tuple(node.name for node in members(lab))
 
     def problem(node: Node) -> str:
-        if (state := service_state(node, "pacemaker")) != "active":
+        if (state := read_service_state(node, "pacemaker")) != "active":
             return f"pacemaker is {state}"
         if (ready := pacemaker.status(node).ready) != names:
             return f"the ready nodes are: {', '.join(ready) or 'none'}"
-        return boot_problem(node, "pacemaker.service")
+        return find_boot_problem(node, "pacemaker.service")
 
     expected = "both nodes are ready, and start pacemaker at boot"
     require_no_problem(
         members(lab), problem, expected, "pcs status", "election", says=_findings.started
     )
     require_on_every_node(
-        only(*members(lab)),
+        restrict_to(*members(lab)),
         corosync.needed,
         1,
         expected="one vote is enough for quorum",
@@ -149,12 +149,14 @@ def test_fencing(lab: Lab) -> None:
     """Each node could fence the other one, and the cluster watches the device"""
 
     def cannot_fence(node: Node) -> str:
-        return survivor.fencing_problem(node, pair.other(node))
+        return survivor.find_fencing_problem(node, pair.get_peer(node))
 
     def problem(node: Node) -> str:
-        if (mode := only_root_reads(node, stonith.key_file(node))) is not True:
+        if (mode := check_root_only(node, stonith.find_key_file(node))) is not True:
             return f"others than root can read the device's key: {mode}"
-        unwatched = [name for name, device in stonith.devices(node).items() if not device.watched]
+        unwatched = [
+            name for name, device in stonith.read_devices(node).items() if not device.watched
+        ]
         return f"the cluster has no monitor for {', '.join(unwatched)}" if unwatched else ""
 
     expected = "a monitored device that can fence the other node"
@@ -165,7 +167,7 @@ def test_fencing(lab: Lab) -> None:
         expected,
         command,
         "membership",
-        says=lambda node, seen: pair_findings.cannot_fence(node, pair.other(node), seen),
+        says=lambda node, seen: pair_findings.explain_cannot_fence(node, pair.get_peer(node), seen),
     )
     needs_met()
     require_no_problem(members(lab), problem, expected, command)
@@ -181,7 +183,7 @@ def test_page(lab: Lab) -> None:
     """One node holds the address, and the cluster serves the page there"""
 
     def view() -> dict[str, object]:
-        server = pair.page(lab)
+        server = pair.fetch_page(lab)
         places = pacemaker.status(lab[1]).resources
         return {
             "the page comes from": [server] if server else [],
@@ -210,7 +212,7 @@ def test_waits(lab: Lab) -> None:
     """After a cold start, the first node would wait for the other one"""
     # The other one may be off, so this needs no check of both. A drill shows whether it waits, too.
     first = lab[1]
-    nodes = [option for option, _ in corosync_conf.on_disk(first, "nodelist.node")]
+    nodes = [option for option, _ in corosync_conf.read_section(first, "nodelist.node")]
     count = nodes.count("ring0_addr")
     require(
         count == 2,
@@ -222,7 +224,7 @@ def test_waits(lab: Lab) -> None:
             "the exercise `pair` writes this file, with exactly two nodes",
         ),
     )
-    pair.require_wait(first)
+    pair.require_wait_for_peer(first)
 
 
 @check(
@@ -258,9 +260,9 @@ def test_group(lab: Lab, cib: Element) -> None:
             seen_agent = f"{WEB} has the agent {known[WEB].agent}, which does not run Apache"
             return Problem(seen_agent, "create it again, with the agent for Apache")
         for name in (ADDRESS, WEB):
-            if (seen := watched(known[name])) is not True:
+            if (seen := check_monitors(known[name])) is not True:
                 return f"{name} has {seen}"
-        if starts_at_boot(node, STARTS_APACHE):
+        if search_boot_scripts(node, STARTS_APACHE):
             return "systemd starts Apache at boot, behind the cluster's back"
         return ""
 
@@ -268,7 +270,7 @@ def test_group(lab: Lab, cib: Element) -> None:
     require_no_problem(
         members(lab), problem, expected, "pcs resource config; systemctl is-enabled apache2"
     )
-    pair.require_recovery(scheduler.graph(lab[1], recovery.restarted(cib)), ADDRESS, WEB)
+    pair.require_recovery(scheduler.graph(lab[1], recovery.copy_after_restart(cib)), ADDRESS, WEB)
 
 
 @check(
@@ -282,10 +284,10 @@ def test_group(lab: Lab, cib: Element) -> None:
 def test_placed(lab: Lab, cib: Element) -> None:
     """The site starts on the second node, and does not move back to it"""
     first, second = members(lab)
-    leaves = {node.name: pair.moves_from(first, cib, node.name) for node in members(lab)}
+    leaves = {node.name: pair.would_leave(first, cib, node.name) for node in members(lab)}
     if not any(leaves.values()):  # a drill lets each node serve
         needs_met()
-    place = pair.first_place(first, cib)
+    place = pair.simulate_first_place(first, cib)
     require(
         place == second.name,
         expected=f"when both nodes start, the site starts on {second.name}",
@@ -326,13 +328,13 @@ def races(lab: Lab) -> Verdicts:
     """A drill sees only one outcome of a gamble. So first rule out that luck decides."""
     require_no_problem(
         members(lab),
-        lambda node: pair.head_start_problem(node, pacemaker.cib(node)),
+        lambda node: pair.find_head_start_problem(node, pacemaker.cib(node)),
         "the serving node always has the head start",
         "pcs property config; pcs resource config; pcs stonith config",
         "now",
         says=_findings.head_start,
     )
-    return drilled(fence_race.race_with_each_server, lab, Verdicts)
+    return run_drill(fence_race.race_with_each_server, lab, Verdicts)
 
 
 @check(
@@ -378,7 +380,7 @@ def test_no_loop(lab: Lab, races: Verdicts) -> None:
 
 @pytest.fixture(scope="module")
 def outage(lab: Lab) -> str:
-    return drilled(fence_race.lose_the_server, lab, str)
+    return run_drill(fence_race.lose_the_server, lab, str)
 
 
 @check(

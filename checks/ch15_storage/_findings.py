@@ -12,8 +12,8 @@ from halab.lab.node import Node
 
 from ..common import stonith
 from ..common.pair import members
-from ..common.problem import Cause, on_node
-from ..trouble import diagnosis_runs
+from ..common.problem import Cause, explain_on_node
+from ..trouble import is_diagnosis_running
 from . import drbd, sbd, shop
 
 DUMP = "drbdadm dump all"
@@ -21,10 +21,10 @@ DUMP = "drbdadm dump all"
 
 def unequal(node: Node, problem: str) -> Finding | None:
     """During the diagnosis, name only the symptom."""
-    if diagnosis_runs(node.lab):
+    if is_diagnosis_running(node.lab):
         sentence = "The two nodes do not keep equal copies, so the secondary could not take over."
         return Finding(sentence, "ask DRBD itself, on both nodes")
-    return on_node(node, problem)
+    return explain_on_node(node, problem)
 
 
 def mounted(seen: Mapping[str, str]) -> Finding | None:
@@ -120,7 +120,7 @@ def loss(lab: Lab, problem: str) -> Finding | None:
     if shop.UNFENCED not in problem:
         return None
     options = pacemaker.nvpairs(pacemaker.cib(first), "crm_config")
-    for device in stonith.devices(first).values():
+    for device in stonith.read_devices(first).values():
         options |= device.params
     symptom = "After the power cut, the other node did not take over"
     hint = "each timeout of a fencing must outlast sbd's `msgwait`"

@@ -115,7 +115,7 @@ def connected(lab: Lab) -> bool:
 
 
 def _disconnect(lab: Lab) -> None:
-    pair.other(serving(lab)).check_output("drbdadm disconnect %s", drbd.NAME)
+    pair.get_peer(serving(lab)).check_output("drbdadm disconnect %s", drbd.NAME)
 
 
 def _connect(lab: Lab) -> bool:

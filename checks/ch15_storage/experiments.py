@@ -16,8 +16,8 @@ from halab.experiments.watch import Series, Watch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import lanes, pair, stonith, story
-from ..common.crash_test import happens
+from ..common import drill_progress, lanes, pair, stonith
+from ..common.crash_test import wait_for
 from ..common.experiments import Look, delete_rules, power_on
 from ..common.pair import members
 from . import drbd, shop
@@ -38,7 +38,7 @@ def before_a_hang(lab: Lab) -> str:
         if not node.run("systemctl is-active sbd").ok:
             raise StudentError("sbd runs", f"it does not on {node.name}", "solve the exercise pill")
     shop.until_ready(lab)
-    if not stonith.devices(lab[1]):
+    if not stonith.read_devices(lab[1]):
         raise StudentError("a fence device", "the cluster has none", "solve the exercise pill")
     return lab[2].check_output(BOOT)
 
@@ -53,11 +53,11 @@ def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | Non
         return victim.name not in (*status.online, *status.unclean)
 
     took = None
-    if happens(counts_as_off, shop.STEP, every=shop.EVERY):
+    if wait_for(counts_as_off, shop.STEP, every=shop.EVERY):
         took = time.monotonic() - crashed
-        story.after(crashed, f"{witness.name} counts {victim.name} as off")
+        drill_progress.report_elapsed(crashed, f"{witness.name} counts {victim.name} as off")
     progress_events.say(f"waiting for {victim.name}")
-    returned = happens(lambda: victim.answers and victim.check_output(BOOT) != boot, "boot")
+    returned = wait_for(lambda: victim.answers and victim.check_output(BOOT) != boot, "boot")
     if not returned:
         victim.power_off()
         victim.start()
@@ -140,9 +140,11 @@ def draw(*clients: Orders) -> Picture:
     for client in clients:
         events = [(at, "lost" if k in client.lost else "stored") for k, at in client.sent.items()]
         events.append((client.cut, events[-1][1]))
-        drawn.append(lanes.Lane(repr(client), lanes.since(client.cut, events)))
+        drawn.append(lanes.Lane(repr(client), lanes.shift_to_zero(client.cut, events)))
     sentence = f"Orders before a power cut. {'; '.join(map(repr, clients))}."
-    return lanes.picture(sentence, drawn, {"stored": lanes.WELL, "lost": BAD}, "the power cut")
+    return lanes.draw_lanes(
+        sentence, drawn, {"stored": lanes.GOOD_COLOUR, "lost": BAD}, "the power cut"
+    )
 
 
 def _all_orders(watch: Watch) -> Picture:
@@ -161,7 +163,7 @@ def _catches_up(node: Node) -> None:
 def _cut_off(watch: Watch) -> Iterator[None]:
     yield
     assert isinstance(watch.prepared, Node)
-    watch.measured = could_take_over(pair.other(watch.prepared))
+    watch.measured = could_take_over(pair.get_peer(watch.prepared))
 
 
 def _promoted(watch: Watch) -> Facts:

@@ -19,9 +19,9 @@ from halab.drills.drill_notes import record_undo
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import pair, promotions, story
-from ..common.crash_test import happens
-from ..common.drill_steps import Verdicts, dropped
+from ..common import drill_progress, pair, promotions
+from ..common.crash_test import wait_for
+from ..common.drill_steps import Verdicts, drop_packets
 from . import drbd
 
 DISK, FILES, ADDRESS, SERVICE = "Disk", "Files", "ClusterIP", "Orders"
@@ -76,7 +76,7 @@ def _after_resync(lab: Lab, state: Callable[[], bool]) -> bool:
     with suppress(HalabError):
         if lab[1].run("drbdadm cstate %s", drbd.NAME).stdout.startswith(("Sync", "Connected")):
             drbd.await_resync(lab[1])
-            return happens(state, "resource", every=EVERY)
+            return wait_for(state, "resource", every=EVERY)
     return False
 
 
@@ -90,7 +90,7 @@ def serving(lab: Lab) -> Node:
         retry=(HalabError,),
         what="one node serves, and the other one has an equal copy",
     )
-    return pair.serving(lab)
+    return pair.wait_for_server(lab)
 
 
 # -- the client ------------------------------------------------------------------------------------
@@ -172,7 +172,7 @@ def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders
 
     `delay` holds replication back, in ms. Raises StudentError.
     """
-    lab, heir = server.lab, pair.other(server)
+    lab, heir = server.lab, pair.get_peer(server)
     clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
     server.check_output("sync")  # the cut must not take the student's last changes
     since = fencing.clock(heir)
@@ -184,14 +184,14 @@ def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders
             server.check_output(DELAY, delay)
         for client in clients:
             stack.enter_context(client.placed(lab))
-        if not happens(lambda: all(client.sent for client in clients), "http"):
+        if not wait_for(lambda: all(client.sent for client in clients), "http"):
             raise StudentError("the service acknowledges orders", "it does not")
         yield clients
         cut = time.monotonic()
     if server.state == "running":
         raise StudentError(f"the cell cuts the power of {server.name}", "it still runs")
     _until_it_serves(heir, since)
-    story.after(cut, f"{heir.name} serves")
+    drill_progress.report_elapsed(cut, f"{heir.name} serves")
     for client in clients:
         client.cut = cut
         client.compare_with(heir)
@@ -202,7 +202,7 @@ def _until_it_serves(heir: Node, since: float) -> None:
     problem = "it does not serve"
 
     def serves() -> bool:
-        return pair.page(heir.lab) == heir.name
+        return pair.fetch_page(heir.lab) == heir.name
 
     def decided() -> bool:
         nonlocal problem
@@ -215,9 +215,9 @@ def _until_it_serves(heir: Node, since: float) -> None:
         return True
 
     # At first, only the client asks: a command on an emulated node would slow its takeover down.
-    if happens(serves, USUAL, patience=STEP, every=EVERY):
+    if wait_for(serves, USUAL, patience=STEP, every=EVERY):
         return
-    happens(decided, STEP, every=EVERY)
+    wait_for(decided, STEP, every=EVERY)
     if problem:
         raise StudentError(f"{heir.name} takes over", problem, "pcs status")
 
@@ -236,11 +236,11 @@ def bring_back(node: Node) -> str:
     both = []
 
     def has_joined() -> bool:
-        if (mounted := drbd.mounts(node)) and drbd.mounts(pair.other(node)):
+        if (mounted := drbd.mounts(node)) and drbd.mounts(pair.get_peer(node)):
             both.append(f"after its boot, {node.name} mounted {mounted[0]}, as did the other node")
         return bool(both) or is_whole(node.lab)
 
-    joined = happens(has_joined, STEP, patience=STEP, every=4 * EVERY)
+    joined = wait_for(has_joined, STEP, patience=STEP, every=4 * EVERY)
     if not (joined or _after_resync(node.lab, has_joined)):
         return f"after its boot, {node.name} did not get an equal copy and join the cluster"
     return both[0] if both else ""
@@ -259,7 +259,7 @@ def lose_the_primary(lab: Lab) -> Verdicts:
     finally:
         after = bring_back(server) if server.state != "running" else ""
     # The drill on replication has tried the handlers in the other direction.
-    if not (during or after or happens(lambda: could_take_over(server), "daemon", every=EVERY)):
+    if not (during or after or wait_for(lambda: could_take_over(server), "daemon", every=EVERY)):
         after = f"{server.name} has an equal copy again, but would not be promoted"
     return Verdicts(during, after)
 
@@ -271,11 +271,11 @@ def could_take_over(spare: Node) -> bool:
     """Whether the cluster would promote this node's copy if the other node died now."""
     if drbd.state(spare).disk != "UpToDate":
         return False
-    lost = ("--quorum", "true", "--node-fail", pair.other(spare).name)
+    lost = ("--quorum", "true", "--node-fail", pair.get_peer(spare).name)
     # The score in the CIB may be old. The agent renews it when it hears of the loss.
-    cib = promotions.with_another_primary(pacemaker.cib(spare), spare.name, DISK)
+    cib = promotions.copy_with_primary(pacemaker.cib(spare), spare.name, DISK)
     graph = scheduler.graph(spare, cib, *lost)
-    return (DISK, "promote") in promotions.steps_of(graph)
+    return (DISK, "promote") in promotions.index_steps(graph)
 
 
 @contextmanager
@@ -284,13 +284,13 @@ def replication_cut(lab: Lab) -> Iterator[None]:
     with ExitStack() as stack:
         for node in pair.members(lab):
             for end in ("sport", "dport"):
-                stack.enter_context(dropped(node, f"tcp {end} {drbd.PORT}"))
+                stack.enter_context(drop_packets(node, f"tcp {end} {drbd.PORT}"))
         yield
 
 
 def cut_replication(lab: Lab) -> Verdicts:
     """Place an order that only the primary can store, and see whether the old copy could win."""
-    spare, during = pair.other(serving(lab)), ""
+    spare, during = pair.get_peer(serving(lab)), ""
     progress_events.say("cutting replication, and placing an order")
     with replication_cut(lab):
         if not order(lab, SAFE, "without a copy", max(STEP, seconds(STEP) / 2)):
@@ -299,8 +299,8 @@ def cut_replication(lab: Lab) -> Verdicts:
             during = f"an order was acknowledged, and {spare.name} could take over without it"
     progress_events.say("replication is back; waiting for the copy")
     whole = partial(is_whole, lab)
-    if not (happens(whole, "resource", every=EVERY) or _after_resync(lab, whole)):
+    if not (wait_for(whole, "resource", every=EVERY) or _after_resync(lab, whole)):
         return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")
-    if not happens(lambda: could_take_over(spare), "daemon", every=EVERY):
+    if not wait_for(lambda: could_take_over(spare), "daemon", every=EVERY):
         return Verdicts(during, f"{spare.name} has an equal copy, but would not be promoted")
     return Verdicts(during)

@@ -10,15 +10,15 @@ from halab.lab.lab import Lab, current
 from halab.lab.node import Node
 
 from ..common import pair, promotions, stonith
-from ..common.crash_test import happens
-from ..common.drill_steps import Verdicts, drilled
-from ..common.facts import boot_problem, service_state, watched
+from ..common.crash_test import wait_for
+from ..common.drill_steps import Verdicts, run_drill
+from ..common.facts import check_monitors, find_boot_problem, read_service_state
 from ..common.health import require_healthy, require_invariants, require_no_problem
-from ..common.lab_views import only
+from ..common.lab_views import restrict_to
 from ..common.marker import check
 from ..common.pair import members
-from ..common.pair_findings import cannot_fence
-from ..common.problem import Problem, explained
+from ..common.pair_findings import explain_cannot_fence
+from ..common.problem import Problem, explain_problem
 from . import _findings, drbd, sbd, shop, timing
 from .sbd import SHARED
 from .shop import ADDRESS, DISK, FILES, SERVICE
@@ -40,12 +40,12 @@ def test_sbd(lab: Lab) -> None:
     """On both nodes, sbd watches the shared disk, and waits after a boot"""
 
     def problem(node: Node) -> str:
-        if (state := service_state(node, "sbd")) != "active":
+        if (state := read_service_state(node, "sbd")) != "active":
             return f"sbd is {state}"
         return (
             sbd.problem(node)
-            or boot_problem(node, "pacemaker.service")
-            or boot_problem(node, "sbd.service")
+            or find_boot_problem(node, "pacemaker.service")
+            or find_boot_problem(node, "sbd.service")
         )
 
     expected = "sbd runs with the shared disk and the watchdog, and waits after a boot"
@@ -64,12 +64,12 @@ def test_fencing(lab: Lab) -> None:
     """Each node could fence the other one through the disk, and only one would win"""
 
     def problem(node: Node) -> str:
-        peer, devices = pair.other(node).name, stonith.devices(node)
-        usable = [devices[name] for name in stonith.devices_for(node, peer) if name in devices]
+        peer, devices = pair.get_peer(node).name, stonith.read_devices(node)
+        usable = [devices[name] for name in stonith.list_devices_for(node, peer) if name in devices]
         by_disk = [device for device in usable if device.agent == "fence_sbd"]
         if not by_disk:
             return f"it has no device with the agent fence_sbd that can fence {peer}"
-        power = stonith.power(node, by_disk[0], peer)
+        power = stonith.read_power_state(node, by_disk[0], peer)
         return "" if power == "on" else f"asked about {peer}, {by_disk[0].name} says: {power}"
 
     expected = "a device that can fence the other node through the disk"
@@ -79,7 +79,7 @@ def test_fencing(lab: Lab) -> None:
         expected,
         "pcs stonith config",
         "membership",
-        says=lambda node, seen: cannot_fence(node, pair.other(node), seen),
+        says=lambda node, seen: explain_cannot_fence(node, pair.get_peer(node), seen),
     )
     race = timing.race_problem(lab[1])
     require(
@@ -87,10 +87,10 @@ def test_fencing(lab: Lab) -> None:
         expected=f"on a cut link, one node has a head start of more than {timing.LEAD} s",
         observed=race,
         command="pcs stonith config; pcs property config",
-        says=lambda: explained("On a cut link", race),
+        says=lambda: explain_problem("On a cut link", race),
     )
     for node in members(lab):
-        pair.require_wait(node)
+        pair.require_wait_for_peer(node)
 
 
 @pytest.fixture
@@ -206,14 +206,14 @@ def _clone_problem(node: Node, cib: Element) -> str:
         return f"there is no resource {absent[0]}"
     if DISK not in pacemaker.status(node).promotable:
         return f"{DISK} is no promotable clone"
-    for role, why in promotions.unwatched(node, cib, DISK).items():
+    for role, why in promotions.find_unmonitored_roles(node, cib, DISK).items():
         hint = f"give it a frequent monitor with `role={role}` and its own interval"
         return Problem(f"in the role {role}, {DISK} has {why}", hint)
     for name in (FILES, ADDRESS, SERVICE):
-        if (seen := watched(known[name])) is not True:
+        if (seen := check_monitors(known[name])) is not True:
             return f"{name} has {seen}"
     for unit in ("drbd.service", "orders.service", "srv-data.mount"):
-        if not boot_problem(node, unit):
+        if not find_boot_problem(node, unit):
             return f"systemd starts {unit} at boot, behind the cluster's back"
     return ""
 
@@ -233,7 +233,7 @@ def test_managed(lab: Lab, cib: Element) -> None:
     pair.require_recovery(timing.first_start(lab[1], cib), DISK, FILES, ADDRESS, SERVICE)
 
     def view() -> dict[str, list[str]]:
-        status, server = pacemaker.status(lab[1]), pair.page(lab)
+        status, server = pacemaker.status(lab[1]), pair.fetch_page(lab)
         return {
             "promoted": [place for name, place in status.promoted if name == DISK],
             "the page comes from": [server] if server else [],
@@ -250,12 +250,12 @@ def test_managed(lab: Lab, cib: Element) -> None:
 
 def _flaw_of_switch(server: Node, cib: Element) -> str:
     """What would go wrong if the other node became the primary; empty if nothing."""
-    heir = pair.other(server).name
+    heir = pair.get_peer(server).name
     free = scheduler.unplaced(cib)
     for name in (FILES, ADDRESS, SERVICE):  # only a mandatory rule may move it, not luck
         free = scheduler.liked(free, name, server.name, 100_000)
-    graph = scheduler.graph(server, promotions.with_another_primary(free, heir, DISK))
-    steps = promotions.steps_of(graph)
+    graph = scheduler.graph(server, promotions.copy_with_primary(free, heir, DISK))
+    steps = promotions.index_steps(graph)
     for name in (FILES, ADDRESS, SERVICE):
         if (name, "start") not in steps or steps[name, "start"].get("on_node") != heir:
             return Problem(
@@ -269,9 +269,9 @@ def _flaw_of_switch(server: Node, cib: Element) -> str:
         ((DISK, "promote"), (FILES, "start")),
         ((FILES, "start"), (SERVICE, "start")),
     ):
-        if not promotions.all_done(graph, earlier, later):
+        if not promotions.can_complete(graph, earlier, later):
             return "the switch would never end"
-        if not promotions.waits(graph, steps[later], steps[earlier]):
+        if not promotions.waits_for(graph, steps[later], steps[earlier]):
             hint = (
                 "order the mount after the clone's `promote`, not its `start`; the cluster then "
                 "also unmounts before it demotes"
@@ -292,13 +292,13 @@ def _flaw_of_switch(server: Node, cib: Element) -> str:
 )
 def test_together(lab: Lab, cib: Element) -> None:
     """The service follows the primary, in the right order"""
-    flaw = _flaw_of_switch(pair.serving(lab), cib)
+    flaw = _flaw_of_switch(pair.wait_for_server(lab), cib)
     require(
         not flaw,
         expected="when the roles change: stop, unmount, demote, promote, mount, start",
         observed=flaw,
         command="pcs constraint --full; pcs resource config",
-        says=lambda: explained("If the roles changed", flaw),
+        says=lambda: explain_problem("If the roles changed", flaw),
     )
 
 
@@ -313,7 +313,7 @@ def test_together(lab: Lab, cib: Element) -> None:
 def test_healthy(lab: Lab) -> None:
     """Nothing has failed, and fencing is on"""
     require_healthy(*members(lab))
-    require_invariants(only(*members(lab)))
+    require_invariants(restrict_to(*members(lab)))
 
 
 @pytest.fixture(scope="module")
@@ -335,15 +335,15 @@ def partition(lab: Lab) -> Verdicts:
     expected = "the handler's timeout outlasts a fencing, and is 10 s or more below that of promote"
     require_no_problem(members(lab), timing.handler_problem, expected, "drbdadm dump", "now")
     # An old constraint would pass for the handler's, and the drill would then remove it.
-    spare = pair.other(shop.serving(lab))
+    spare = pair.get_peer(shop.serving(lab))
     require(
-        happens(lambda: shop.could_take_over(spare), "daemon", every=shop.EVERY),
+        wait_for(lambda: shop.could_take_over(spare), "daemon", every=shop.EVERY),
         expected="before the drill, the other node could take over",
         observed=f"{spare.name} would not be promoted; a constraint may be left from earlier",
         command="pcs constraint --full",
         says=lambda: _findings.barred(spare),
     )
-    return drilled(shop.cut_replication, lab, Verdicts)
+    return run_drill(shop.cut_replication, lab, Verdicts)
 
 
 @check(
@@ -385,7 +385,7 @@ def test_forgiven(partition: Verdicts) -> None:
 
 @pytest.fixture(scope="module")
 def power_cut(lab: Lab) -> Verdicts:
-    return drilled(shop.lose_the_primary, lab, Verdicts)
+    return run_drill(shop.lose_the_primary, lab, Verdicts)
 
 
 @check(

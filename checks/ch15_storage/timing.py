@@ -51,10 +51,10 @@ def lead_problem(first: Wait, second: Wait, priority: int) -> str:
 def race_problem(node: Node) -> str:
     """Why a cut link could reset both nodes; empty if it could not."""
     cib, members = pacemaker.cib(node), pair.members(node.lab)
-    first, second = (pair.device_delays(one, cib) for one in members)
+    first, second = (pair.compute_device_delays(one, cib) for one in members)
     for place in members:  # a fence device counts for the priority of the node that runs it
         moved = cib
-        for device in stonith.devices(node):
+        for device in stonith.read_devices(node):
             moved = scheduler.only_on(moved, device, place.name)
         state = scheduler.carried_out(node, moved)
         priority = max(_priority_delay_for(one, state) for one in members)
@@ -85,8 +85,8 @@ def parse_handler_timeout(dump: str) -> int | None:
 
 def first_start(node: Node, cib: Element) -> Element:
     """The transition graph that would start everything, with this node as the primary."""
-    empty = scheduler.all_restarted(scheduler.unplaced(promotions.managed(cib)))
-    return scheduler.graph(node, promotions.with_another_primary(empty, node.name, DISK))
+    empty = scheduler.all_restarted(scheduler.unplaced(promotions.copy_as_managed(cib)))
+    return scheduler.graph(node, promotions.copy_with_primary(empty, node.name, DISK))
 
 
 def handler_problem(node: Node) -> str:
@@ -97,7 +97,10 @@ def handler_problem(node: Node) -> str:
         return ""
     cib, values = pacemaker.cib(node), corosync.cmap(node)
     needed = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
-    needed += pair.priority_delay(node, cib) + pair.device_delays(pair.other(node), cib)[1]
+    needed += (
+        pair.read_priority_delay(node, cib)
+        + pair.compute_device_delays(pair.get_peer(node), cib)[1]
+    )
     needed += sbd.parse_timeouts(node.run("sbd -d %s dump", sbd.SHARED).stdout).get("msgwait", 0)
     if timeout <= needed:
         return Problem(
@@ -105,7 +108,7 @@ def handler_problem(node: Node) -> str:
             "raise the handler's `--timeout` on both nodes; a fencing takes token and consensus, "
             "your delay, and `msgwait`",
         )
-    promote = promotions.steps_of(first_start(node, cib)).get((DISK, "promote"))
+    promote = promotions.index_steps(first_start(node, cib)).get((DISK, "promote"))
     for attributes in () if promote is None else promote.iterfind("attributes"):
         limit = int(attributes.get("CRM_meta_timeout", "0")) // 1000
         if needed + MARGIN >= limit:

@@ -7,7 +7,7 @@ from halab.experiments.experiment import Experiment, announce
 from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 
-from ..common.experiments import Look, serve_on, serving_on
+from ..common.experiments import Look, prepare_serving_on, serve_on
 from .audit import what_if as what_if
 from .puzzle import SHADOW, Puzzle
 from .puzzles import AUDIT, PUZZLES
@@ -46,6 +46,6 @@ def _heir(watch: Watch) -> dict[str, Fact]:
 EXPERIMENTS = {
     "new plan": Look(_before_the_plan),
     "commit": Experiment(client=None, over=is_idle, continues=True),
-    "power cut": Experiment(serving_on(1), over=has_moved, facts=_heir, continues=True),
+    "power cut": Experiment(prepare_serving_on(1), over=has_moved, facts=_heir, continues=True),
     "power on": Look(over=is_whole, continues=True),
 }

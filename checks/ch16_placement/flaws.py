@@ -8,7 +8,7 @@ from shlex import quote
 from halab.cluster import effective, pacemaker
 from halab.core.shell import Shell
 
-from ..common.fence_delays import device_delay
+from ..common.fence_delays import compute_device_delay
 from ..common.stonith import Device
 from .simulation import Outcome, name_of
 
@@ -172,7 +172,9 @@ def _of_fencing(
     usable = {name: _devices_for(cluster, devices, name) for name in names}
     yield from (("unfenceable", name) for name in usable if not usable[name])
     if len(members) == 2 and all(usable[name] for name in members):
-        delays = [device_delay(one.params, name) for name in members for one in usable[name]]
+        delays = [
+            compute_device_delay(one.params, name) for name in members for one in usable[name]
+        ]
         if not any(delays) and not pacemaker.milliseconds(
             options.get("priority-fencing-delay", "")
         ):

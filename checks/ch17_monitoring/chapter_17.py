@@ -14,10 +14,10 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common import lanes
-from ..common.crash_test import happens
-from ..common.drill_steps import all_back
-from ..common.experiments import Look, has_power, serve_on
-from ..common.facts import service_state
+from ..common.crash_test import wait_for
+from ..common.drill_steps import wait_for_all_nodes
+from ..common.experiments import Look, find_reason_not_to_start, serve_on
+from ..common.facts import read_service_state
 from . import monitoring
 from .monitoring import UNITS
 from .rule_test import BRIEF, DEADLINE, INTERVAL
@@ -26,7 +26,7 @@ from .rule_test import BRIEF, DEADLINE, INTERVAL
 STEP = 0.5
 WELL = "all is well"
 COLOURS = {
-    WELL: lanes.WELL,
+    WELL: lanes.GOOD_COLOUR,
     "no power": OFF,
     "boots": SERIES[2],
     "pending": SERIES[1],
@@ -37,7 +37,7 @@ COLOURS = {
 
 def missing(lab: Lab) -> dict[str, object]:
     """The units of the monitoring that do not run, by node."""
-    found = lab.each(lambda node: [u for u in UNITS if service_state(node, u) != "active"])
+    found = lab.each(lambda node: [u for u in UNITS if read_service_state(node, u) != "active"])
     return {f"not running on {name}": units for name, units in found.items() if units}
 
 
@@ -71,9 +71,9 @@ def _through_the_repair(watch: Watch) -> Iterator[None]:
     since, begun = monitoring.now(watcher), time.monotonic()
     yield
     started = time.monotonic()
-    all_back(watch.lab)
+    wait_for_all_nodes(watch.lab)
     back = time.monotonic()
-    happens(lambda: not monitoring.query(watcher, "ALERTS"), DEADLINE, patience=seconds(DEADLINE))
+    wait_for(lambda: not monitoring.query(watcher, "ALERTS"), DEADLINE, patience=seconds(DEADLINE))
     steps = int((time.monotonic() - begun) / STEP)
     states = _states(watcher, since, steps)
     times = [begun + STEP * k for k in range(steps + 1)]
@@ -103,24 +103,27 @@ def draw(
 ) -> Picture:
     """The third node and each alert that was active, on a clock that begins with the power cut."""
     node = [(cut - 2, WELL), (cut, "no power"), (started, "boots"), (back, WELL), (end + 2, WELL)]
-    drawn, sentences = [lanes.Lane("the node", lanes.since(cut, node))], []
+    drawn, sentences = [lanes.Lane("the node", lanes.shift_to_zero(cut, node))], []
     for name, states in sorted(alerts.items()):
         events = [(cut - 2, WELL), *((max(at, cut), state) for at, state in states)]
         events += [(end, WELL), (end + 2, WELL)]
-        drawn.append(lanes.Lane(f"the alert {name}", lanes.since(cut, events)))
-        for begin, until, state in lanes.stretches(drawn[-1].events):
+        drawn.append(lanes.Lane(f"the alert {name}", lanes.shift_to_zero(cut, events)))
+        for begin, until, state in lanes.merge_events(drawn[-1].events):
             if state != WELL:
                 sentences.append(f"{name} is {state} from {begin:.0f} s to {until:.0f} s.")
     repair = (
         f"The power is back after {started - cut:.0f} s, and the node after {back - cut:.0f} s."
     )
-    return lanes.picture(" ".join([repair, *sentences]), drawn, COLOURS, "the power cut")
+    return lanes.draw_lanes(" ".join([repair, *sentences]), drawn, COLOURS, "the power cut")
 
 
 EXPERIMENTS = {
     "unnoticed": Look(_before_a_power_cut, during=_listening, facts=_paged, noted=True),
     "power back": Look(
-        over=is_whole, patience=60, skip=lambda lab: has_power(lab[3]), continues=True
+        over=is_whole,
+        patience=60,
+        skip=lambda lab: find_reason_not_to_start(lab[3]),
+        continues=True,
     ),
     "noticed": Look(
         _before_a_power_cut,

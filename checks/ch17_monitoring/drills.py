@@ -10,8 +10,8 @@ from halab.drills.drill_notes import undone_by
 from halab.lab.node import Node
 
 from ..common import stonith
-from ..common.crash_test import happens
-from ..common.drill_steps import all_back, dropped, forget_failures
+from ..common.crash_test import wait_for
+from ..common.drill_steps import drop_packets, forget_failures, wait_for_all_nodes
 from .rule_test import BRIEF
 from .trial import Miss, Sample, Trial
 
@@ -34,7 +34,7 @@ def run(drill: Drill, node: Node, files: Collection[str]) -> Miss:
     except Miss as miss:
         return miss
     finally:
-        is_whole = all_back(node.lab)
+        is_whole = wait_for_all_nodes(node.lab)
         forget_failures(watcher)
     if not is_whole:
         raise StudentError(
@@ -45,7 +45,7 @@ def run(drill: Drill, node: Node, files: Collection[str]) -> Miss:
 
 def block_the_site(trial: Trial, node: Node) -> None:
     """Pacemaker asks Apache on the node itself, so only a visitor notices."""
-    with dropped(node, "tcp sport 80"):
+    with drop_packets(node, "tcp sport 80"):
         state = trial.settles(site=False)
         trial.forgives(f"the site is gone for less than {BRIEF} s", state)
         trial.pages("a firewall began to block the site", state)
@@ -57,7 +57,7 @@ def cut_the_power(trial: Trial, node: Node) -> None:
         return node.name not in (*status.online, *status.unclean)
 
     with faults.power_cut(node):
-        happens(is_fenced, "fencing")
+        wait_for(is_fenced, "fencing")
         trial.pages(f"{node.name} lost its power", trial.settles(dead=[node]))
 
 
@@ -92,7 +92,7 @@ def forget_the_maintenance(trial: Trial, node: Node) -> None:
 def stop_the_devices(trial: Trial, node: Node) -> None:
     modify = "cibadmin --modify --allow-create --scope resources --xml-text %s"
     with undone_by(node, RELEASE):
-        for name in stonith.devices(node):
+        for name in stonith.read_devices(node):
             node.check_output(modify, STOPPED.format(name.partition(":")[0]))
         trial.pages("somebody stopped the fence device", trial.settles())
 
@@ -104,7 +104,7 @@ def kill_apache(trial: Trial, node: Node) -> None:
     with faults.killed(node, "apache2"):
         # The next monitor would find the same, but nobody should wait for its interval.
         node.check_output("crm_resource --fail --resource WebSite --node %s", node.name)
-        happens(has_recovered, "resource")
+        wait_for(has_recovered, "resource")
         trial.pages(f"Apache died on {node.name}, and pacemaker restarted it", trial.settles())
 
 

@@ -11,10 +11,10 @@ from halab.grading.expect import Finding, all_equal, listed, require, require_so
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common.crash_test import happens
-from ..common.drill_steps import drilled
+from ..common.crash_test import wait_for
+from ..common.drill_steps import run_drill
 from ..common.experiments import bring_service_to
-from ..common.facts import boot_problem, service_state
+from ..common.facts import find_boot_problem, read_service_state
 from ..common.health import require_healthy, require_invariants, require_no_problem
 from ..common.marker import check
 from . import drills, monitoring
@@ -42,12 +42,12 @@ def test_all_ready(lab: Lab) -> None:
 
 
 def _unit_problem(node: Node) -> str:
-    if service_state(node, "pager") != "active":
+    if read_service_state(node, "pager") != "active":
         return "the pager does not run, so run the cell that writes it"
     for unit in UNITS:
-        if (state := service_state(node, unit)) != "active":
+        if (state := read_service_state(node, unit)) != "active":
             return f"{unit} is {state}"
-        if boot_problem(node, f"{unit}.service"):
+        if find_boot_problem(node, f"{unit}.service"):
             return f"{unit} would not start after a boot"
     return ""
 
@@ -86,12 +86,14 @@ def test_watchers(lab: Lab) -> None:
     expected = "Prometheus scrapes every node and the site, and all Alertmanagers work together"
     command = "promtool query instant http://localhost:9090 up; amtool cluster show"
     # A new server waits for five seconds before it looks for targets, and the cluster is idle then.
-    drilled(_await_servers, lab, bool)
+    run_drill(_await_servers, lab, bool)
     require_no_problem(lab, _server_problem, expected, command)
 
 
 def _await_servers(lab: Lab) -> bool:
-    return happens(lambda: not any(map(_server_problem, lab)), "daemon", patience=seconds("daemon"))
+    return wait_for(
+        lambda: not any(map(_server_problem, lab)), "daemon", patience=seconds("daemon")
+    )
 
 
 def _require_loaded(lab: Lab, file: str) -> None:
@@ -129,11 +131,11 @@ def _require_loaded(lab: Lab, file: str) -> None:
 
     def await_reload(lab: Lab) -> bool:
         # The cluster is idle while Prometheus reloads, so no other wait would be patient.
-        return happens(
+        return wait_for(
             lambda: not any("not loaded" in problem(node) for node in lab), 10, patience=10
         )
 
-    drilled(await_reload, lab, bool)
+    run_drill(await_reload, lab, bool)
     expected = f"Prometheus has loaded the alerts of {path}"
     require_no_problem(lab, problem, expected, f"diff {draft} {path}")
     require_soon(
@@ -158,7 +160,7 @@ def _judge(drill: drills.Drill, place: Callable[[Lab], Node], lab: Lab, *files: 
         return drills.run(drill, place(lab), files)
 
     run.__name__ = drill.__name__  # the evidence keeps a drill under its name
-    miss = drilled(run, lab, Miss)
+    miss = run_drill(run, lab, Miss)
     require(
         not miss.sentence,
         expected="a page for the fault, and none without it",

@@ -15,7 +15,7 @@ from halab.core.errors import LabError
 from halab.core.timeouts import seconds
 from halab.lab.node import Node
 
-from ..common.crash_test import happens
+from ..common.crash_test import wait_for
 from . import monitoring, rule_test
 from .monitoring import RECORD, Labels, Rule, query, written
 from .rule_test import BRIEF, DEADLINE, RuleTest, State
@@ -71,7 +71,7 @@ class Trial:
         that are `dead`, in the collectors of those that are `stopped`, and for a missing `site`.
         """
         watcher, lab = self.watcher, self.watcher.lab
-        happens(lambda: pacemaker.idle(watcher), "election", every=0.2)
+        wait_for(lambda: pacemaker.idle(watcher), "election", every=0.2)
         lab.each(lambda node: node.run(FORGET), tuple(node for node in lab if node not in dead))
         since = monitoring.now(watcher)
         found: list[Sample] = []
@@ -97,7 +97,7 @@ class Trial:
             found.append(Sample(at, {written(labels): value for labels, value in series}))
             return not wrong
 
-        if happens(is_complete, PATIENCE, patience=seconds(PATIENCE), every=0.3):
+        if wait_for(is_complete, PATIENCE, patience=seconds(PATIENCE), every=0.3):
             return found[-1]
         if not found or any(not is_on(dead, labels) for labels, _ in query(watcher, SLOW)):
             fix = "check again when this machine has less to do"
@@ -126,7 +126,7 @@ class Trial:
             hint = "test the present state; a long range or `keep_firing_for` outlasts the fault"
             raise Miss(sentence, hint, _lines(seen.after))
         patience = seconds(PATIENCE)
-        if not happens(lambda: self._has_arrived(seen.in_time), PATIENCE, patience=patience):
+        if not wait_for(lambda: self._has_arrived(seen.in_time), PATIENCE, patience=patience):
             raise Miss(
                 f"Your alert {_name(seen.in_time)} fires after {fault}, but no page has arrived.",
                 "`amtool silence` lists silences; the route must end at the receiver `pager`, "

@@ -1,4 +1,7 @@
-"""Apache's configuration as Apache reads it: with its includes, conditions and sections."""
+"""Read Apache's configuration as Apache does: with its includes, conditions and sections.
+
+`apache_findings` uses this to quote the line that is to blame.
+"""
 
 import re
 from typing import NamedTuple
@@ -10,7 +13,7 @@ DUMP = (
     ". /etc/apache2/envvars; APACHE_RUN_DIR=/run apache2 -t -D DUMP_CONFIG "
     "-C 'LoadModule info_module /usr/lib/apache2/modules/mod_info.so'"
 )
-ROOT = "/var/www/html"
+DOCUMENT_ROOT = "/var/www/html"
 #: The sections that apply to a request for the site's page, and override Debian's defaults.
 AROUND_PAGE = re.compile(
     r"(?i)Location /(index\.html)?|Directory /var/www(/html)?/?|Files index\.html"
@@ -19,7 +22,7 @@ AROUND_PAGE = re.compile(
 
 
 class Directive(NamedTuple):
-    """One line, its file, and the sections around it."""
+    """One line of Apache's configuration, its file, and the sections around it."""
 
     text: str
     file: str
@@ -29,9 +32,9 @@ class Directive(NamedTuple):
         return f"`{self.text}` in {self.file}"
 
 
-def parse(dump: str) -> list[Directive]:
-    """The directives in the output of `DUMP`, in their order."""
-    found, file = [], ""
+def parse_dump(dump: str) -> list[Directive]:
+    """Return the directives in the output of `DUMP`, in their order."""
+    parsed, file = [], ""
     sections: list[str] = []
     for line in map(str.strip, dump.splitlines()):
         if line.startswith("# In file: "):
@@ -41,19 +44,23 @@ def parse(dump: str) -> list[Directive]:
         elif line.startswith("<"):
             sections.append(line.strip("<> ").replace('"', ""))
         elif line and not line.startswith("#"):
-            found.append(Directive(line, file, tuple(sections)))
-    return found
+            parsed.append(Directive(line, file, tuple(sections)))
+    return parsed
 
 
-def directives(node: Shell, pattern: str = r"\w+") -> list[Directive]:
-    """The node's directives with such a name; none if Apache refuses its files."""
-    found = parse(node.run(DUMP).stdout)
-    return [one for one in found if re.fullmatch(pattern, one.text.split()[0], re.I)]
+def read_directives(node: Shell, pattern: str = r"\w+") -> list[Directive]:
+    """Return the node's directives whose name matches; none if Apache refuses its files."""
+    parsed = parse_dump(node.run(DUMP).stdout)
+    return [
+        directive for directive in parsed if re.fullmatch(pattern, directive.text.split()[0], re.I)
+    ]
 
 
-def diverting(known: list[Directive]) -> list[Directive]:
+def select_diverting(candidates: list[Directive]) -> list[Directive]:
     """Return the directives that refuse a request for the site's page, or serve another page."""
-    return [directive for directive in known if _applies_to_page(directive) and _diverts(directive)]
+    return [
+        directive for directive in candidates if _applies_to_page(directive) and _diverts(directive)
+    ]
 
 
 def _applies_to_page(directive: Directive) -> bool:
@@ -61,12 +68,12 @@ def _applies_to_page(directive: Directive) -> bool:
 
 
 def _diverts(directive: Directive) -> bool:
-    """Tell whether a directive keeps a request for `/` from getting index.html in `ROOT`."""
+    """Tell whether a directive keeps a request for `/` from getting index.html in `DOCUMENT_ROOT`."""
     name, *arguments = directive.text.replace('"', "").split()
     value = " ".join(arguments)
     match name.lower():
         case "documentroot":
-            return value.rstrip("/") != ROOT
+            return value.rstrip("/") != DOCUMENT_ROOT
         case "directoryindex":
             return "index.html" not in arguments
         case "require":

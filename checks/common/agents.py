@@ -15,13 +15,13 @@ from halab.core.timeouts import seconds
 from halab.lab.node import Node
 
 #: Seconds that the agent of Apache may take. Pacemaker would give it minutes.
-PATIENCE = 20
+AGENT_TIMEOUT = 20
 #: Runs the script on its standard input. OWN has one line for each address of the node.
 ISOLATED = (
     'OWN="$(ip -o addr show scope global)" OCF_ROOT=/usr/lib/ocf '
     "unshare --net --pid --mount-proc --fork --kill-child sh -s"
 )
-#: Gives a trial the node's interfaces and addresses, and a copy of what the agents have noted.
+#: Gives a trial the node's interfaces and addresses, and a copy of the agents' state files.
 PREPARE = """set -e
 cd /run; mount -t tmpfs trial /run; mkdir /run/lock
 if [ -d resource-agents ]; then cp -a resource-agents /run 2> /dev/null || true; fi
@@ -59,8 +59,8 @@ python3 -c "$FETCH" $VIP $GATEWAY || exit 2
 """
 #: The exit status of `APACHE` when the agent's start fails.
 NOT_STARTED = 1
-#: Asks for the page at an address, from another address, and tells an error in one line. A node may
-#: have only one of curl and wget.
+#: Fetches the page at an address from another address, and prints an error in one line. It uses
+#: Python, because a node may lack curl or wget.
 FETCH = """import http.client, sys
 sys.tracebacklimit = 0
 server, client = sys.argv[1:]
@@ -76,24 +76,30 @@ export OCF_RESKEY_arp_count=1 OCF_RESKEY_arp_bg=true
 """
 
 
-def apache(node: Node, parameters: Mapping[str, str]) -> Result:
-    """Start a trial Apache, and ask it for its page: the status, and the page in the next lines."""
+def try_apache(node: Node, parameters: Mapping[str, str]) -> Result:
+    """Start a trial Apache, and fetch its page.
+
+    The first line of the output is the HTTP status, and the page follows.
+    """
     return run_isolated(node, "WebSite", parameters, APACHE)
 
 
 def lacks_status_page(node: Node, parameters: Mapping[str, str]) -> bool:
-    """Whether a trial Apache has no page at `statusurl`, or another one. The agent accepts both."""
+    """Tell whether a trial Apache answers at `statusurl` with 404, or with another page.
+
+    The agent accepts both, so the cluster would not notice the mistake.
+    """
     url = parameters.get("statusurl")
     if not url or re.fullmatch(r"http://[^/]+/server-status", url):
         return False
-    ask = r"""curl -sL -m 5 -w 'statusurl: %{http_code}' "$OCF_RESKEY_statusurl" """
-    said = run_isolated(node, "WebSite", parameters, APACHE + ask).stdout
-    of_mod_status = re.search("Server ?Version: ", said)  # without the blank for `?auto`
-    return said.endswith(("statusurl: 200", "statusurl: 404")) and not of_mod_status
+    fetch_status = r"""curl -sL -m 5 -w 'statusurl: %{http_code}' "$OCF_RESKEY_statusurl" """
+    output = run_isolated(node, "WebSite", parameters, APACHE + fetch_status).stdout
+    is_status_page = re.search("Server ?Version: ", output)  # without the blank for `?auto`
+    return output.endswith(("statusurl: 200", "statusurl: 404")) and not is_status_page
 
 
-def left_after_stop(node: Node, parameters: Mapping[str, str]) -> list[str]:
-    """The devices that keep the virtual IP although its agent reports a successful stop."""
+def list_devices_after_stop(node: Node, parameters: Mapping[str, str]) -> list[str]:
+    """Return the devices that keep the virtual IP after its agent reports a successful stop."""
     if parameters.get("network_namespace"):
         return []  # the trial does not have that namespace
     return run_isolated(node, "ClusterIP", parameters, ADDRESS).stdout.split()
@@ -102,12 +108,16 @@ def left_after_stop(node: Node, parameters: Mapping[str, str]) -> list[str]:
 def run_isolated(node: Node, resource: str, parameters: Mapping[str, str], script: str) -> Result:
     """Run a script with the variables of an agent. Raises LabError if it cannot be isolated."""
     settings = node.lab.settings
-    words = [f"OCF_RESKEY_{name}={value}" for name, value in parameters.items()]
-    words += [f"OCF_RESOURCE_INSTANCE={resource}", f"PATIENCE={seconds(PATIENCE):g}"]
-    words += [f"VIP={settings.virtual_ip}", f"GATEWAY={settings.host_address}", f"FETCH={FETCH}"]
-    command = FACT_CACHE.declare(quote(f"env {'%s ' * len(words)}{ISOLATED}", *words))
-    answer = node.run(command, input=(PREPARE + script).encode(), timeout=3 * PATIENCE)
-    first, _, rest = answer.stdout.partition("\n")
-    if first != "prepared":
+    variables = [f"OCF_RESKEY_{name}={value}" for name, value in parameters.items()]
+    variables += [f"OCF_RESOURCE_INSTANCE={resource}", f"PATIENCE={seconds(AGENT_TIMEOUT):g}"]
+    variables += [
+        f"VIP={settings.virtual_ip}",
+        f"GATEWAY={settings.host_address}",
+        f"FETCH={FETCH}",
+    ]
+    command = FACT_CACHE.declare(quote(f"env {'%s ' * len(variables)}{ISOLATED}", *variables))
+    answer = node.run(command, input=(PREPARE + script).encode(), timeout=3 * AGENT_TIMEOUT)
+    first_line, _, rest = answer.stdout.partition("\n")
+    if first_line != "prepared":
         raise LabError(f"a trial of {resource} can be isolated on {node.name}", answer.stderr)
     return replace(answer, stdout=rest)

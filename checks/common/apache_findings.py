@@ -1,4 +1,4 @@
-"""What a verdict says about an Apache that cannot start or serve."""
+"""Findings about an Apache that cannot start or serve, for the checks from chapter 05 on."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -11,68 +11,76 @@ from halab.grading.finding import because
 from halab.grading.redaction import from_parameters
 from halab.lab.node import Node
 
-from ..trouble import diagnosis_runs
+from ..trouble import is_diagnosis_running
 from . import _httpd
 
-MAIN = "/etc/apache2/apache2.conf"
+MAIN_CONFIG = "/etc/apache2/apache2.conf"
 PAGE = "/var/www/html/index.html"
-LISTEN = "grep -Ri '^Listen' /etc/apache2/ports.conf /etc/apache2/*-enabled"
-SHOW = "crm configure show WebSite"
+SHOW_LISTEN = "grep -Ri '^Listen' /etc/apache2/ports.conf /etc/apache2/*-enabled"
+SHOW_WEBSITE = "crm configure show WebSite"
 #: Apache's error about a folder that its configuration names. The group is the folder.
 MISSING_FOLDER = re.compile(r"No such file or directory: \w+: Cannot access directory '(.+?)'")
 
 
-def _deaf(node: Node, address: object, port: int) -> str:
-    """Apache's `Listen` lines, if none of them covers this address and port; otherwise empty."""
-    lines = _httpd.directives(node, "Listen")
+def _quote_wrong_listen_lines(node: Node, address: object, port: int) -> str:
+    """Quote Apache's `Listen` lines if none covers this address and port; else return ""."""
+    lines = _httpd.read_directives(node, "Listen")
     covering = {f"{host}{port}" for host in ("", "*:", "0.0.0.0:", "[::]:", f"{address}:")}
-    covered = any(one.text.split()[1] in covering for one in lines)
+    covered = any(line.text.split()[1] in covering for line in lines)
     return listed(lines) if lines and not covered else ""  # no lines: Apache did not tell
 
 
-def not_started(node: Node, parameters: Mapping[str, str], said: str) -> Finding:
-    """Explain the first error of the agent's start."""
-    name, file = node.name, parameters.get("configfile", MAIN)
-    test = f"{quote('apache2ctl -t -f %s', file)}, on {name}"
-    main = f"`configfile` must name Apache's main configuration file, on Debian {MAIN}"
-    mend = f"`crm resource param WebSite set configfile {MAIN}`, then `crm resource cleanup`"
-    if "Configuration file" in said and "not found" in said:
+def explain_start_error(node: Node, parameters: Mapping[str, str], error: str) -> Finding:
+    """Explain `error`, the first error that the agent printed when it started Apache."""
+    name, file = node.name, parameters.get("configfile", MAIN_CONFIG)
+    config_test = f"{quote('apache2ctl -t -f %s', file)}, on {name}"
+    rule = f"`configfile` must name Apache's main configuration file, on Debian {MAIN_CONFIG}"
+    remedy = (
+        f"`crm resource param WebSite set configfile {MAIN_CONFIG}`, then `crm resource cleanup`"
+    )
+    if "Configuration file" in error and "not found" in error:
         return Finding(
             f"WebSite has `configfile={file}`, but {name} has no such file.",
-            f"{main}, and every node needs that file: the cluster copies none",
-            mend if file != MAIN else "",
-            f"{SHOW}; {quote('ls -l %s', file)}, on {name}",
+            f"{rule}, and every node needs that file: the cluster copies none",
+            remedy if file != MAIN_CONFIG else "",
+            f"{SHOW_WEBSITE}; {quote('ls -l %s', file)}, on {name}",
         )
-    if "No MPM loaded" in said and file != MAIN:
+    if "No MPM loaded" in error and file != MAIN_CONFIG:
         sentence = f"WebSite has `configfile={file}`, but Apache cannot start from that file alone."
-        return Finding(sentence, f'it loads no modules ("No MPM loaded"); {main}', mend, test)
-    if "status page" in said:
+        return Finding(
+            sentence, f'it loads no modules ("No MPM loaded"); {rule}', remedy, config_test
+        )
+    if "status page" in error:
         return _explain_status_page_error(node, parameters)
-    sentence = f'Apache cannot start on {name}: "{said.strip().rstrip(".")}".'
-    if place := re.findall(r"line \d+ of [^:\s]+", said):
-        return Finding(sentence, f"correct {place[-1]} on {name}", command=test)
-    if "http client" in said:
+    sentence = f'Apache cannot start on {name}: "{error.strip().rstrip(".")}".'
+    if places := re.findall(r"line \d+ of [^:\s]+", error):
+        return Finding(sentence, f"correct {places[-1]} on {name}", command=config_test)
+    if "http client" in error:
         hint = f"install wget on {name}: the agent fetches the status page with it"
         return Finding(sentence, hint, command=f"type wget curl, on {name}")
-    if "failed to run command" in said:
+    if "failed to run command" in error:
         agent = "/usr/lib/ocf/resource.d/heartbeat/apache"
         return Finding(
             f"{name} cannot run the agent {agent}.",
             "restore it there: reinstall the package that `dpkg -S` names for this file",
             command=f"ls -l {agent}, on {name}",
         )
-    if re.search("(invalid|bad) (user|group)", said):
+    if re.search("(invalid|bad) (user|group)", error):
         hint = "`APACHE_RUN_USER` and `APACHE_RUN_GROUP` in /etc/apache2/envvars must exist there"
         return Finding(sentence, hint, command=f"grep APACHE_RUN /etc/apache2/envvars, on {name}")
-    if folder := MISSING_FOLDER.search(said):
+    if folder := MISSING_FOLDER.search(error):
         return Finding(
             f"Apache cannot start on {name}, because the folder {folder[1]} is missing there.",
             "create it, or correct the line of Apache's configuration that names it",
-            command=test,
+            command=config_test,
         )
-    named = [one for one in from_parameters(parameters) if one.partition("=")[2] in said]
-    hint = "correct what this error names" + "".join(f"; WebSite has `{one}`" for one in named)
-    return Finding(sentence, hint, command=test)
+    suspects = [
+        setting for setting in from_parameters(parameters) if setting.partition("=")[2] in error
+    ]
+    hint = "correct what this error names" + "".join(
+        f"; WebSite has `{setting}`" for setting in suspects
+    )
+    return Finding(sentence, hint, command=config_test)
 
 
 def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Finding:
@@ -80,7 +88,7 @@ def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Fin
     name, url = node.name, parameters.get("statusurl", "")
     target = urlsplit(url.replace("localhost", "127.0.0.1"))
     port = target.port or (443 if target.scheme == "https" else 80)
-    if target.hostname and (lines := _deaf(node, target.hostname, port)):
+    if target.hostname and (lines := _quote_wrong_listen_lines(node, target.hostname, port)):
         return Finding(
             because(
                 f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
@@ -89,30 +97,30 @@ def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Fin
             "`statusurl` must name /server-status at an address and a port where Apache listens",
             "`statusurl=http://127.0.0.1/server-status` works with `Listen 80` in "
             "/etc/apache2/ports.conf",
-            f"{SHOW}; {LISTEN}, on {name}",
+            f"{SHOW_WEBSITE}; {SHOW_LISTEN}, on {name}",
         )
     given = listed(f"`{setting}`" for setting in from_parameters(parameters))
     pattern = f"`testregex={parameters['testregex']}`" if "testregex" in parameters else "HTML"
     return Finding(
         f"Apache starts on {name}, but the agent gets no status page that matches {pattern}.",
         f"compare the page at `statusurl` with WebSite's parameters: {given}",
-        command=SHOW,
+        command=SHOW_WEBSITE,
     )
 
 
-def no_status_page(node: Node, parameters: Mapping[str, str]) -> Finding:
+def explain_wrong_statusurl(node: Node, parameters: Mapping[str, str]) -> Finding:
     """Explain a `statusurl` at which Apache answers with another page."""
     return Finding(
         f"WebSite has `statusurl={parameters['statusurl']}`, where {node.name} has no status page.",
         "correct its path: the status page is /server-status",
         "`crm resource param WebSite set statusurl http://127.0.0.1/server-status`",
-        SHOW,
+        SHOW_WEBSITE,
     )
 
 
-def planted(node: Node) -> Finding | None:
-    """During a diagnosis, name only the symptom."""
-    if not diagnosis_runs(node.lab):
+def describe_symptom_only(node: Node) -> Finding | None:
+    """During a diagnosis, return a finding that names only the symptom; otherwise None."""
+    if not is_diagnosis_running(node.lab):
         return None
     return Finding(
         f"If {node.name} started Apache now, clients would get no page at the virtual IP.",
@@ -120,7 +128,7 @@ def planted(node: Node) -> Finding | None:
     )
 
 
-def port_taken(node: Node, listener: str) -> Finding:
+def explain_taken_port(node: Node, listener: str) -> Finding:
     """Explain another program at Apache's port."""
     return Finding(
         f"On {node.name}, port 80 is taken by {listener}, so the cluster could not start Apache "
@@ -130,7 +138,7 @@ def port_taken(node: Node, listener: str) -> Finding:
     )
 
 
-def requests_lost(node: Node) -> Finding:
+def explain_lost_requests(node: Node) -> Finding:
     """Name the rule that drops requests to port 80."""
     name = node.name
     sentence = f"Requests to port 80 of {name} get lost, so no client could reach Apache there."
@@ -138,39 +146,44 @@ def requests_lost(node: Node) -> Finding:
     return traffic.filtered(node, traffic.WEB, sentence) or Finding(sentence, hint)
 
 
-def not_listening(node: Node, sentence: str) -> Finding:
-    """Quote the lines that say where Apache listens, if they leave out the virtual IP."""
-    if not (lines := _deaf(node, node.lab.virtual_ip, 80)):
+def explain_not_listening(node: Node, sentence: str) -> Finding:
+    """Add Apache's `Listen` lines to the sentence, if they leave out the virtual IP."""
+    if not (lines := _quote_wrong_listen_lines(node, node.lab.virtual_ip, 80)):
         return Finding(sentence, f"`ss -ltnp` on {node.name} shows where Apache listens now")
     return Finding(
         because(sentence, f"its configuration has only {lines}"),
         "let Apache listen on port 80 of the virtual IP",
         "`Listen 80` covers every address; Apache reads it at `crm resource restart WebSite`",
-        f"{LISTEN}; ss -ltn, on {node.name}",
+        f"{SHOW_LISTEN}; ss -ltn, on {node.name}",
     )
 
 
-def no_page(node: Node, sentence: str, working: Iterable[Node] = ()) -> Finding:
-    """Find out why an Apache that answers does not deliver the page that names its node."""
-    page, there = node.run("cat %s", PAGE), f", on {node.name}"
+def explain_wrong_page(node: Node, sentence: str, working: Iterable[Node] = ()) -> Finding:
+    """Explain why an Apache that answers does not deliver the page that names its node.
+
+    `sentence` is the symptom, and `working` are nodes whose Apache delivers the right page.
+    """
+    page, on_node = node.run("cat %s", PAGE), f", on {node.name}"
     names = set(re.findall(rf"{node.lab.settings.node_name}\d+", page.stdout))
     if names != {node.name}:
         return Finding(
             sentence if page.ok else because(sentence, f"{PAGE} is missing on {node.name}"),
             f"write {PAGE} on {node.name}, with that node's own name and no other",
             "it must say `My Test Site - ` and the name that `uname -n` prints there",
-            f"cat {PAGE}{there}",
+            f"cat {PAGE}{on_node}",
         )
     if not node.run("setpriv --reuid www-data --regid www-data --clear-groups cat %s", PAGE).ok:
         sentence = because(sentence, f"Apache's user, www-data, cannot read {PAGE}")
-        return Finding(sentence, "correct the permissions", command=f"namei -l {PAGE}{there}")
+        return Finding(sentence, "correct the permissions", command=f"namei -l {PAGE}{on_node}")
     # A directive that a working node has, too, cannot be the cause.
     harmless = []
     for other in working:
-        harmless += _httpd.directives(other)
+        harmless += _httpd.read_directives(other)
     hint = f"{PAGE} is right, so ask Apache which site answers, and read its log"
-    suspects = _httpd.diverting(_httpd.directives(node))
+    suspects = _httpd.select_diverting(_httpd.read_directives(node))
     if lines := [directive for directive in suspects if directive not in harmless]:
         sentence = because(sentence, f"Apache's configuration has {listed(lines)}")
         hint = f"correct or remove that setting, so that every client gets {PAGE}"
-    return Finding(sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{there}")
+    return Finding(
+        sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{on_node}"
+    )

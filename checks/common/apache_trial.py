@@ -43,23 +43,23 @@ ss -Hltnp "sport = :80" | grep -v "pid=$(cat $APACHE_PID_FILE 2>/dev/null || ech
 )
 def test_pages_differ(lab: Lab) -> None:
     """Every node has its own page, which names the node"""
-    parameters = _parameters(lab)
+    parameters = _read_site_parameters(lab)
 
-    def wrong(node: Node) -> str:
-        status, _, page = agents.apache(node, parameters[node.name]).stdout.partition("\n")
+    def describe_wrong_names(node: Node) -> str:
+        status, _, page = agents.try_apache(node, parameters[node.name]).stdout.partition("\n")
         if status != "200":  # another check says why; the file is there all the same
             page = node.run("cat /var/www/html/index.html").stdout
         names = sorted(set(re.findall(rf"{lab.settings.node_name}\d+", page)))
         return "" if names == [node.name] else f"it names {describe(names)}"
 
     def explain(node: Node, seen: str) -> Finding:
-        return apache_findings.no_page(
+        return apache_findings.explain_wrong_page(
             node, f"The page of {node.name} must name only that node: {seen}."
         )
 
     require_on_every_node(
         lab,
-        wrong,
+        describe_wrong_names,
         "",
         expected="the page names its own node, and no other",
         command="cat /var/www/html/index.html",
@@ -77,52 +77,58 @@ def test_pages_differ(lab: Lab) -> None:
 )
 def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
     """Every node could serve: a test Apache, isolated on that node, answers at the virtual IP"""
-    held = holder_names(lab)
-    parameters = _parameters(lab)
+    holders = holder_names(lab)
+    parameters = _read_site_parameters(lab)
     working: set[Node] = set()
     # For each node, a function that explains its obstacle. It runs only if the check fails.
     explainers: dict[Node, Callable[[], Finding | None]] = {}
 
-    def unless_diagnosis(node: Node, explain: Callable[[], Finding | None]) -> None:
+    def explain_unless_diagnosis(node: Node, explain: Callable[[], Finding | None]) -> None:
         """Explain the node's obstacle with this function, unless a student must still find it."""
-        explainers[node] = lambda: apache_findings.planted(node) or explain()
+        explainers[node] = lambda: apache_findings.describe_symptom_only(node) or explain()
 
-    def obstacle(node: Node) -> str:
+    def find_obstacle(node: Node) -> str:
         """Return the first thing that would keep the node from serving; empty if there is none."""
         site = parameters[node.name]
         listener = node.run(LISTENERS).stdout.strip()
-        if listener and node.name not in held:
-            unless_diagnosis(node, lambda: apache_findings.port_taken(node, listener))
+        if listener and node.name not in holders:
+            explain_unless_diagnosis(
+                node, lambda: apache_findings.explain_taken_port(node, listener)
+            )
             return f"port 80 is taken by {listener}"
         if drops(node.address, 80):
-            unless_diagnosis(node, lambda: apache_findings.requests_lost(node))
+            explain_unless_diagnosis(node, lambda: apache_findings.explain_lost_requests(node))
             return "it drops requests to port 80"
-        answer = agents.apache(node, site)
+        answer = agents.try_apache(node, site)
         status = answer.stdout.partition("\n")[0]
         if status == "200":
             working.add(node)
             lacks_page = status_page and agents.lacks_status_page(node, site)
-            explainers[node] = lambda: apache_findings.no_status_page(node, site)
+            explainers[node] = lambda: apache_findings.explain_wrong_statusurl(node, site)
             return "its statusurl gives no status page" if lacks_page else ""
         if status:
             wrong = f"Apache on {node.name} would answer with status {status}, not with the page."
-            unless_diagnosis(node, lambda: apache_findings.no_page(node, wrong, working))
+            explain_unless_diagnosis(
+                node, lambda: apache_findings.explain_wrong_page(node, wrong, working)
+            )
             return f"status {status}"
         error = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
         error = BEFORE_CLIENT_ERROR.sub("", error)
         if answer.status == agents.NOT_STARTED:
-            explainers[node] = lambda: apache_findings.not_started(node, site, error)
+            explainers[node] = lambda: apache_findings.explain_start_error(node, site, error)
             return f"the agent's start fails: {error}"
         if "refused" in error:
             refusal = f"Apache on {node.name} would refuse connections to the virtual IP."
-            unless_diagnosis(node, lambda: apache_findings.not_listening(node, refusal))
+            explain_unless_diagnosis(
+                node, lambda: apache_findings.explain_not_listening(node, refusal)
+            )
         else:
-            unless_diagnosis(node, lambda: None)
+            explain_unless_diagnosis(node, lambda: None)
         return error
 
     require_on_every_node(
         lab,
-        obstacle,
+        find_obstacle,
         "",
         expected=f"status 200 at {lab.virtual_ip}, port 80",
         command="apache2ctl -t; apache2ctl -S; ss -ltnp; ls -l /var/www/html",
@@ -130,14 +136,14 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
     )
 
 
-def _parameters(lab: Lab) -> dict[str, dict[str, str]]:
-    """Node -> the parameters of WebSite there, according to the first pacemaker that answers."""
-    found: dict[str, dict[str, str]] = {node.name: {} for node in lab}
+def _read_site_parameters(lab: Lab) -> dict[str, dict[str, str]]:
+    """Return node -> WebSite's parameters there, according to the first node that answers."""
+    parameters: dict[str, dict[str, str]] = {node.name: {} for node in lab}
     for node in lab:
         with suppress(HalabError):
             cib = pacemaker.cib(node)
-            for name in found:
-                known = effective.resources(node, cib, name)
-                found[name] = known["WebSite"].params if "WebSite" in known else {}
+            for name in parameters:
+                resources = effective.resources(node, cib, name)
+                parameters[name] = resources["WebSite"].params if "WebSite" in resources else {}
             break
-    return found
+    return parameters

@@ -26,8 +26,8 @@ SLEEP = re.compile(r"(?:/usr)?(?:/bin/)?sleep ([0-9]{1,2})s?")
 BOOTED = "systemctl is-system-running --wait"
 
 
-def only_obstacle(jobs: str) -> str | None:
-    """From the output of JOBS: the one unit that still starts, if corosync waits for no other."""
+def parse_only_obstacle(jobs: str) -> str | None:
+    """Return the unit that corosync waits for, if no other starts. `jobs` is from `JOBS`."""
     after, _, table = jobs.partition("\n")
     states = {}
     for line in table.splitlines():
@@ -42,33 +42,44 @@ def only_obstacle(jobs: str) -> str | None:
 
 
 def is_queued(node: Node) -> bool:
-    """Whether the node's boot has yet to start corosync."""
+    """Tell whether the node's boot has yet to start corosync."""
     return bool(re.search(r" corosync\.service +start +waiting", node.run(JOBS).stdout))
 
 
-def plain_sleep(commands: str) -> int | None:
-    """From the output of COMMANDS: the seconds of a unit that only sleeps, and not too long."""
+def parse_plain_sleep(commands: str) -> int | None:
+    """Return the seconds of a unit that only sleeps, for `LONGEST` at most; else None.
+
+    `commands` is the output of `COMMANDS`.
+    """
     lines = re.findall(r"argv\[\]=(.*?) ; ignore_errors=", commands)
-    found = SLEEP.fullmatch("\n".join(lines))
-    return int(found[1]) if found and int(found[1]) <= LONGEST else None
+    sleep = SLEEP.fullmatch("\n".join(lines))
+    return int(sleep[1]) if sleep and int(sleep[1]) <= LONGEST else None
 
 
-def length(node: Node) -> int | None:
-    """The seconds of the sleep that alone holds corosync back now; None without one."""
-    unit = only_obstacle(node.run(JOBS).stdout)
-    return plain_sleep(node.run(COMMANDS, unit).stdout) if unit else None
+def read_sleep_seconds(node: Node) -> int | None:
+    """Return the seconds of the sleep that alone holds corosync back now; None without one."""
+    unit = parse_only_obstacle(node.run(JOBS).stdout)
+    return parse_plain_sleep(node.run(COMMANDS, unit).stdout) if unit else None
 
 
 def release(node: Node, peer: Node) -> bool:
-    """Release a fenced node, once this peer knows that the fencing is over. True if it did."""
-    if not length(node):
+    """Let a fenced node start corosync, once this peer knows that the fencing is over.
+
+    Return whether the node was released.
+    """
+    if not read_sleep_seconds(node):
         return False
-    seen = pacemaker.status(peer)
-    is_known = seen.dc and seen.quorum and not seen.unclean and node.name not in seen.online
-    return bool(is_known) and node.run(RELEASE).ok
+    status = pacemaker.status(peer)
+    is_fencing_over = (
+        status.dc and status.quorum and not status.unclean and node.name not in status.online
+    )
+    return bool(is_fencing_over) and node.run(RELEASE).ok
 
 
-def cut_short(node: Node, peer: Node) -> None:
-    """The same for a check, which must also see the end of the boot: it may still harm the node."""
+def release_and_await_boot(node: Node, peer: Node) -> None:
+    """Release a fenced node, and wait for the end of its boot.
+
+    A check must see that end, because a late unit may still harm the node.
+    """
     if release(node, peer):
         node.run(BOOTED, timeout=WAITS["boot"])

@@ -1,4 +1,4 @@
-"""Why a clone does not run on every node, or an address does not follow it."""
+"""Findings about a clone that misses a node, or an address that does not follow it."""
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
@@ -8,7 +8,7 @@ from halab.lab.lab import Lab
 from .problem import Cause
 
 
-def colocation_flaw(
+def find_colocation_flaw(
     cib: Element, follower: str, clone: str, *, promoted: bool = False
 ) -> Cause | None:
     """Return what is wrong with the colocation of a resource with a clone, if that is obvious."""
@@ -30,16 +30,20 @@ def colocation_flaw(
     return flaw
 
 
-def banned(lab: Lab, name: str) -> Finding | None:
+def explain_ban(lab: Lab, name: str) -> Finding | None:
     """Name the constraint that keeps a cloned resource off some nodes, if there is one."""
     status, cib = pacemaker.status(lab.nodes[0]), pacemaker.cib(lab.nodes[0])
     absent = [node.name for node in lab if node.name not in status.resources.get(name, ())]
-    for one in cib.iter("rsc_location"):
-        is_for_promotion = one.get("role") in ("Promoted", "Master")
-        is_for_clone = one.get("rsc") == f"{name}Clone" and not is_for_promotion
-        if is_for_clone and one.get("node") in absent and one.get("score", "").startswith("-"):
+    for location in cib.iter("rsc_location"):
+        is_for_promotion = location.get("role") in ("Promoted", "Master")
+        is_for_clone = location.get("rsc") == f"{name}Clone" and not is_for_promotion
+        if (
+            is_for_clone
+            and location.get("node") in absent
+            and location.get("score", "").startswith("-")
+        ):
             return Finding(
-                f"The constraint `{one.get('id')}` keeps {name}Clone off {one.get('node')}.",
+                f"The constraint `{location.get('id')}` keeps {name}Clone off {location.get('node')}.",
                 f"remove that constraint, because every node must run {name}",
                 command="crm configure show",
             )

@@ -13,55 +13,60 @@ from halab.grading import settled
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from . import boot_delay, story
+from . import boot_delay, drill_progress
 
-#: A transient attribute: the student's configuration stays as it is (crm_attribute(8)).
+#: Standby as a transient attribute, which leaves the student's configuration as it is.
 STANDBY = "crm_attribute --node %s --name standby --lifetime reboot"
 #: Seconds that a wait takes at most, unless it names its own limit.
-STEP = 45
-#: Seconds before we ask whether the cluster has settled. That takes the nodes' processors.
+DEFAULT_WAIT = 45
+#: Seconds before we ask whether the cluster has settled. Asking costs the nodes processor time.
 PATIENCE = 12
-#: Seconds between two polls in a drill: its next step waits for each.
-OFTEN = 0.15
+#: Seconds between two polls in a drill. They are short, because its next step waits for the poll.
+FAST_POLL = 0.15
 
 
-def happens(
+def wait_for(
     state: Callable[[], object],
-    within: str | float = STEP,
+    within: str | float = DEFAULT_WAIT,
     *,
     patience: float = PATIENCE,
     every: float = 0.5,
 ) -> bool:
-    """Wait for a state, until the cluster has settled without it at the latest."""
+    """Wait until `state` returns a true value, and return whether it did.
+
+    After `patience` seconds, give up as soon as the cluster has settled without that state.
+    """
     judge, patient_until = settled.judge(), time.monotonic() + patience
 
-    def hopeless(answer: object) -> bool:
+    def is_hopeless(answer: object) -> bool:
         return bool(judge and time.monotonic() > patient_until and judge(answer))
 
     with suppress(DeadlinePassed):
-        eventually(state, within=within, every=every, retry=(HalabError,), give_up=hopeless)
+        eventually(state, within=within, every=every, retry=(HalabError,), give_up=is_hopeless)
         return True
     return False
 
 
-def all_ready(lab: Lab) -> bool:
-    """Whether every node sees all nodes ready, and the DC has nothing left to do."""
+def is_all_ready(lab: Lab) -> bool:
+    """Tell whether every node sees all nodes ready, and the DC has nothing left to do."""
     names = tuple(node.name for node in lab)
     statuses = map(pacemaker.status, lab)  # lazily: most polls end at the first node
-    return all(one.ready == names and one.quorum for one in statuses) and pacemaker.idle(lab[1])
+    return all(status.ready == names and status.quorum for status in statuses) and pacemaker.idle(
+        lab[1]
+    )
 
 
 def is_back(node: Node, peer: Node) -> bool:
-    """Whether a fenced node has returned, and all nodes are ready."""
+    """Tell whether a fenced node has returned, and all nodes are ready."""
     if not (node.placed and node.answers):
         return False
-    boot_delay.cut_short(node, peer)
-    return all_ready(node.lab)
+    boot_delay.release_and_await_boot(node, peer)
+    return is_all_ready(node.lab)
 
 
 @contextmanager
-def steered(lab: Lab, *allowed: Node) -> Iterator[None]:
-    """Let only these nodes run resources for a while. The last one must stay up."""
+def standby_all_but(lab: Lab, *allowed: Node) -> Iterator[None]:
+    """Put all other nodes into standby for this block. The last allowed node must stay up."""
     others = [node.name for node in lab if node not in allowed]
     with ExitStack() as stack:
         for name in others:
@@ -71,34 +76,34 @@ def steered(lab: Lab, *allowed: Node) -> Iterator[None]:
 
 
 def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) -> str:
-    """Kill corosync on a node. Returns the first thing that did not happen; empty if all did.
+    """Kill corosync on a node. Return the first thing that did not happen; empty if all did.
 
     The node keeps its resources until it is fenced, so only real fencing ends this well.
     """
-    machine = lab.hypervisor.pid(victim.name)
+    pid_before = lab.hypervisor.pid(victim.name)
 
-    def fenced() -> bool:
-        return lab.hypervisor.pid(victim.name) != machine
+    def is_fenced() -> bool:
+        return lab.hypervisor.pid(victim.name) != pid_before
 
     try:
-        with steered(lab, victim, heir):
-            happens(lambda: pacemaker.idle(heir), "resource", every=OFTEN)
+        with standby_all_but(lab, victim, heir):
+            wait_for(lambda: pacemaker.idle(heir), "resource", every=FAST_POLL)
             progress_events.say(f"crashing {victim.name}")
             victim.check_output("killall -KILL corosync")
-            crashed = time.monotonic()
+            crashed_at = time.monotonic()
             victim.close()
-            if not happens(fenced, "membership"):
+            if not wait_for(is_fenced, "membership"):
                 return f"when {victim.name} crashed, it was not fenced"
-            story.after(crashed, f"{victim.name} is fenced")
-            if not happens(lambda: serves(heir), "failover", every=OFTEN):
+            drill_progress.report_elapsed(crashed_at, f"{victim.name} is fenced")
+            if not wait_for(lambda: serves(heir), "failover", every=FAST_POLL):
                 return f"when {victim.name} crashed, {heir.name} did not take over"
-            story.after(crashed, f"{heir.name} serves")
-        if not happens(lambda: is_back(victim, heir), "election", every=OFTEN):
+            drill_progress.report_elapsed(crashed_at, f"{heir.name} serves")
+        if not wait_for(lambda: is_back(victim, heir), "election", every=FAST_POLL):
             return f"after it was fenced, {victim.name} did not return as a node that can serve"
-        story.after(crashed, f"{victim.name} is back")
+        drill_progress.report_elapsed(crashed_at, f"{victim.name} is back")
         return ""
     finally:
-        _power_cycle(victim, heir, was_fenced=fenced())
+        _power_cycle(victim, heir, was_fenced=is_fenced())
 
 
 def _power_cycle(victim: Node, peer: Node, *, was_fenced: bool) -> None:
@@ -116,10 +121,13 @@ def _power_cycle(victim: Node, peer: Node, *, was_fenced: bool) -> None:
 
 
 def crash_each(lab: Lab, serves: Callable[[Node], bool]) -> str:
-    """Crash the node that serves, until each has served once. Returns as `crash` does."""
+    """Crash the node that serves, until each has served once.
+
+    Return the first thing that did not happen; empty if all did.
+    """
     server = next((node for node in lab if serves(node)), lab.nodes[0])
-    home = lab.nodes.index(server)
-    victims = lab.nodes[home:] + lab.nodes[:home]
+    first = lab.nodes.index(server)
+    victims = lab.nodes[first:] + lab.nodes[:first]
     heirs = victims[1:] + victims[:1]  # each node takes over from the one before it
     for victim, heir in zip(victims, heirs, strict=True):
         try:

@@ -1,4 +1,4 @@
-"""What a verdict says about the definition of a resource. Only failed checks come here."""
+"""Findings about the definition of a resource. Only checks that have failed call these."""
 
 from collections.abc import Mapping
 
@@ -8,11 +8,14 @@ from halab.grading.expect import Finding, listed
 from halab.grading.redaction import from_parameters
 from halab.lab.node import Node
 
-from ..trouble import diagnosis_runs
+from ..trouble import is_diagnosis_running
 
 
-def blamed(sentence: str, advice: str) -> Finding:
-    """A finding with `causes.advice`, if there is any. The sentence names the settings to blame."""
+def blame_settings(sentence: str, advice: str) -> Finding:
+    """Return a finding whose sentence names the settings that the scheduler blames.
+
+    `advice` comes from `halab.cluster.causes`. If it names no setting, it becomes the hint.
+    """
     hint, _, more = advice.partition("\n")
     settings = hint.removesuffix(causes.IS_THE_CAUSE).removeprefix(causes.ARE_THE_CAUSE)
     if settings != hint:
@@ -22,15 +25,18 @@ def blamed(sentence: str, advice: str) -> Finding:
     return Finding(sentence, hint, more)
 
 
-def missing(
-    resource: str, agent: object, known: Mapping[str, effective.Resource], define: str
+def explain_missing(
+    resource: str, agent: object, resources: Mapping[str, effective.Resource], define: str
 ) -> Finding:
-    """No resource has this name."""
+    """Explain why the cluster has no resource of this name.
+
+    `resources` are those that it has, and `define` is the command that creates the right one.
+    """
     show = "crm configure show"
-    if resource in known:  # but only as `ID:0` and `ID:1` in the status
+    if resource in resources:  # but only as `ID:0` and `ID:1` in the status
         sentence = f"{resource} is in a unique clone, but the task asks for a single resource."
         return Finding(sentence, "define it without the clone", command=show)
-    for name, other in known.items():
+    for name, other in resources.items():
         if name.lower() == resource.lower() or other.agent == agent:
             return Finding(
                 f"The resource is called {name}, but the task asks for the name {resource}.",
@@ -43,9 +49,11 @@ def missing(
     return Finding(f"The cluster has no resource {resource}.", hint, f"`{define}`", show)
 
 
-def refused(node: Node, resource: str, known: effective.Resource, reason: str) -> Finding:
-    """The agent is missing on a node, or does not accept its parameters."""
-    if diagnosis_runs(node.lab):
+def explain_refusal(
+    node: Node, resource: str, definition: effective.Resource, reason: str
+) -> Finding:
+    """Explain an agent that is missing on a node, or does not accept its parameters."""
+    if is_diagnosis_running(node.lab):
         return Finding(
             f"{resource} cannot start on {node.name}.",
             "read the failed action and the agent's lines in the journal; remove the cause "
@@ -53,13 +61,13 @@ def refused(node: Node, resource: str, known: effective.Resource, reason: str) -
             command="crm_mon -1 --inactive",
         )
     if "not a known resource" in reason:
-        path = "/usr/lib/ocf/resource.d/" + "/".join(known.agent.split(":")[1:])
+        path = "/usr/lib/ocf/resource.d/" + "/".join(definition.agent.split(":")[1:])
         return Finding(
-            f"{node.name} lacks the agent {known.agent}, so it cannot run {resource}.",
+            f"{node.name} lacks the agent {definition.agent}, so it cannot run {resource}.",
             f"restore {path} there: reinstall the package that `dpkg -S` names for this file",
             command=f"ls -l {path}, on {node.name}",
         )
-    nic = known.params.get("nic")
+    nic = definition.params.get("nic")
     if nic and not node.run("ip link show dev %s", nic).ok:
         return Finding(
             f"{resource} has `nic={nic}`, but {node.name} has no interface {nic}.",
@@ -67,21 +75,21 @@ def refused(node: Node, resource: str, known: effective.Resource, reason: str) -
             f"`crm resource param {resource} delete nic`, then `crm resource cleanup`",
             f"crm configure show {resource}; ip -brief link",
         )
-    given = listed(f"`{one}`" for one in from_parameters(known.params))
-    hint = f"compare that with its parameters, which are {given}"
+    settings = listed(f"`{setting}`" for setting in from_parameters(definition.params))
+    hint = f"compare that with its parameters, which are {settings}"
     if "findif" in reason:
         hint += f": they must fit the node's network, {node.lab.settings.subnet}"
     return Finding(f'On {node.name}, the agent refuses {resource}: "{reason.strip()}".', hint)
 
 
-def unmanaged(node: Node, resource: str) -> Finding:
+def explain_unmanaged(node: Node, resource: str) -> Finding:
     """Name what keeps the cluster from stopping a resource."""
 
-    def stops(cib: Element) -> bool:
+    def can_stop(cib: Element) -> bool:
         transition = scheduler.simulate(node, scheduler.stopped(cib, resource))
         return resource in [op.resource for op in transition.operations if op.task == "stop"]
 
     sentence = f"The cluster does not manage {resource}, and would neither restart nor move it."
     cib = pacemaker.cib(node)
-    advice = "" if diagnosis_runs(node.lab) or stops(cib) else causes.advice(cib, stops)
-    return blamed(sentence, advice)
+    advice = "" if is_diagnosis_running(node.lab) or can_stop(cib) else causes.advice(cib, can_stop)
+    return blame_settings(sentence, advice)

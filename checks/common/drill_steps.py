@@ -1,4 +1,4 @@
-"""What the drills of several chapters do: keep a result, drop packets, and clean up."""
+"""Steps that the drills of several chapters share: keep a result, drop packets, clean up."""
 
 import secrets
 from collections.abc import Callable, Iterator
@@ -12,8 +12,8 @@ from halab.core.timeouts import full_waits
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from . import story
-from .crash_test import all_ready, happens
+from . import drill_progress
+from .crash_test import is_all_ready, wait_for
 
 
 @dataclass(frozen=True)
@@ -24,25 +24,25 @@ class Verdicts:
     after: str = ""
 
 
-def drilled[T](drill: Callable[[Lab], T], lab: Lab, kind: type[T]) -> T:
+def run_drill[T](drill: Callable[[Lab], T], lab: Lab, kind: type[T]) -> T:
     """Run a drill for a check. The evidence keeps its result, so that a regrade needs no lab."""
 
     def run() -> T:
-        with answers.recording.paused(), full_waits(), story.told():
+        with answers.recording.paused(), full_waits(), drill_progress.offer_timelines():
             return drill(lab)
 
     return answers.ask(run, kind, "drill", drill.__name__)
 
 
 @contextmanager
-def dropped(node: Node, match: str) -> Iterator[None]:
-    """Drop the packets of a node that `match` selects (nft(8)), on the lab host's end of its cable.
+def drop_packets(node: Node, selector: str) -> Iterator[None]:
+    """Drop the packets of a node that `selector` matches (nft(8)), on the host's end of its cable.
 
     `halab.faults.heal` knows the table by its name.
     """
     table, host = f"netdev halab_fault_{secrets.token_hex(4)}", node.lab.host
     hook = f'type filter hook ingress device "{node.name}" priority 0;'
-    rules = f"table {table} {{\n chain cable {{\n {hook}\n {match} drop\n }}\n}}\n"
+    rules = f"table {table} {{\n chain cable {{\n {hook}\n {selector} drop\n }}\n}}\n"
     host.check_output("nft -f -", input=rules.encode())
     try:
         yield
@@ -51,16 +51,16 @@ def dropped(node: Node, match: str) -> Iterator[None]:
 
 
 def forget_failures(node: Node) -> None:
-    """Clean up after a drill, and wait for the cluster."""
+    """Clear the failures that a drill has left, and wait until the cluster is idle."""
     with suppress(HalabError):
-        happens(lambda: pacemaker.idle(node), "resource")
+        wait_for(lambda: pacemaker.idle(node), "resource")
         if pacemaker.status(node).failures:
             node.run("crm_resource --cleanup")
-            happens(
+            wait_for(
                 lambda: not pacemaker.status(node).failures and pacemaker.idle(node), "resource"
             )
 
 
-def all_back(lab: Lab) -> bool:
-    """Wait until every node answers and is ready again."""
-    return happens(lambda: all(node.answers for node in lab) and all_ready(lab), "election")
+def wait_for_all_nodes(lab: Lab) -> bool:
+    """Wait until every node answers and is ready again, and return whether they are."""
+    return wait_for(lambda: all(node.answers for node in lab) and is_all_ready(lab), "election")

@@ -1,4 +1,7 @@
-"""What the chapters' experiments share (`halab.experiments`)."""
+"""Building blocks for the chapters' experiments, the cells with `--watch`.
+
+`halab.experiments` runs an experiment. Each chapter lists its own in `EXPERIMENTS`.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -17,7 +20,7 @@ from halab.experiments.watch import Watch, is_over_at_once
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from .second_run import _is_whole
+from .starting_state import is_cluster_whole
 
 #: Keeps the address off all other nodes. `crm resource move` would tie with a stickiness of
 #: INFINITY, and `clear` would also remove a constraint that is the student's to remove.
@@ -25,12 +28,12 @@ ONLY_HERE = """<rsc_location id="halab-experiment" rsc="ClusterIP">
 <rule id="halab-experiment-rule" score="-INFINITY">
 <expression id="halab-experiment-node" attribute="#uname" operation="ne" value="{}"/>
 </rule></rsc_location>"""
-ABOVE = "finish the exercises above, and run this cell again"
+FINISH_EXERCISES = "finish the exercises above, and run this cell again"
 
 
 @dataclass(frozen=True)
 class Look(Experiment):
-    """An experiment without a client: it waits where it must, compares, and leaves all as it is."""
+    """An experiment that only observes: it has no client, and nothing to undo afterwards."""
 
     client: None = None
     over: Callable[[Watch], object] = is_over_at_once
@@ -41,14 +44,16 @@ def require_started(unit: str, *nodes: Node) -> None:
     """Raise StudentError if nobody has started a daemon: a wait would only reach its deadline."""
     for node in nodes:
         if node.run("systemctl is-active %s", unit).stdout.strip() in ("inactive", "failed"):
-            raise StudentError(f"{unit} does not run on {node.name}", fix=ABOVE)
+            raise StudentError(f"{unit} does not run on {node.name}", fix=FINISH_EXERCISES)
 
 
 def bring_service_to(home: Node) -> None:
     """Let this node hold the address, so that a cell can name it. Raises StudentError."""
     wait_until_at_rest(home)
     if pacemaker.cib(home).find(".//primitive") is None:
-        raise StudentError("this experiment needs a resource, but there is none", fix=ABOVE)
+        raise StudentError(
+            "this experiment needs a resource, but there is none", fix=FINISH_EXERCISES
+        )
     if until.held(home.lab) == home.name:
         return
     create = "cibadmin --modify --allow-create --scope constraints --xml-text %s"
@@ -67,50 +72,59 @@ def bring_service_to(home: Node) -> None:
 
 
 def serve_on(lab: Lab, number: int) -> None:
-    """Make the cluster whole, and let the page come from the node of this number."""
-    if not _is_whole(lab):
+    """Repair the cluster if necessary, and move the service to the node of this number."""
+    if not is_cluster_whole(lab):
         faults.heal(lab, settings=False)  # a constraint may be an exercise's to remove
         announce("repaired your cluster, because an experiment needs a healthy one")
     bring_service_to(lab.node(number))
 
 
-def serving_on(number: int) -> Callable[[Lab], None]:
-    """`serve_on` as an experiment's `prepare`."""
+def prepare_serving_on(number: int) -> Callable[[Lab], None]:
+    """Return an experiment's `prepare` that moves the service to the node of this number."""
     return partial(serve_on, number=number)
 
 
 def await_running(lab: Lab) -> None:
-    """If all nodes have power, give them the time to join. It repairs nothing."""
+    """If all nodes have power, wait until they have joined. This repairs nothing."""
     if all(node.state != "shut off" for node in lab):
         with suppress(DeadlinePassed):  # the cell's own commands will say what is missing
             lab.each(Node.wait_for_ssh)
             until.all_ready(lab)
 
 
-def outage(watch: Watch, why: str) -> Fact:
-    """The fact for the question `seconds`."""
+def describe_outage(watch: Watch, why: str) -> Fact:
+    """Return the answer to the question `seconds`: how long the page or address was gone."""
     what = "page" if watch.history.answer == "page" else "address"
     return Fact(
         f"How long is the {what} gone?", watch.history.longest if watch.server else None, why
     )
 
 
-def outage_after_loss(watch: Watch) -> Fact:
-    """The same where corosync had to notice that a node is gone."""
+def describe_outage_after_loss(watch: Watch) -> Fact:
+    """Return the answer to the question `seconds`, after corosync has lost a node."""
     why = f"Corosync alone needs {watch.detection_time:.2f} s, token and consensus, to give a "
-    return outage(watch, why + "node up. Only then can pacemaker start anything elsewhere.")
+    return describe_outage(
+        watch, why + "node up. Only then can pacemaker start anything elsewhere."
+    )
 
 
 def delete_rules(lab: Lab) -> str:
-    """An `undo` for a cell that drops packets in a table whose name begins with halab_fault."""
+    """Delete the nft tables that a cell has named halab_fault_*, as an experiment's `undo`.
+
+    Return what was done, for the student; empty if there was no such table.
+    """
     if "halab_fault_" not in lab.host.run("nft list tables netdev").stdout:
         return ""
     lab.network.heal(())
     return "deleted the firewall rules of the last experiment"
 
 
-def once(test: str, reason: str, count: int | None = None) -> Experiment:
-    """For a cell whose repeat would do harm: `test` then succeeds on the first `count` nodes."""
+def skip_if_done(test: str, reason: str, count: int | None = None) -> Experiment:
+    """Return the experiment for a cell that would do harm if it ran twice.
+
+    The cell is skipped with this `reason` if the command `test` succeeds on the first `count`
+    nodes.
+    """
 
     def skip(lab: Lab) -> str:
         answers = lab.each(lambda node: node.run(test).ok, lab.nodes[:count])
@@ -119,22 +133,28 @@ def once(test: str, reason: str, count: int | None = None) -> Experiment:
     return Look(skip=skip, continues=True)
 
 
-def has_power(node: Node) -> str:
-    """Why a cell must not start this node: the fence device may have been faster."""
+def find_reason_not_to_start(node: Node) -> str:
+    """Return why a cell must not start this node; empty if the node is off.
+
+    The fence device may have switched it on already.
+    """
     return "" if node.state == "shut off" else f"{node.name} is on"
 
 
-def without_power(lab: Lab) -> Node | None:
-    """The first node that is switched off."""
+def find_node_without_power(lab: Lab) -> Node | None:
+    """Return the first node that is switched off, if there is one."""
     return next((node for node in lab if node.state == "shut off"), None)
 
 
 def power_on(variable: str, then: Callable[[Node], object] | None = None) -> Experiment:
-    """For the cell `virsh start $VARIABLE`. `then` waits for the effect of that node's boot."""
+    """Return the experiment for the cell `virsh start $VARIABLE`.
+
+    The variable names a node that is off. `then` waits for the effect of that node's boot.
+    """
 
     @contextmanager
     def during(watch: Watch) -> Iterator[None]:
-        node = without_power(watch.lab) or watch.lab[1]
+        node = find_node_without_power(watch.lab) or watch.lab[1]
         watch.variables[variable] = node.name
         yield
         node.wait_for_ssh()
@@ -142,13 +162,16 @@ def power_on(variable: str, then: Callable[[Node], object] | None = None) -> Exp
             then(node)
 
     def skip(lab: Lab) -> str:
-        return "" if without_power(lab) else "all nodes have power"
+        return "" if find_node_without_power(lab) else "all nodes have power"
 
     return Look(during=during, skip=skip, continues=True)
 
 
 def remove_cores(lab: Lab) -> str:
-    """A daemon may dump core when corosync dies or hangs under it, which must cost no point."""
+    """Remove the core files on all nodes, and return a message if there were any.
+
+    A daemon may dump core when a drill kills or freezes corosync, and that must cost no point.
+    """
     remove = f"find {CORES} -name 'core*' -type f -print -delete"
-    found = lab.each(lambda node: node.answers and node.run(remove).stdout)
-    return "removed the core files that our drills have caused" if any(found.values()) else ""
+    removed = lab.each(lambda node: node.answers and node.run(remove).stdout)
+    return "removed the core files that our drills have caused" if any(removed.values()) else ""

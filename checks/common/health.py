@@ -1,4 +1,4 @@
-"""What the chapters from 10 on demand of a healthy cluster."""
+"""Assertions about a healthy cluster, which the checks from chapter 10 on share."""
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -12,16 +12,16 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from . import definition_findings, invariants, symptoms
-from .lab_views import only
+from .lab_views import restrict_to
 from .marker import check
-from .problem import on_node
+from .problem import explain_on_node
 
 
 def require_healthy(*members: Node) -> None:
     """Raise Mismatch unless exactly these nodes are ready, without failures and with fencing."""
     names = tuple(node.name for node in members)
 
-    def complaint() -> str:
+    def find_complaint() -> str:
         status = pacemaker.status(members[0])
         if status.ready != names:
             return f"ready: {', '.join(status.ready) or 'no node'}"
@@ -33,17 +33,17 @@ def require_healthy(*members: Node) -> None:
         node = members[0]
         status = pacemaker.status(node)
         if status.ready != names:
-            return symptoms.not_ready(node, status, names)
+            return symptoms.explain_not_ready(node, status, names)
         if status.failures:
-            return symptoms.failed(node, status.failures)
+            return symptoms.explain_failure(node, status.failures)
         if status.unmanaged:
-            return definition_findings.unmanaged(node, status.unmanaged[0])
+            return definition_findings.explain_unmanaged(node, status.unmanaged[0])
         return None
 
     expected = f"{', '.join(names)} are ready, and no failure is listed"
     try:
         require_soon(
-            complaint,
+            find_complaint,
             lambda text: not text,
             within="resource",
             expected=expected,
@@ -58,7 +58,7 @@ def require_healthy(*members: Node) -> None:
             at_work = status.ready == names and not status.unmanaged and not status.inactive
             worse_failed = any("_monitor_" not in failure for failure in status.failures)
             if at_work and not worse_failed and fencing.enabled(members[0]):
-                require_invariants(only(*members))
+                require_invariants(restrict_to(*members))
         raise
     require(
         fencing.enabled(members[0]),
@@ -79,12 +79,15 @@ def require_no_problem(
     command: str,
     within: str = "fact",
     *,
-    says: Callable[[Node, Any], Finding | str | None] = on_node,
+    says: Callable[[Node, Any], Finding | str | None] = explain_on_node,
 ) -> None:
-    """Ask these nodes, until none of them has such a problem. `says` explains the first one."""
+    """Raise Mismatch unless `problem` soon returns nothing for each of these nodes.
+
+    `says` explains the first problem that remains.
+    """
 
     require_on_every_node(
-        only(*nodes),
+        restrict_to(*nodes),
         lambda node: problem(node) or "",
         "",
         within=within,
@@ -100,7 +103,7 @@ def require_invariants(lab: Lab, *members: Node) -> None:
     Name the members if some nodes have left the cluster. Those must not hold its addresses either.
     """
     require_invariant(invariants.test_one_holder_each, lab)
-    cluster = only(*members) if members else lab
+    cluster = restrict_to(*members) if members else lab
     require_invariant(invariants.test_agreement, cluster)
     needs_met()
     require_invariant(invariants.test_no_orphans, cluster)

@@ -9,12 +9,12 @@ from .stonith import Device
 
 
 def has_commas(device: Device) -> bool:
-    """Whether commas join the pairs of the device's map."""
+    """Tell whether commas join the pairs of the device's map."""
     return any("," in name for name in device.aliases)
 
 
-def commas(device: Device) -> Finding:
-    """Explain a map that `has_commas`."""
+def explain_commas(device: Device) -> Finding:
+    """Explain a map whose pairs are joined by commas."""
     return Finding(
         f"The fencer ignores the pairs that commas join in `pcmk_host_map` of {device.name}.",
         "separate the pairs of `pcmk_host_map` with `;`, not with commas, and put it in quotes",
@@ -22,7 +22,7 @@ def commas(device: Device) -> Finding:
     )
 
 
-def wrong_form(devices: Iterable[Device], target: str) -> Finding | None:
+def explain_wrong_form(devices: Iterable[Device], target: str) -> Finding | None:
     """Explain a map or a list that has the target's name, but not in a form that the fencer reads.
 
     Such a student has named the node, so the advice must show the form.
@@ -32,7 +32,7 @@ def wrong_form(devices: Iterable[Device], target: str) -> Finding | None:
         in_list = device.params.get("pcmk_host_list", "")
         show = f"crm configure show {device.name}"
         if has_commas(device):
-            return commas(device)
+            return explain_commas(device)
         if _mentions(in_map, target) and not device.aliases.get(target.lower()):
             return Finding(
                 f"`pcmk_host_map` of {device.name} has {target}, but not as a pair "
@@ -53,5 +53,5 @@ def wrong_form(devices: Iterable[Device], target: str) -> Finding | None:
 
 
 def _mentions(value: str, node: str) -> bool:
-    """Whether the node's name is in the value, other than as the machine of another node."""
+    """Tell whether the node's name is in the value, other than as another node's machine."""
     return bool(re.search(rf"(?i)(?<![\w:=]){re.escape(node)}(?![\w.])", value))

@@ -24,7 +24,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from . import symptoms
-from .facts import same_address
+from .facts import hint_at_second_resource
 
 #: Where the cluster's daemons leave core files: pacemakerd and corosync change into the first two
 #: folders, systemd-coredump(8) uses the third.
@@ -50,21 +50,21 @@ RESTS_ON = {
 def test_one_holder_each(lab: Lab) -> None:
     """No address of the lab is on two machines, as seen from outside"""
 
-    def all_addresses() -> dict[str, Mapping]:
-        """name of a machine -> its addresses"""
-        seen = eventually(
+    def read_addresses() -> dict[str, Mapping]:
+        """Return the name of each machine -> its addresses."""
+        by_node = eventually(
             lambda: lab.each(lambda node: node.seen_addresses),
-            lambda seen: None not in seen.values(),
+            lambda by_node: None not in by_node.values(),
             within="fact",
             what="every node's addresses can be seen",
         )
-        found = {name: addresses or {} for name, addresses in seen.items()}
-        return {**found, "the host": lab.network.addresses}
+        of_nodes = {name: addresses or {} for name, addresses in by_node.items()}
+        return {**of_nodes, "the host": lab.network.addresses}
 
-    def doubles() -> dict[str, list[str]]:
-        """address -> the machines that have it, for each address that more than one has"""
+    def find_duplicates() -> dict[str, list[str]]:
+        """Return address -> its machines, for each address that several machines have."""
         owners: dict[str, list[str]] = {}
-        for machine, addresses in all_addresses().items():
+        for machine, addresses in read_addresses().items():
             for address in addresses:
                 owners.setdefault(address, []).append(machine)
         return {
@@ -73,14 +73,16 @@ def test_one_holder_each(lab: Lab) -> None:
             if len(machines) > 1 and IPv4Address(address) in lab.settings.subnet
         }
 
-    with hinted(lambda: same_address(lab)):
+    with hinted(lambda: hint_at_second_resource(lab)):
         require_soon(
-            doubles,
-            lambda found: not found,
+            find_duplicates,
+            lambda duplicates: not duplicates,
             within="resource",
             expected="each address on one machine only",
             command="ip -4 addr, on every node",
-            says=lambda found: symptoms.held_twice(lab, min(found), found[min(found)]),
+            says=lambda duplicates: symptoms.explain_several_holders(
+                lab, min(duplicates), duplicates[min(duplicates)]
+            ),
         )
 
 
@@ -97,32 +99,34 @@ def test_one_holder_each(lab: Lab) -> None:
 def test_runs_with_the_address(lab: Lab) -> None:
     """Apache runs on the node that holds the address and nowhere else, as seen from outside"""
 
-    def view() -> dict[str, list[str]]:
-        held = holder_names(lab)
+    def observe() -> dict[str, list[str]]:
+        holders = holder_names(lab)
         runs = lab.each(lambda node: node.runs("apache2"))
         answers = lab.each(lambda node: listens(node.address, 80))
         return {
-            "Apache on": [name for name, yes in runs.items() if yes],
-            "the address on": held,
+            "Apache on": [name for name, is_running in runs.items() if is_running],
+            "the address on": holders,
             "others that answer HTTP": [
-                name for name, yes in answers.items() if yes and name not in held
+                name
+                for name, is_listening in answers.items()
+                if is_listening and name not in holders
             ],
         }
 
-    def right(seen: dict[str, list[str]]) -> bool:
+    def is_right(view: dict[str, list[str]]) -> bool:
         return (
-            len(seen["Apache on"]) == 1
-            and seen["Apache on"] == seen["the address on"]
-            and not seen["others that answer HTTP"]
+            len(view["Apache on"]) == 1
+            and view["Apache on"] == view["the address on"]
+            and not view["others that answer HTTP"]
         )
 
     require_soon(
-        view,
-        right,
+        observe,
+        is_right,
         within="resource",
         expected=("Apache on one node, the one that holds the address, and HTTP on no other node"),
         command="pgrep -a apache2; ip -4 addr; ss -tln, on every node",
-        says=lambda seen: symptoms.misplaced(lab, *seen.values()),
+        says=lambda view: symptoms.explain_misplaced_apache(lab, *view.values()),
     )
 
 
@@ -139,18 +143,18 @@ def test_runs_with_the_address(lab: Lab) -> None:
 def test_agreement(lab: Lab) -> None:
     """All nodes agree on members, quorum and the configuration"""
 
-    def view(node: Node) -> str:
+    def describe_view(node: Node) -> str:
         members = " ".join(map(str, corosync.joined(node))) or "none"
         quorum = "quorum" if corosync.quorate(node) else "no quorum"
         return f"members {members}, {quorum}, configuration {pacemaker.digest(node)}"
 
     require_soon(
-        lambda: lab.each(lambda node: attempt(node, view)),
+        lambda: lab.each(lambda node: attempt(node, describe_view)),
         all_equal,
         within="membership",
         expected="the same members, quorum and configuration on every node",
         command="corosync-quorumtool -s; cibadmin --query --scope configuration | sha256sum",
-        says=lambda views: symptoms.disagreement(lab, views),
+        says=lambda views: symptoms.explain_disagreement(lab, views),
     )
 
 
@@ -167,7 +171,7 @@ def test_agreement(lab: Lab) -> None:
 def test_all_ready(lab: Lab) -> None:
     """Every node can run resources: none is in standby, in maintenance or offline"""
     names = tuple(node.name for node in lab)
-    with hinted(lambda: symptoms.first_down(lab)):
+    with hinted(lambda: symptoms.explain_first_down(lab)):
         require_on_every_node(
             lab,
             lambda node: pacemaker.status(node).ready,
@@ -176,7 +180,7 @@ def test_all_ready(lab: Lab) -> None:
             expected=f"ready: {', '.join(names)}",
             command="crm_mon -1",
             must_answer=True,
-            says=lambda node, _: symptoms.not_ready(node, pacemaker.status(node), names),
+            says=lambda node, _: symptoms.explain_not_ready(node, pacemaker.status(node), names),
         )
 
 
@@ -195,7 +199,7 @@ def test_no_failures(lab: Lab) -> None:
         (),
         expected="no failed operation",
         command="crm_mon -1rf",
-        says=symptoms.failed,
+        says=symptoms.explain_failure,
     )
 
 
@@ -231,7 +235,7 @@ def test_no_orphans(lab: Lab) -> None:
 def test_no_cores(lab: Lab) -> None:
     """No daemon of the cluster left a core file"""
     find = f"find {CORES} -type f -name 'core*' 2>/dev/null"
-    # Without pacemaker's folder, to find no file proves nothing.
+    # Without pacemaker's folder, an empty result would prove nothing.
     command = "test -d /var/lib/pacemaker/cores && { %s || true; }" % find
     require_on_every_node(
         lab,

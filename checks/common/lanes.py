@@ -1,4 +1,7 @@
-"""A picture of several things over one time axis, each in a lane of its own."""
+"""Draw the states of several things over one time axis, each in a lane of its own.
+
+The later chapters show the results of their drills with these pictures.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -14,23 +17,26 @@ from halab.desk.picture import Picture, plot_area
 #: The height of a lane with its title, in pixels.
 HEIGHT = 52
 #: The colour of the good state. Many people cannot tell green from the red of a bad one.
-WELL = SERIES[0]
+GOOD_COLOUR = SERIES[0]
 
 
 @dataclass(frozen=True)
 class Lane:
-    """`events` are (seconds since the fault, state). A state lasts until the next event."""
+    """One row of the picture.
+
+    `events` are (seconds since the fault, state). A state lasts until the next event.
+    """
 
     title: str
     events: list[tuple[float, str]]
 
 
-def since(zero: float, events: Iterable[tuple[float, str]]) -> list[tuple[float, str]]:
-    """The events, on a clock that begins at `zero`."""
+def shift_to_zero(zero: float, events: Iterable[tuple[float, str]]) -> list[tuple[float, str]]:
+    """Return the events with their times as seconds since `zero`."""
     return [(at - zero, state) for at, state in events]
 
 
-def picture(sentence: str, lanes: list[Lane], colours: dict[str, str], fault: str) -> Picture:
+def draw_lanes(sentence: str, lanes: list[Lane], colours: dict[str, str], fault: str) -> Picture:
     """Draw the lanes. `colours` has every state, and `fault` names what happened at 0 s."""
     if not lanes:
         raise StudentError("the result of a drill to draw", "none", "run the drill above")
@@ -38,12 +44,12 @@ def picture(sentence: str, lanes: list[Lane], colours: dict[str, str], fault: st
 
 
 def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) -> Figure:
-    seen = {state for lane in lanes for _, state in lane.events}
-    key = {state: Patch(color=colour) for state, colour in colours.items() if state in seen}
-    figure, axes = plot_area(width, HEIGHT * len(lanes), 10, key)
+    states = {state for lane in lanes for _, state in lane.events}
+    legend = {state: Patch(color=colour) for state, colour in colours.items() if state in states}
+    figure, axes = plot_area(width, HEIGHT * len(lanes), 10, legend)
     # A lane is one unit high. Its title ends at 0.33, and its bar is centred at 0.65.
     for row, lane in enumerate(lanes):
-        for start, end, state in stretches(lane.events):
+        for start, end, state in merge_events(lane.events):
             colour = colours[state]
             (bar,) = axes.barh(row + 0.65, end - start, 0.45, start, color=colour, lw=0)
             if colour == BAD:  # one failed request is thinner than a pixel
@@ -55,12 +61,12 @@ def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) ->
     return figure
 
 
-def stretches(events: list[tuple[float, str]]) -> list[tuple[float, float, str]]:
-    """(start, end, state) of each run of equal states."""
-    found: list[tuple[float, float, str]] = []
+def merge_events(events: list[tuple[float, str]]) -> list[tuple[float, float, str]]:
+    """Return (start, end, state) for each run of equal states."""
+    runs: list[tuple[float, float, str]] = []
     for index, (start, state) in enumerate(events):
         end, _ = events[min(index + 1, len(events) - 1)]  # the last state ends where it begins
-        if found and found[-1][2] == state:
-            start, _, _ = found.pop()  # the same state goes on, so extend its stretch
-        found.append((start, end, state))
-    return found
+        if runs and runs[-1][2] == state:
+            start, _, _ = runs.pop()  # the same state goes on, so extend its stretch
+        runs.append((start, end, state))
+    return runs

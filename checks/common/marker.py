@@ -6,7 +6,7 @@ import pytest
 def check(
     points: int, hint: str, more: str, read: str, *needs: str, guard: bool = False
 ) -> pytest.MarkDecorator:
-    """The marker of a check (docs/check-reference.md).
+    """Return the marker of a check (docs/check-reference.md).
 
     `hint` is the advice after the first failure, `more` that after later ones, and `read` names a
     manual. The checks in `needs` must pass first. A `guard` passes before the student has begun.

@@ -1,4 +1,4 @@
-"""A cluster with `symmetric-cluster=false` runs a resource only where a constraint allows it."""
+"""Check a cluster with `symmetric-cluster=false`, which runs a resource only where allowed."""
 
 from halab.cluster import scheduler
 from halab.cluster.pacemaker import Element
@@ -7,7 +7,7 @@ from halab.lab.lab import Lab
 
 
 def require_every_node(lab: Lab, cib: Element, resource: str) -> None:
-    """The scheduler considers every node for this resource."""
+    """Raise Mismatch unless the scheduler considers every node for this resource."""
     considered = {node for node, _ in scheduler.scores(lab.nodes[0], cib, [resource])}
     unplaced = scheduler.scores(lab.nodes[0], scheduler.unplaced(cib), [resource])
     left_out = sorted({node for node, _ in unplaced} - considered)

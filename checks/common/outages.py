@@ -16,10 +16,14 @@ LEAST_WORK = 1.0
 
 @dataclass(frozen=True)
 class Outage:
-    """After a fault on `victim`: the seconds without a page, and who served at the end.
+    """What a client saw after a fault on the node `victim`.
 
-    `ended`: the page came back. `load`: tasks for each processor meanwhile. `unnoticed`: seconds
-    until a monitor found the fault, if the journal says so.
+    Attributes:
+        gap: the seconds without a page.
+        server: the node that served at the end.
+        ended: whether the page came back.
+        load: the tasks for each processor meanwhile.
+        unnoticed: the seconds until a monitor found the fault, if the journal says so.
     """
 
     victim: str
@@ -30,11 +34,11 @@ class Outage:
     unnoticed: float | None = None
 
     def work(self, waited: float) -> float:
-        """The seconds that an idle machine would have needed besides this wait."""
+        """Return the seconds that an idle machine would have needed besides this wait."""
         return max(LEAST_WORK, (self.gap - waited) / max(1.0, self.load))
 
 
-def load() -> float:
-    """How many tasks want each of our processors now (proc_loadavg(5), the fourth field)."""
+def read_load() -> float:
+    """Return how many tasks want each processor now (proc_loadavg(5), the fourth field)."""
     runnable = Path("/proc/loadavg").read_text().split()[3].partition("/")[0]
     return int(runnable) / machine_load.count_processors()

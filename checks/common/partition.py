@@ -32,8 +32,8 @@ TABLE = "netdev halab_fault_partition"
 PORT = "5405"
 #: Seconds between two polls for a new cable. A node needs longer than this to boot.
 POLL = 0.2
-#: The threads that accompany a partition, each with the event that ends it.
-_followers: list[tuple[Thread, Event]] = []
+#: The threads that keep a partition in force, each with the event that ends it.
+_keepers: list[tuple[Thread, Event]] = []
 
 
 def expect(node: Node, ports: Collection[str] = (PORT,), others: Sequence[str] = ()) -> None:
@@ -41,34 +41,37 @@ def expect(node: Node, ports: Collection[str] = (PORT,), others: Sequence[str] =
 
     `ports` are those that the table names. `others` are the other members, by default all nodes.
     """
-    _end_followers()
-    reason = _out_of_reach(node, ports)
+    _stop_keepers()
+    reason = _explain_missed_packets(node, ports)
     if reason:
         print(f"{reason}, so halab also drops the packets on the bridge while this table exists.")
     ended = Event()
-    peers = list(others) or [one.name for one in node.lab if one.name != node.name]
-    thread = Thread(target=_follow, args=(node, peers if reason else [], ended), daemon=True)
-    _followers.append((thread, ended))
+    peers = list(others) or [peer.name for peer in node.lab if peer.name != node.name]
+    thread = Thread(target=_keep_cut_off, args=(node, peers if reason else [], ended), daemon=True)
+    _keepers.append((thread, ended))
     thread.start()
 
 
 def before_repair(lab: Lab) -> None:
-    """End halab's share of the partition. Flows outlive the kernel that has added them."""
-    _end_followers()
+    """Stop keeping the partition in force, before the student's cell deletes the table.
+
+    On Open vSwitch, also delete our flows, which outlive the notebook's kernel that has added them.
+    """
+    _stop_keepers()
     if lab.settings.bridge_type == "openvswitch":
         lab.network.heal(())
 
 
 def undo(lab: Lab) -> str:
     """End the partition, and say so if it was still there."""
-    _end_followers()
-    was_there = _rules(lab.host)
+    _stop_keepers()
+    was_there = _read_table(lab.host)
     lab.network.heal(())
     return "deleted the firewall rules of the partition" if was_there else ""
 
 
-def _out_of_reach(node: Node, ports: Collection[str] = (PORT,)) -> str:
-    """Why the cell's rules would miss packets of corosync; empty if they catch all."""
+def _explain_missed_packets(node: Node, ports: Collection[str] = (PORT,)) -> str:
+    """Return why the cell's rules would miss packets of corosync; empty if they catch all."""
     if node.lab.settings.bridge_type == "openvswitch":
         return "Open vSwitch can take a packet before nft sees it"
     sockets = node.run("ss --udp --listening --numeric --processes").stdout
@@ -77,37 +80,38 @@ def _out_of_reach(node: Node, ports: Collection[str] = (PORT,)) -> str:
     return ""
 
 
-def _follow(node: Node, others: list[str], ended: Event) -> None:
+def _keep_cut_off(node: Node, others: list[str], ended: Event) -> None:
     """Wait for the table, and keep the node cut off until somebody deletes it.
 
     The bridge also drops the packets between the node and `others`.
     """
     lab, host = node.lab, node.lab.host
     with suppress(HalabError), ExitStack() as stack:  # the cell has failed, or the lab has ended
-        eventually(lambda: ended.is_set() or _rules(host), within="daemon", every=POLL)
-        rules, hooked = _rules(host), _cable(node)
+        eventually(lambda: ended.is_set() or _read_table(host), within="daemon", every=POLL)
+        rules, hooked_cable = _read_table(host), _read_cable_index(node)
         if rules and others:
             stack.enter_context(lab.network.dropping(([node.name], others), (others, [node.name])))
         # A node that restarts gets a new cable, and older kernels remove a chain with its
         # interface. As one transaction, this cannot bring back a table that was just deleted.
-        again = f"delete table {TABLE}\n{rules}".encode()
-        while not ended.wait(POLL) and _rules(host):
-            cable = _cable(node)
-            if cable not in ("", hooked) and host.run("nft -f -", input=again).ok:
-                hooked = cable
+        recreate_table = f"delete table {TABLE}\n{rules}".encode()
+        while not ended.wait(POLL) and _read_table(host):
+            cable = _read_cable_index(node)
+            if cable not in ("", hooked_cable) and host.run("nft -f -", input=recreate_table).ok:
+                hooked_cable = cable
 
 
-def _end_followers() -> None:
-    while _followers:
-        thread, ended = _followers.pop()
+def _stop_keepers() -> None:
+    while _keepers:
+        thread, ended = _keepers.pop()
         ended.set()
         thread.join()
 
 
-def _rules(host: Host) -> str:
+def _read_table(host: Host) -> str:
+    """Return the partition's nft table as text; empty if it does not exist."""
     return host.run(f"nft list table {TABLE}").stdout
 
 
-def _cable(node: Node) -> str:
-    """The index of the node's cable; empty while the node has no power."""
+def _read_cable_index(node: Node) -> str:
+    """Return the interface index of the node's cable; empty while the node has no power."""
     return node.lab.host.run("ip -oneline link show %s", node.name).stdout.partition(":")[0]

@@ -1,4 +1,4 @@
-"""A wrong answer that brings its own advice, from the function that has found the cause."""
+"""Carry advice from the function that finds a mistake to the verdict that reports it."""
 
 from dataclasses import dataclass
 
@@ -35,25 +35,25 @@ class Problem(str):
     finding: Finding
 
     def __new__(
-        cls, seen: str, hint: str = "", more: str = "", command: str = "", *, sentence: str = ""
+        cls, observed: str, hint: str = "", more: str = "", command: str = "", *, sentence: str = ""
     ) -> Problem:
-        problem = super().__new__(cls, seen)
+        problem = super().__new__(cls, observed)
         problem.finding = Finding(sentence, hint, more, command)
         return problem
 
 
-def advice(seen: str) -> Finding:
-    """What a problem brings with it. A plain text brings nothing."""
-    return seen.finding if isinstance(seen, Problem) else Finding("")
+def get_advice(observed: str) -> Finding:
+    """Return the finding that a `Problem` carries; an empty one for a plain text."""
+    return observed.finding if isinstance(observed, Problem) else Finding("")
 
 
-def explained(opening: str, seen: str) -> Finding:
-    """A problem's advice, and its sentence. Without one, the sentence is `opening, seen.`"""
-    own = advice(seen)
-    sentence = own.sentence or f"{opening}, {seen.rstrip('.')}."
-    return Finding(sentence, own.hint, own.more, own.command)
+def explain_problem(opening: str, observed: str) -> Finding:
+    """Return a problem's finding. If that has no sentence, it gets `OPENING, OBSERVED.`"""
+    finding = get_advice(observed)
+    sentence = finding.sentence or f"{opening}, {observed.rstrip('.')}."
+    return Finding(sentence, finding.hint, finding.more, finding.command)
 
 
-def on_node(node: Node, seen: object) -> Finding | None:
-    """The `says` for a node that has answered with a problem."""
-    return explained(f"On {node.name}", seen) if isinstance(seen, str) else None
+def explain_on_node(node: Node, observed: object) -> Finding | None:
+    """Explain the problem that a node has answered with. Checks pass this as `says`."""
+    return explain_problem(f"On {node.name}", observed) if isinstance(observed, str) else None

@@ -8,38 +8,38 @@ from halab.cluster import effective, scheduler
 from halab.cluster.pacemaker import Element
 from halab.lab.node import Node
 
-from .facts import watched
+from .facts import check_monitors
 
 #: The promotion score that the database's agent gives its primary.
 PRIMARY_SCORE = "1001"
 
 
-def managed(cib: Element) -> Element:
-    """A copy of the CIB in which the cluster manages all resources and clones."""
+def copy_as_managed(cib: Element) -> Element:
+    """Return a copy of the CIB in which the cluster manages all resources and clones."""
     changed = scheduler.managed(cib)
     scheduler.set_option(changed, "maintenance-mode", "false")
     return changed
 
 
-def unwatched(node: Node, cib: Element, resource: str = "Db") -> dict[str, bool | str]:
-    """role -> why the cluster would not notice that a server in this role dies."""
-    free = scheduler.unconstrained(scheduler.all_restarted(managed(cib)))
-    graph = scheduler.graph(node, with_another_primary(free, node.name, resource))
-    found = {}
+def find_unmonitored_roles(node: Node, cib: Element, resource: str = "Db") -> dict[str, bool | str]:
+    """Return role -> why the cluster would not notice that a server in this role dies."""
+    free = scheduler.unconstrained(scheduler.all_restarted(copy_as_managed(cib)))
+    graph = scheduler.graph(node, copy_with_primary(free, node.name, resource))
+    flaws = {}
     # This node is the primary in the graph, so the actions on all others are those of standbys.
     for role, promoted in (("Promoted", True), ("Unpromoted", False)):
-        part = copy.deepcopy(graph)
-        for action in part.findall("./synapse/action_set/rsc_op"):
+        role_graph = copy.deepcopy(graph)
+        for action in role_graph.findall("./synapse/action_set/rsc_op"):
             if (action.get("on_node") == node.name) != promoted:
                 scheduler.remove(action)
-        server = effective.parse_resources(part).get(resource)
-        if server and watched(server) is not True:
-            found[role] = watched(server)
-    return found
+        server = effective.parse_resources(role_graph).get(resource)
+        if server and check_monitors(server) is not True:
+            flaws[role] = check_monitors(server)
+    return flaws
 
 
-def with_another_primary(cib: Element, heir: str | None, resource: str = "Db") -> Element:
-    """A copy of the CIB in which the agent prefers this node, and refuses all others."""
+def copy_with_primary(cib: Element, heir: str | None, resource: str = "Db") -> Element:
+    """Return a copy of the CIB in which only `heir` can be promoted; with None, no node can."""
     changed = copy.deepcopy(cib)
     attribute = f"master-{resource}"
     for score in changed.findall(f".//nvpair[@name='{attribute}']"):
@@ -52,26 +52,26 @@ def with_another_primary(cib: Element, heir: str | None, resource: str = "Db") -
     return changed
 
 
-def steps_of(graph: Element) -> dict[tuple[str, str], Element]:
-    """(resource, operation) -> its action in a transition graph."""
-    found = {}
+def index_steps(graph: Element) -> dict[tuple[str, str], Element]:
+    """Return (resource, operation) -> its action in a transition graph."""
+    steps = {}
     for action in graph.iterfind("./synapse/action_set/rsc_op"):
         for primitive in action.iterfind("primitive"):
-            found[primitive.get("id", ""), action.get("operation", "")] = action
-    return found
+            steps[primitive.get("id", ""), action.get("operation", "")] = action
+    return steps
 
 
-def all_done(graph: Element, *wanted: tuple[str, str]) -> bool:
-    """Whether a graph has these steps, and none of them waits for itself."""
-    steps = steps_of(graph)
-    return all(one in steps and not waits(graph, steps[one], steps[one]) for one in wanted)
+def can_complete(graph: Element, *wanted: tuple[str, str]) -> bool:
+    """Tell whether a graph has these (resource, operation) steps, and none waits for itself."""
+    steps = index_steps(graph)
+    return all(step in steps and not waits_for(graph, steps[step], steps[step]) for step in wanted)
 
 
-def waits(graph: Element, later: Element, earlier: Element) -> bool:
-    """Whether one action waits for another, directly or through others."""
+def waits_for(graph: Element, later: Element, earlier: Element) -> bool:
+    """Tell whether the action `later` waits for `earlier`, directly or through others."""
     inputs = {}
     for synapse in graph.iterfind("synapse"):
         for action in synapse.iterfind("./action_set/*"):
-            before = synapse.iterfind("./inputs/trigger/*")
-            inputs[action.get("id", "")] = {one.get("id", "") for one in before}
+            triggers = synapse.iterfind("./inputs/trigger/*")
+            inputs[action.get("id", "")] = {trigger.get("id", "") for trigger in triggers}
     return earlier.get("id") in scheduler.reachable(inputs, later.get("id", ""))

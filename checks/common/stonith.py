@@ -16,7 +16,7 @@ from halab.core.shell import Shell
 
 #: The power state that a fence agent reports with its exit status (Fence Agent API).
 POWER = {0: "on", 2: "off"}
-#: What `power` returns for an agent that hangs.
+#: What `read_power_state` returns for an agent that hangs.
 SILENT = "no answer"
 #: An entry of `pcmk_host_map`: everything up to a `;` or a blank that no backslash escapes.
 MAP_ENTRY = re.compile(r"(?:\\.|[^; \t])+")
@@ -26,7 +26,9 @@ MAP_SEPARATOR = re.compile(r"(?<!\\)[:=]")
 
 @dataclass(frozen=True)
 class Device:
-    """A STONITH resource: its id, its agent's name, the parameters in force, and whether it has a
+    """A STONITH resource.
+
+    `name` is its id, `params` are its effective parameters, and `watched` says whether it has a
     recurring monitor.
     """
 
@@ -36,10 +38,11 @@ class Device:
     watched: bool
 
     def port(self, node: str) -> str:
-        """What the agent is asked to switch for that node: its own parameter where the
-        configuration gives it, else the name in pcmk_host_map, else the node's name.
+        """Return the machine that the agent is asked to switch for this node.
 
-        As in the fencer, the map may have `=` for `:`, and the case of a node's name is ignored.
+        That is the agent's own parameter if the configuration sets it, else the name in
+        `pcmk_host_map`, else the node's name. As in the fencer, the map may have `=` for `:`, and
+        the case of a node's name is ignored.
         """
         if self.argument in self.params:
             return self.params[self.argument]
@@ -47,16 +50,17 @@ class Device:
 
     @property
     def aliases(self) -> dict[str, str]:
-        """`pcmk_host_map` as pacemaker 2.1 and 3.0.0 read it (fenced_commands.c).
+        """Node -> machine: `pcmk_host_map` as pacemaker 2.1 and 3.0.0 read it.
 
-        A comma separates no pairs. Each `:` begins the value anew, and a backslash escapes.
+        A comma separates no pairs. Each `:` begins the value anew, and a backslash escapes
+        (fenced_commands.c).
         """
-        found = {}
+        machines = {}
         for pair in MAP_ENTRY.findall(self.params.get("pcmk_host_map", "")):
             *names, port = MAP_SEPARATOR.split(pair)
             if names := [name for name in names if name]:
-                found[names[-1].lower()] = port.replace("\\", "")
-        return found
+                machines[names[-1].lower()] = port.replace("\\", "")
+        return machines
 
     @property
     def hosts(self) -> list[str]:
@@ -70,8 +74,10 @@ class Device:
         return self.params.get("pcmk_host_argument", "port")
 
     def runs(self, action: str) -> str:
-        """What the fencer asks the agent to do for an action of the cluster: `pcmk_reboot_action`
-        and its like may replace it, and so does the parameter `action` (fenced_commands.c).
+        """Return the action that the agent gets when the cluster asks for `action`.
+
+        `pcmk_reboot_action` and its like may replace it, and so does the parameter `action`
+        (fenced_commands.c).
         """
         given = self.params.get("action", "")  # obsolete, but the fencer still honours it
         if action in ("reboot", "off") and given not in ("", "reboot"):
@@ -79,7 +85,7 @@ class Device:
         return self.params.get(f"pcmk_{action}_action", action)
 
     def request(self, action: str, node: str) -> str:
-        """What the fencer writes to the agent's stdin: one `name=value` on each line.
+        """Return what the fencer writes to the agent's stdin: one `name=value` on each line.
 
         The fencer's own parameters (pcmk_*) are not passed on.
         """
@@ -92,32 +98,30 @@ class Device:
         return "\n".join([*lines, ""])
 
 
-def devices(node: Shell) -> dict[str, Device]:
-    """id -> each fence device in the configuration, with the values in force; sorted by their ids.
+def read_devices(node: Shell) -> dict[str, Device]:
+    """Return id -> each configured fence device, with its effective values; sorted by id.
 
     Raises as `effective.resources` does.
     """
-    known = effective.resources(node, pacemaker.cib(node), node.name)
-    found = {}
-    for name, resource in sorted(known.items()):
+    resources = effective.resources(node, pacemaker.cib(node), node.name)
+    by_id = {}
+    for name, resource in sorted(resources.items()):
         kind, _, agent = resource.agent.partition(":")
         if kind == "stonith":
-            found[name] = Device(name, agent, resource.params, bool(resource.monitors))
-    return found
+            by_id[name] = Device(name, agent, resource.params, bool(resource.monitors))
+    return by_id
 
 
-def key_file(node: Shell) -> str:
-    """Where the first fence_xvm device looks for its key, by its parameter or by default
-    (fence_xvm(8)).
-    """
-    for device in devices(node).values():
+def find_key_file(node: Shell) -> str:
+    """Return the path of the first fence_xvm device's key: its parameter, or the default."""
+    for device in read_devices(node).values():
         if device.agent == "fence_xvm":
             return device.params.get("key_file", KEY)
     return KEY
 
 
 def parse_items(text: str) -> tuple[str, ...]:
-    """The names in the XML output of `stonith_admin --list` or `--list-installed`, sorted.
+    """Return the sorted names in the XML of `stonith_admin --list` or `--list-installed`.
 
     Raises StudentError.
     """
@@ -127,31 +131,36 @@ def parse_items(text: str) -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
-def devices_for(node: Shell, target: str) -> tuple[str, ...]:
-    """The devices that this node's fencer would use for the target.
+def list_devices_for(node: Shell, target: str) -> tuple[str, ...]:
+    """Return the ids of the devices that this node's fencer would use for the target.
 
     Raises StudentError when it does not answer.
     """
-    return tuple(sorted(set(map(resource_tree.primitive_of, _items(node, "--list", target)))))
+    return tuple(sorted(set(map(resource_tree.primitive_of, _ask_fencer(node, "--list", target)))))
 
 
-def agents(node: Shell) -> tuple[str, ...]:
-    """The fence agents that are installed on the node."""
-    return _items(node, "--list-installed")
+def list_agents(node: Shell) -> tuple[str, ...]:
+    """Return the fence agents that are installed on the node."""
+    return _ask_fencer(node, "--list-installed")
 
 
-def _items(node: Shell, *words: str) -> tuple[str, ...]:
-    answer = node.run("stonith_admin --output-as=xml" + " %s" * len(words), *words, timeout=30)
+def _ask_fencer(node: Shell, *options: str) -> tuple[str, ...]:
+    """Return the names that `stonith_admin` lists with these options. Raises Unobserved."""
+    answer = node.run("stonith_admin --output-as=xml" + " %s" * len(options), *options, timeout=30)
     try:
         return parse_items(answer.stdout)
     except StudentError as error:
-        seen = answer.stderr.strip() or error.seen
-        raise Unobserved(f"the fencer answers on {node.name}", seen, pacemaker.SERVICE) from None
+        observed = answer.stderr.strip() or error.seen
+        raise Unobserved(
+            f"the fencer answers on {node.name}", observed, pacemaker.SERVICE
+        ) from None
 
 
-def power(node: Shell, device: Device, target: str) -> str:
-    """The target's power state, as the device's agent reports it when it runs on this node: `on`,
-    `off`, `no answer`, or the exit status and the first line that it printed.
+def read_power_state(node: Shell, device: Device, target: str) -> str:
+    """Run the device's agent on this node, and return the power state of the target.
+
+    That is `on`, `off`, `no answer`, or the agent's exit status with the first line that it
+    printed.
     """
     request = device.request("status", target).encode()
     agent = "/usr/sbin/%s" % device.agent
@@ -167,33 +176,33 @@ def power(node: Shell, device: Device, target: str) -> str:
         return SILENT
     if answer.status in POWER:
         return POWER[answer.status]
-    found = f"exit status {answer.status}"
+    failure = f"exit status {answer.status}"
     output = (answer.stdout + answer.stderr).strip()
     if output:
-        found += f" ({output.splitlines()[0]})"
-    return found
+        failure += f" ({output.splitlines()[0]})"
+    return failure
 
 
-def attempts(node: Shell, target: str, since: float) -> list[str]:
-    """What this node's fencer wrote about its devices when it had to fence the target: that a
-    device did it, failed, has to wait, or cannot be reached. Oldest first, since that time (s, see
-    `fencing.clock`).
+def read_attempts(node: Shell, target: str, since: float) -> list[str]:
+    """Return what this node's fencer has logged about fencing the target, oldest first.
 
-    It says as well when a device was asked for something else than the cluster wanted.
+    A line says that a device succeeded, failed, has to wait, or cannot be reached. We add a remark
+    if the device was asked for another action than the cluster wanted. `since` is in seconds on the
+    node's clock.
     """
     # The texts are in pacemaker's daemons/fenced, fenced_commands.c and fenced_remote.c.
-    wanted = re.compile(
+    pattern = re.compile(
         r"(?:Operation|Delaying|Couldn't find) .*\b(?P<action>reboot|off)\b.* "
         rf"{re.escape(target)} using (?P<device>\S+).*"
     )
     command = "journalctl --quiet --no-pager --output=cat --identifier=pacemaker-fenced --since=@%s"
     lines = node.run(command, round(since, 3), timeout=20).stdout.splitlines()
-    known = devices(node)
-    found = []
-    for match in filter(None, map(wanted.search, lines)):
+    by_id = read_devices(node)
+    messages = []
+    for match in filter(None, map(pattern.search, lines)):
         text = re.sub(r" \[\d+\]", "", match[0])  # without the agent's process id
-        device = known.get(resource_tree.primitive_of(match["device"]))
+        device = by_id.get(resource_tree.primitive_of(match["device"]))
         if device and device.runs(match["action"]) != match["action"]:
             text += f": {device.name} was asked for `{device.runs(match['action'])}`"
-        found.append(text)
-    return found
+        messages.append(text)
+    return messages

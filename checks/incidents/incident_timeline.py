@@ -11,11 +11,11 @@ from matplotlib.ticker import FuncFormatter, MultipleLocator
 from halab.desk.colours import BAD, INK, OFF, TEXT
 from halab.desk.picture import Picture, plot_area, text_width
 
-from ..common.lanes import WELL, stretches
+from ..common.lanes import GOOD_COLOUR, merge_events
 
 EVENT = re.compile(r"^ *(\d{1,9}):(\d\d)  (.+)$", re.MULTILINE)
 SERVES = " serves the page"
-COLOURS = {"a client gets the page": WELL, "no page": BAD, "not watched": OFF}
+COLOURS = {"a client gets the page": GOOD_COLOUR, "no page": BAD, "not watched": OFF}
 #: An event -> its marker.
 MARKS = {"a check that failed": "X", "the check that passed": "o", "you gave up": "s"}
 #: Seconds between two labels of the axis.
@@ -45,7 +45,7 @@ def picture_of(timeline: str) -> Picture | None:
 def _draw(found: list[tuple[float, str]], width: int) -> Figure:
     end = max(1, *(at for at, _ in found))
     seen = [(at, what) for at, what in found if what == "no page" or what.endswith(SERVES)]
-    bars = stretches([(0, "not watched"), *seen, (end, "")])[:-1]
+    bars = merge_events([(0, "not watched"), *seen, (end, "")])[:-1]
     bars = [(start, stop, what) for start, stop, what in bars if stop > start]
     states = [what if what in COLOURS else "a client gets the page" for _, _, what in bars]
     marks = {what: MARKS[what] for _, what in found if what in MARKS}

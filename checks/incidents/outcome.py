@@ -30,8 +30,8 @@ from halab.lab.node import Node
 from halab.our_checks import is_ours
 from halabctl.checker import runner
 
-from ..common import story
-from ..common.crash_test import PATIENCE, all_ready, crash_each, happens
+from ..common import drill_progress
+from ..common.crash_test import PATIENCE, crash_each, is_all_ready, wait_for
 from . import lasting
 
 FILES = (
@@ -196,13 +196,13 @@ def _test(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None, str |
     # After a repair the other checks come last, because the reboots may complete it.
     if untouched and (details := _findings(after)):
         return "", STILL_WRONG, details
-    with story.watched(lab):
+    with drill_progress.record_timeline(lab):
         missing = crash_each(lab, serves)
     if not missing and (down := _down(lab)):
         missing = "each node took over, but the cluster did not stay healthy"
     if missing:
         _rule_out_load(lab, missing)
-        happens(lambda: all_ready(lab), "membership")  # a node that still boots would mislead
+        wait_for(lambda: is_all_ready(lab), "membership")  # a node that still boots would mislead
         with suppress(LabError):  # the verdict stands without its details
             return down, missing, explain(after)
         return down, missing, None
@@ -256,7 +256,7 @@ def _complaint(lab: Lab) -> str:
     if not any(serves(node) for node in lab):
         return "the page does not come from one node that alone holds the address"
     try:
-        if not all_ready(lab):
+        if not is_all_ready(lab):
             return "not every node is online and ready to serve, or the cluster is still busy"
         status = pacemaker.status(lab[1])
         if status.failures:
@@ -272,7 +272,7 @@ def _down(lab: Lab, *, untouched: bool = False) -> str:
     """The complaint that remains when a repair has had its time. Raises LabError."""
     within = "http" if untouched and not machine_load.is_overloaded() else "resource"
     patience = 0 if untouched or _listed_failures(lab) else PATIENCE  # waiting cleans nothing up
-    if happens(lambda: not _complaint(lab), within, patience=patience):
+    if wait_for(lambda: not _complaint(lab), within, patience=patience):
         return ""
     seen = _complaint(lab)
     if (

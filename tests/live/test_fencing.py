@@ -68,8 +68,10 @@ def test_fencing_can_be_enabled_and_disabled_again_and_again(live):
         assert fencing.enabled(lab.nodes[0])
         assert FenceDevice(lab).running
         assert pacemaker.status(lab.nodes[0]).devices == (fencing_setup.NAME,)
-    device = stonith.devices(lab.nodes[0])[fencing_setup.NAME]
-    assert {stonith.power(node, device, other.name) for node in lab for other in lab} == {"on"}
+    device = stonith.read_devices(lab.nodes[0])[fencing_setup.NAME]
+    assert {
+        stonith.read_power_state(node, device, other.name) for node in lab for other in lab
+    } == {"on"}
     assert all(node.run("crm_verify --live-check").ok for node in lab)
 
 

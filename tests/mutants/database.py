@@ -312,7 +312,7 @@ def a_commit_that_waits_for_a_stranger(lab):
 def a_user_that_may_only_replicate(lab):
     """Only a user of its own may replicate, with a password from a file."""
     sql(chapter_12.primary(lab), "create user copier replication password 'se:cret'")
-    entry = rf"{chapter_12.address(lab, chapter_12.PRIMARY)}:5432:replication:copier:se\:cret"
+    entry = rf"{chapter_12.make_address(lab, chapter_12.PRIMARY)}:5432:replication:copier:se\:cret"
     only = "/^host  *replication postgres/{s/postgres/copier/;s/trust/scram-sha-256/}"
     everywhere(lab, f"sed s/user=postgres/user=copier/ {CLUSTER} > {EXTRA}")
     with added(lab.nodes, PASSFILE, entry), edited(lab.nodes, HBA, only, RELOAD):

@@ -27,13 +27,13 @@ def released(monkeypatch, jobs=JOBS, commands=COMMANDS, status=FENCED):
         return SimpleNamespace(stdout=answers.get(command, ""), ok=True)
 
     monkeypatch.setattr(boot_delay.pacemaker, "status", lambda peer: status)
-    boot_delay.cut_short(SimpleNamespace(name="one", run=run), None)
+    boot_delay.release_and_await_boot(SimpleNamespace(name="one", run=run), None)
     return ran
 
 
 def test_a_fenced_node_is_released_and_its_boot_is_awaited(monkeypatch):
-    assert boot_delay.only_obstacle(JOBS) == "corosync-delay.service"
-    assert boot_delay.plain_sleep(COMMANDS) == 6
+    assert boot_delay.parse_only_obstacle(JOBS) == "corosync-delay.service"
+    assert boot_delay.parse_plain_sleep(COMMANDS) == 6
     assert released(monkeypatch) == [boot_delay.RELEASE, boot_delay.BOOTED]
 
 
@@ -86,8 +86,8 @@ def test_damaged_output_raises_nothing_and_names_no_other_unit():
     for _ in range(500):
         cut = draw.randrange(len(JOBS))
         jobs, commands = (t[:cut] + t[cut + draw.randrange(20) :] for t in (JOBS, COMMANDS))
-        assert boot_delay.only_obstacle(jobs) in (None, "corosync-delay.service")
-        assert boot_delay.plain_sleep(commands) in (None, 6)
+        assert boot_delay.parse_only_obstacle(jobs) in (None, "corosync-delay.service")
+        assert boot_delay.parse_plain_sleep(commands) in (None, 6)
 
 
 @pytest.mark.parametrize(

@@ -97,7 +97,7 @@ def test_a_teachers_chapter_gets_its_own_helpers_and_our_chapters_keep_ours(tmp_
 before = halab.tools("15-storage")
 theirs, after = halab.tools("50-motd"), halab.tools("13-membership")
 assert theirs.drbd.WARNING and theirs.facts.says
-assert before.drbd.PORT and after.member_boot.boot_problem""")
+assert before.drbd.PORT and after.member_boot.find_boot_problem""")
 
 
 @pytest.mark.lengthy

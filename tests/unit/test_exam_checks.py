@@ -81,7 +81,7 @@ def test_load_stretches_only_the_work_of_an_outage(gap, load, work):
     ],
 )
 def test_the_longest_delay_of_a_fence_device(params, delay):
-    assert fence_delays.device_delay(params, "two") == delay
+    assert fence_delays.compute_device_delay(params, "two") == delay
 
 
 def test_no_parameter_of_a_fence_device_is_an_error():
@@ -90,7 +90,7 @@ def test_no_parameter_of_a_fence_device_is_an_error():
     for _ in range(500):
         names = ("pcmk_delay_base", "pcmk_delay_max", "delay")
         params = {name: "".join(draw.choices(parts, k=draw.randrange(6))) for name in names}
-        assert fence_delays.device_delay(params, "two") >= 0
+        assert fence_delays.compute_device_delay(params, "two") >= 0
 
 
 @pytest.mark.parametrize(
@@ -109,5 +109,8 @@ def test_a_level_says_which_fence_devices_act(levels, delay, monkeypatch):
         name: stonith.Device(name, "fence_xvm", {"delay": wait}, True)
         for name, wait in {"slow": "20", "fast": "1", "other": "0"}.items()
     }
-    monkeypatch.setattr(stonith, "devices_for", lambda *_: ("fast", "slow"))
-    assert fence_delays.fence_delay(None, pacemaker.parse(text, "cib"), devices, "two") == delay
+    monkeypatch.setattr(stonith, "list_devices_for", lambda *_: ("fast", "slow"))
+    assert (
+        fence_delays.compute_fence_delay(None, pacemaker.parse(text, "cib"), devices, "two")
+        == delay
+    )

@@ -29,7 +29,7 @@ def test_each_setting_that_keeps_a_node_off_is_named(options, params, named, set
     device = stonith.Device("Fencing", "fence_xvm", params, True)
     monkeypatch.setattr(pacemaker, "cib", lambda _: None)
     monkeypatch.setattr(effective, "options", lambda *_: options)
-    monkeypatch.setattr(stonith, "devices", lambda _: {"Fencing": device})
+    monkeypatch.setattr(stonith, "read_devices", lambda _: {"Fencing": device})
     hint = str(checks._kept_off(Lab(settings)))
     assert [name for name in ("stonith-action", "pcmk_reboot_action") if name in hint] == named
 

@@ -74,7 +74,7 @@ def test_stretches_cover_all_events_without_a_gap():
     draw = random.Random(1)
     for _ in range(100):
         events = [(float(at), draw.choice("ab")) for at in range(draw.randint(1, 20))]
-        found = lanes.stretches(events)
+        found = lanes.merge_events(events)
         assert (found[0][0], found[-1][1]) == (0, events[-1][0])
         assert all(one[1] == later[0] and one[2] != later[2] for one, later in pairwise(found))
         for at, state in events[:-1]:
@@ -108,8 +108,8 @@ def test_a_setting_without_a_standby_or_without_a_spare_one_has_a_flaw(setting):
 
 def test_one_failed_request_among_many_shows_in_red():
     events = [(k / 20, "failed" if k == 400 else "a page") for k in range(900)]
-    colours = {"a page": lanes.WELL, "failed": lanes.BAD}
-    figure = lanes.picture("", [lanes.Lane("", events)], colours, "").narrow
+    colours = {"a page": lanes.GOOD_COLOUR, "failed": lanes.BAD}
+    figure = lanes.draw_lanes("", [lanes.Lane("", events)], colours, "").narrow
     canvas = FigureCanvasAgg(figure)
     canvas.draw()
     x, y = figure.axes[0].transData.transform((20, 0.65))

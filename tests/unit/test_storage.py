@@ -157,7 +157,7 @@ def test_the_timeout_of_the_handler_is_read_as_the_script_reads_it(options, time
 def test_a_drill_waits_beyond_its_deadline_only_for_a_resync(monkeypatch, state, good):
     node, waited = MagicMock(), []
     node.lab[1].run.return_value.stdout = state
-    monkeypatch.setattr(shop, "happens", lambda poll, *_, **__: bool(poll()))
+    monkeypatch.setattr(shop, "wait_for", lambda poll, *_, **__: bool(poll()))
     monkeypatch.setattr(shop, "is_whole", lambda _: bool(waited))
     monkeypatch.setattr(drbd, "await_resync", waited.append)
     monkeypatch.setattr(drbd, "mounts", lambda _: [])

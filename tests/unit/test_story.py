@@ -16,7 +16,7 @@ from halab.desk.drill_timeline import describe
 from halab.drills.history import History, Sample
 from halab.lab.observations import Observation
 
-story = manifests.code(CHECKS / "common/story.py")
+story = manifests.code(CHECKS / "common/drill_progress.py")
 Writer = manifests.code(CHECKS / "ch12_database/writer.py").Writer
 LAB = SimpleNamespace(virtual_ip="127.0.0.1")
 
@@ -40,7 +40,7 @@ def test_history_arrives_whole(offered: list[History]) -> None:
         observations=[Observation(0.2, {"pacemaker01": Sight.HELD})],
         events=[Event(1.2, "pacemaker02", "token lost")],
     )
-    story.tell(history)
+    story.offer_timeline(history)
     assert offered == [history]
     assert offered[0].observations[0].holders == ("pacemaker01",)
 
@@ -55,11 +55,11 @@ def test_onlooker_marks_actions_and_never_fails_a_drill(broken, offered, monkeyp
     observer = SimpleNamespace(observations=[], start=lambda _: act("start"))
     observer.stop = lambda: act("stop")
     monkeypatch.setattr(story, "Observer", lambda lab, every: observer)
-    monkeypatch.setattr(story, "EVERY", 0.01)
+    monkeypatch.setattr(story, "POLL", 0.01)
     monkeypatch.setattr(
         story.http, "fetch_once", lambda *_: asked.append(1) or ("pacemaker01", True)
     )
-    with story.watched(LAB):
+    with story.record_timeline(LAB):
         progress_events.say("crashing pacemaker01")
         progress_events.say("pacemaker01 is fenced after 4 s")
         before = len(asked)
@@ -74,7 +74,7 @@ def test_database_has_a_timeline_of_writes(offered, monkeypatch: pytest.MonkeyPa
             self._note(story.time.monotonic(), "acknowledged" if server else "failed", server)
 
     monkeypatch.setattr(Writer, "_write", write)
-    with story.told(), Writer("127.0.0.1"):
+    with story.offer_timelines(), Writer("127.0.0.1"):
         pass
     (history,) = offered
     assert history.servers == ["pacemaker01", "pacemaker02"]

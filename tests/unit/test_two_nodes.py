@@ -25,4 +25,4 @@ def test_only_a_recurring_monitor_on_that_node_makes_up_for_an_ignored_one(node,
         '<attributes CRM_meta_interval="{}" {}/></rsc_op></action_set></synapse>'
     ).format
     both = monitor("a", 10, 'CRM_meta_on_fail="ignore"') + monitor(node, interval, "")
-    assert pair.unrecovered(etree.fromstring(f"<graph>{both}</graph>")) == found
+    assert pair.find_unrecovered(etree.fromstring(f"<graph>{both}</graph>")) == found

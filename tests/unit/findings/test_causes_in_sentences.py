@@ -21,7 +21,7 @@ from halab.our_checks.ch13_membership import _findings as links
 from halab.our_checks.ch14_two_nodes import _findings as two_nodes
 from halab.our_checks.ch15_storage import _findings as storage
 from halab.our_checks.common import _httpd, apache_findings, facts, stonith, symptoms
-from halab.our_checks.common.problem import on_node
+from halab.our_checks.common.problem import explain_on_node
 
 PINGS = "totem {\ninterface {\nknet_ping_interval: 20000\n}\n}\n"
 OWN_VALUE = """<primitive id="WebSite"><meta_attributes><nvpair name="%s" value="1"/>
@@ -57,8 +57,8 @@ def cause(finding):
 
 def use_device(monkeypatch, agent="fence_xvm", **params):
     device = stonith.Device("F", agent, params, True)
-    monkeypatch.setattr(stonith, "devices", lambda _: {"F": device})
-    monkeypatch.setattr(stonith, "agents", lambda _: (agent,))
+    monkeypatch.setattr(stonith, "read_devices", lambda _: {"F": device})
+    monkeypatch.setattr(stonith, "list_agents", lambda _: (agent,))
     return device
 
 
@@ -84,7 +84,7 @@ def test_the_typo_of_another_resource_is_no_cause(cluster):
 
 def test_the_unit_that_pulls_apache_in(cluster, monkeypatch):
     lab, _ = cluster(outputs={"command -v": "", "is-enabled": "disabled", "WantedBy": "a.service"})
-    monkeypatch.setattr(apache, "starts_at_boot", lambda *_: ["apache2.service"])
+    monkeypatch.setattr(apache, "search_boot_scripts", lambda *_: ["apache2.service"])
     assert "a.service pulls it in" in cause(apache.rival(lab[1], None))
 
 
@@ -196,19 +196,21 @@ def test_only_a_timeout_below_msgwait(cluster, monkeypatch, seconds, disabled, i
 def test_the_directives_of_apache(cluster):
     dump = "# In file: /etc/site.conf\nListen 127.0.0.1:80\nDocumentRoot /srv"
     lab, _ = cluster(outputs={_httpd.DUMP: dump, "cat %s": "My Test Site - pacemaker01"})
-    assert "`Listen 127.0.0.1:80`" in cause(apache_findings.not_listening(lab[1], "No page."))
-    assert "`DocumentRoot /srv`" in cause(apache_findings.no_page(lab[1], "No page."))
+    assert "`Listen 127.0.0.1:80`" in cause(
+        apache_findings.explain_not_listening(lab[1], "No page.")
+    )
+    assert "`DocumentRoot /srv`" in cause(apache_findings.explain_wrong_page(lab[1], "No page."))
 
 
 def test_a_limit_of_a_unit_s_run_time(cluster):
     unit = "LoadState=loaded\nRequires=\nRequisite=\nBindsTo=\nRuntimeMaxUSec=1h\n\nboot boot"
     lab, _ = cluster(outputs={"RuntimeMaxUSec": unit})
-    problem = facts.boot_problem(lab[1], "pacemaker.service")
-    assert "`RuntimeMaxSec`" in cause(on_node(lab[1], problem))
+    problem = facts.find_boot_problem(lab[1], "pacemaker.service")
+    assert "`RuntimeMaxSec`" in cause(explain_on_node(lab[1], problem))
 
 
 def test_an_apache_outside_the_cluster(cluster, monkeypatch):
     lab, _ = cluster()
     monkeypatch.setattr(pacemaker, "status", lambda _: SimpleNamespace(resources={}))
-    finding = symptoms.misplaced(lab, [lab[1].name, lab[2].name], [lab[1].name], [])
+    finding = symptoms.explain_misplaced_apache(lab, [lab[1].name, lab[2].name], [lab[1].name], [])
     assert f"outside the cluster has started it on {lab[2].name}" in cause(finding)

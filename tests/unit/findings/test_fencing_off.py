@@ -12,6 +12,6 @@ def test_fencing_that_is_off_is_named_beside_the_missing_device(value, monkeypat
     monkeypatch.setattr(pair_findings.stonith, "devices", lambda node: {})
     node = MagicMock()
     node.run.return_value.stdout = value
-    sentence = pair_findings.cannot_fence(node, node, "").sentence
+    sentence = pair_findings.explain_cannot_fence(node, node, "").sentence
     assert "no fence device" in sentence
     assert ("stonith-enabled" in sentence) == ("false" in value)

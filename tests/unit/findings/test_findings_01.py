@@ -76,7 +76,7 @@ def test_a_source_that_programs_do_not_ask_is_not_enough(settings, monkeypatch, 
 
     monkeypatch.setitem(timeouts.WAITS, "fact", 0)
     monkeypatch.setattr(checks, "_outside_server_answers", lambda *_: None)
-    monkeypatch.setattr(checks, "invisible_character", lambda *_: "")
+    monkeypatch.setattr(checks, "explain_invisible_character", lambda *_: "")
     monkeypatch.setattr(Node, "state", "running")
     monkeypatch.setattr(Node, "run", run)
     asked = "true"

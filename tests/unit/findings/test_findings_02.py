@@ -8,7 +8,7 @@ import pytest
 from halab.lab.lab import Lab
 from halab.our_checks.ch02_corosync import _findings, packets
 from halab.our_checks.common import facts
-from halab.our_checks.common.problem import on_node
+from halab.our_checks.common.problem import explain_on_node
 
 
 @pytest.mark.parametrize(
@@ -53,8 +53,8 @@ def test_each_obstacle_at_boot_has_its_advice(monkeypatch, shown, starters, need
     node = MagicMock()
     answers = f"{lines}\n\nmulti-user.target {starters}", needed
     node.run.side_effect = [MagicMock(stdout=text) for text in answers]
-    monkeypatch.setattr(facts, "_starts_indirectly", lambda *_: False)
-    assert advice in on_node(node, facts.boot_problem(node, "pacemaker.service")).hint
+    monkeypatch.setattr(facts, "_is_started_indirectly", lambda *_: False)
+    assert advice in explain_on_node(node, facts.find_boot_problem(node, "pacemaker.service")).hint
 
 
 @pytest.mark.parametrize(("address", "deaf"), [("127.0.1.1", 3), ("10.0.0.1", 0)])

@@ -43,7 +43,7 @@ def test_starting_is_not_running_and_the_verdict_names_configfile(lab, monkeypat
     monkeypatch.setitem(timeouts.WAITS, "resource", 0)
     monkeypatch.setattr(pacemaker, "cib", lambda _: cib(""))
     monkeypatch.setattr(effective, "resources", lambda *_: {"WebSite": web})
-    monkeypatch.setattr(agents, "apache", lambda *_: trial)
+    monkeypatch.setattr(agents, "try_apache", lambda *_: trial)
     answer(monkeypatch, STATUS % "Started")
     checks.test_tidy(lab)
     answer(monkeypatch, STATUS % "Starting")
@@ -58,7 +58,9 @@ def test_a_start_that_is_only_slow_passes_but_hides_no_mistake(lab, monkeypatch,
     monkeypatch.setitem(timeouts.WAITS, "resource", 0)
     monkeypatch.setattr(pacemaker, "cib", lambda _: cib(""))
     monkeypatch.setattr(effective, "resources", lambda *_: {"WebSite": web})
-    monkeypatch.setattr(agents, "apache", lambda *_: SimpleNamespace(status=status, stderr=said))
+    monkeypatch.setattr(
+        agents, "try_apache", lambda *_: SimpleNamespace(status=status, stderr=said)
+    )
     monkeypatch.setattr(site, "untidy", lambda *_: None)
     answer(monkeypatch, STATUS % "Starting")
     checks.test_tidy(lab)
@@ -73,19 +75,21 @@ def test_a_diagnosis_keeps_its_cause(lab, monkeypatch, planted):
         monkeypatch.setattr(module, "diagnosis_runs", lambda lab: planted)
     ip = effective.Resource("ocf:heartbeat:IPaddr2", {"nic": "eth1"}, 0, ())
     assert (
-        "eth1" in str(definition_findings.refused(lab[1], "ClusterIP", ip, "findif"))
+        "eth1" in str(definition_findings.explain_refusal(lab[1], "ClusterIP", ip, "findif"))
     ) != planted
-    assert bool(apache_findings.planted(lab[1])) == planted
+    assert bool(apache_findings.describe_symptom_only(lab[1])) == planted
 
 
 def test_a_failure_is_put_into_words(lab):
-    found = symptoms.failed(lab[1], ["my_ip_start_0 on pacemaker02: Not configured"])
+    found = symptoms.explain_failure(lab[1], ["my_ip_start_0 on pacemaker02: Not configured"])
     assert found.sentence == 'The start of my_ip failed on pacemaker02: "Not configured".'
 
 
 def test_the_node_with_the_rarest_view_comes_first(lab):
     views = {node.name: f"members 1 2 3, quorum, configuration {node is lab[2]}" for node in lab}
-    assert symptoms.disagreement(lab, views).sentence.startswith("pacemaker02 reports another")
+    assert symptoms.explain_disagreement(lab, views).sentence.startswith(
+        "pacemaker02 reports another"
+    )
 
 
 @pytest.mark.parametrize(
@@ -113,7 +117,7 @@ def test_the_reason_for_too_little_stickiness_comes_first(section, content, valu
     ],
 )
 def test_a_setting_that_the_scheduler_blames_is_in_the_sentence(advice, end):
-    found = definition_findings.blamed("R would not start.", advice)
+    found = definition_findings.blame_settings("R would not start.", advice)
     assert (found.sentence, found.more) == (f"R would not start{end}", "`undo`")
 
 
@@ -161,15 +165,17 @@ def test_only_overlaps_are_mended_and_only_on_nodes_with_power(lab, monkeypatch,
 
 
 def test_the_port_that_a_status_url_implies_is_named(monkeypatch):
-    monkeypatch.setattr(apache_findings, "_deaf", lambda *_: "`Listen 80`")
+    monkeypatch.setattr(apache_findings, "_quote_wrong_listen_lines", lambda *_: "`Listen 80`")
     parameters = {"statusurl": "https://localhost/server-status"}
-    found = apache_findings.not_started(SimpleNamespace(name="a"), parameters, "no status page")
+    found = apache_findings.explain_start_error(
+        SimpleNamespace(name="a"), parameters, "no status page"
+    )
     assert "means port 443 of 127.0.0.1, but a has `Listen 80`" in found.sentence
 
 
 def test_listen_is_not_blamed_if_apache_does_not_show_its_configuration(monkeypatch):
     monkeypatch.setattr(apache_findings._httpd, "directives", lambda *_: [])
-    assert apache_findings._deaf(None, "127.0.0.1", 80) == ""
+    assert apache_findings._quote_wrong_listen_lines(None, "127.0.0.1", 80) == ""
 
 
 @pytest.mark.parametrize("role", ['Started" failed="true', "Stopping"])

@@ -6,7 +6,7 @@ from lxml import etree
 from halab.cluster.effective import Monitor, Resource
 from halab.lab.predictions import Registered
 from halab.our_checks.ch06_drills import _findings
-from halab.our_checks.common.facts import watched
+from halab.our_checks.common.facts import check_monitors
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from halab.our_checks.common.facts import watched
     ],
 )
 def test_each_fault_of_a_monitor_has_its_advice(monitors, advice):
-    seen = watched(Resource("", {}, 0, monitors), 10, 60)
+    seen = check_monitors(Resource("", {}, 0, monitors), 10, 60)
     assert advice in _findings.monitor(None, {"WebSite": seen}).hint
 
 

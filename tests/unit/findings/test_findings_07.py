@@ -55,10 +55,10 @@ def test_the_wrong_machine_is_named_except_in_the_diagnosis(diagnosis):
 )
 def test_a_node_that_is_named_in_the_wrong_form_gets_the_right_form(parameter, value, form):
     device = Device("Fencing", "fence_xvm", {parameter: value}, True)
-    assert form in host_maps.wrong_form([device], "n2").hint
+    assert form in host_maps.explain_wrong_form([device], "n2").hint
 
 
 @pytest.mark.parametrize("value", ["n1:n1", "n1:n2", "n1:n1;n2:n2", "n1:n1;n22:n22"])
 def test_the_form_of_a_map_with_only_pairs_is_not_blamed(value):
     device = Device("Fencing", "fence_xvm", {"pcmk_host_map": value}, True)
-    assert host_maps.wrong_form([device], "n2") is None
+    assert host_maps.explain_wrong_form([device], "n2") is None

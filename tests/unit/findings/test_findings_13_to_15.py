@@ -5,7 +5,7 @@ import pytest
 from halab.cluster import pacemaker
 from halab.our_checks.ch14_two_nodes import _findings as two_nodes
 from halab.our_checks.ch15_storage import sbd, timing
-from halab.our_checks.common.problem import explained
+from halab.our_checks.common.problem import explain_problem
 
 TIMES = {"watchdog": 10, "msgwait": 20}
 
@@ -21,13 +21,13 @@ TIMES = {"watchdog": 10, "msgwait": 20}
     ],
 )
 def test_a_problem_brings_its_own_advice(problem, words):
-    found = explained("On one", problem)
+    found = explain_problem("On one", problem)
     assert found.sentence == f"On one, {problem}."
     assert words in found.hint
 
 
 def test_a_plain_text_leaves_the_advice_to_the_check():
-    assert not explained("On one", "sbd is inactive").hint
+    assert not explain_problem("On one", "sbd is inactive").hint
 
 
 def test_a_setting_is_quoted_with_its_resource():

@@ -63,9 +63,9 @@ def test_haproxy_uses_the_sections_of_the_site_only():
 
 
 def test_apaches_rule_for_another_location_is_not_blamed():
-    known = _httpd.parse((CAPTURED / "apache-dump.txt").read_text())
+    known = _httpd.parse_dump((CAPTURED / "apache-dump.txt").read_text())
     assert "Require local" in [one.text for one in known]
-    assert [one.text for one in _httpd.diverting(known)] == ["DocumentRoot /srv"]
+    assert [one.text for one in _httpd.select_diverting(known)] == ["DocumentRoot /srv"]
 
 
 @pytest.mark.parametrize("tool", ["nft", "iptables"])

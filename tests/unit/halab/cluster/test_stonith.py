@@ -85,7 +85,7 @@ class Node:
 
 
 def test_only_fence_devices() -> None:
-    assert stonith.devices(Node()) == {
+    assert stonith.read_devices(Node()) == {
         "Aux": Device("Aux", "null", {"hostlist": "n1 n2"}, False),
         "Fencing": Device(
             "Fencing",
@@ -97,12 +97,12 @@ def test_only_fence_devices() -> None:
 
 
 def test_the_key_file_of_the_first_device() -> None:
-    assert stonith.key_file(Node()) == "/etc/cluster/own.key"
-    assert stonith.key_file(Node(crm_simulate="<transition_graph/>")) == fencing.KEY
+    assert stonith.find_key_file(Node()) == "/etc/cluster/own.key"
+    assert stonith.find_key_file(Node(crm_simulate="<transition_graph/>")) == fencing.KEY
 
 
 def test_what_the_fencer_wrote_about_its_devices() -> None:
-    assert stonith.attempts(Node(journalctl=JOURNAL), "pacemaker03", 0) == [
+    assert stonith.read_attempts(Node(journalctl=JOURNAL), "pacemaker03", 0) == [
         "Delaying 'reboot' action targeting pacemaker03 using Fencing for 600s",
         "Operation 'reboot' targeting pacemaker03 using Fencing could not be executed: "
         "Timed out (Fence agent did not complete within 1s)",
@@ -113,7 +113,7 @@ def test_what_the_fencer_wrote_about_its_devices() -> None:
 def test_a_device_that_was_asked_for_something_else() -> None:
     graph = GRAPH.replace("key_file=", 'pcmk_reboot_action="status" key_file=')
     node = Node(journalctl=JOURNAL, crm_simulate=graph)
-    assert stonith.attempts(node, "pacemaker02", 0) == [
+    assert stonith.read_attempts(node, "pacemaker02", 0) == [
         "Operation 'reboot' targeting pacemaker02 using Fencing returned 0: "
         "Fencing was asked for `status`"
     ]

@@ -1,7 +1,7 @@
 from lxml import etree
 
 from halab.core.command import Result
-from halab.our_checks.common import trial
+from halab.our_checks.common import trial_resources
 
 NODES = ["n1", "n2"]
 CIB = etree.fromstring(
@@ -29,37 +29,40 @@ class Scheduler:
     def run(self, command: str, *args: object, timeout: float, input: bytes) -> Result:
         if "--save-output" in command:
             return Result("n1", "", 0, input.decode(), "")
-        operations = self.added if trial.TRIAL.encode() in input else self.deleted
+        operations = self.added if trial_resources.TRIAL.encode() in input else self.deleted
         return Result("n1", "", 0, f"<transition_graph>{operations}</transition_graph>", "")
 
 
-STARTS = "".join(operation("start", trial.TRIAL + name, name) for name in NODES)
-PROBE = operation("monitor", trial.TRIAL + "n1", "n1")
-STOP = operation("stop", trial.TRIAL + "n1", "n1")
+STARTS = "".join(operation("start", trial_resources.TRIAL + name, name) for name in NODES)
+PROBE = operation("monitor", trial_resources.TRIAL + "n1", "n1")
+STOP = operation("stop", trial_resources.TRIAL + "n1", "n1")
 
 
 def test_nothing_hinders_a_cluster_that_probes_starts_and_stops() -> None:
-    assert trial.hindrances(Scheduler(PROBE + STARTS, STOP), CIB, NODES) == []
+    assert trial_resources.list_hindrances(Scheduler(PROBE + STARTS, STOP), CIB, NODES) == []
 
 
 def test_each_hindrance_is_named() -> None:
-    only_one = operation("start", trial.TRIAL + "n1", "n1")
-    assert trial.hindrances(Scheduler(PROBE + only_one, STOP), CIB, NODES) == [
+    only_one = operation("start", trial_resources.TRIAL + "n1", "n1")
+    assert trial_resources.list_hindrances(Scheduler(PROBE + only_one, STOP), CIB, NODES) == [
         "a new resource does not start on n2"
     ]
-    assert trial.hindrances(Scheduler(STARTS, STOP), CIB, NODES) == [
+    assert trial_resources.list_hindrances(Scheduler(STARTS, STOP), CIB, NODES) == [
         "pacemaker does not ask the nodes whether a new resource already runs"
     ]
-    assert trial.hindrances(Scheduler(PROBE + STARTS), CIB, NODES) == [
+    assert trial_resources.list_hindrances(Scheduler(PROBE + STARTS), CIB, NODES) == [
         "a deleted resource goes on running"
     ]
-    assert trial.hindrances(Scheduler(""), CIB, NODES) == [
+    assert trial_resources.list_hindrances(Scheduler(""), CIB, NODES) == [
         "a new resource does not start on n1, n2"
     ]
 
 
 def test_what_no_operation_stops_is_kept_without_quorum() -> None:
     running: dict[str, str | None] = {"ClusterIP": "n1", "WebSite": None}
-    assert trial.kept_without_quorum(Scheduler(""), CIB, running) == ["ClusterIP", "a new resource"]
+    assert trial_resources.list_kept_without_quorum(Scheduler(""), CIB, running) == [
+        "ClusterIP",
+        "a new resource",
+    ]
     stops = STOP + operation("stop", "ClusterIP", "n1")
-    assert trial.kept_without_quorum(Scheduler(stops), CIB, running) == []
+    assert trial_resources.list_kept_without_quorum(Scheduler(stops), CIB, running) == []

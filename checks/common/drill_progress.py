@@ -1,4 +1,4 @@
-"""What a drill of a check tells the student who waits: its steps, and its timeline.
+"""Report the progress of a check's drill to the student who waits: its steps and timeline.
 
 No verdict rests on any of this, and none of it runs when nobody listens.
 """
@@ -21,18 +21,18 @@ from halab.lab.lab import Lab
 from halab.lab.observations import Observer
 
 #: Seconds between two requests, and between two observations, of a probe that only draws.
-EVERY = 0.25
+POLL = 0.25
 #: How a step ends that reports a result. The other steps are marks of the timeline.
 RESULT = re.compile(r" after \d+ s$")
 
 
-def after(since: float, text: str) -> None:
+def report_elapsed(since: float, text: str) -> None:
     """Say what has happened, and how long after a moment of the monotonic clock."""
     progress_events.say(f"{text} after {time.monotonic() - since:.0f} s")
 
 
-def tell(history: History) -> None:
-    """Offer a timeline. Of those of one run, the student sees the one with the longest outage."""
+def offer_timeline(history: History) -> None:
+    """Offer a timeline to the student, who sees the one with the run's longest outage."""
     if progress_events.listeners and history.samples:
         progress_events.tell(
             progress_events.Step("timeline", TypeAdapter(History).dump_json(history).decode())
@@ -40,17 +40,17 @@ def tell(history: History) -> None:
 
 
 @contextmanager
-def told() -> Iterator[None]:
+def offer_timelines() -> Iterator[None]:
     """Offer the timeline of each client that ends in this block, with the steps as its marks."""
     if not progress_events.listeners:
         yield
         return
-    done: list[tuple[float, str]] = []
+    steps: list[tuple[float, str]] = []
     recorded: list[tuple[float, History]] = []
 
     def note(step: progress_events.Step) -> None:
         if step.kind == "step" and not RESULT.search(step.text):
-            done.append((time.monotonic(), step.text))
+            steps.append((time.monotonic(), step.text))
 
     probe.collectors.append(recorded)
     try:
@@ -59,34 +59,36 @@ def told() -> Iterator[None]:
     finally:
         probe.collectors.pop()
     for zero, history in recorded:
-        marks = [(at - zero, text) for at, text in done if 0 <= at - zero <= history.end]
-        tell(replace(history, marks=history.marks or marks))
+        marks = [(at - zero, text) for at, text in steps if 0 <= at - zero <= history.end]
+        offer_timeline(replace(history, marks=history.marks or marks))
 
 
-class _Onlooker(probe.Probe):
+class _TimelineProbe(probe.Probe):
     """A slow probe whose answers are no evidence."""
 
     def __init__(self, lab: Lab) -> None:
-        super().__init__(lab, every=EVERY, after=0, holders=True)
-        self._observer = Observer(lab, every=EVERY)
+        super().__init__(lab, every=POLL, after=0, holders=True)
+        self._observer = Observer(lab, every=POLL)
 
     def _sample(self) -> None:
         sent = self.clock
         node, _ = http.fetch_once(self.url, self.timeout)
         with self._lock:
-            insort(self.history.samples, Sample(sent, self.clock, node), key=lambda one: one.sent)
+            insort(
+                self.history.samples, Sample(sent, self.clock, node), key=lambda sample: sample.sent
+            )
 
 
 @contextmanager
-def watched(lab: Lab) -> Iterator[None]:
+def record_timeline(lab: Lab) -> Iterator[None]:
     """Offer a timeline of a drill that has no probe of its own."""
-    with told(), ExitStack() as stack:
+    with offer_timelines(), ExitStack() as stack:
         if progress_events.listeners:
             with suppress(HalabError, OSError), answers.recording.paused():
-                stack.callback(_end, _Onlooker(lab).__enter__())
+                stack.callback(_stop_probe, _TimelineProbe(lab).__enter__())
         yield
 
 
-def _end(onlooker: probe.Probe) -> None:
+def _stop_probe(running_probe: probe.Probe) -> None:
     with suppress(HalabError, OSError):
-        onlooker.__exit__(None)
+        running_probe.__exit__(None)

@@ -1,4 +1,4 @@
-"""Causes that a check looks for after a finding. Each hint is empty unless its cause is there."""
+"""Causes that a failed check looks for in the nodes' files and journals."""
 
 from halab.grading import invisible
 from halab.grading.expect import Finding
@@ -14,23 +14,26 @@ JOURNAL = (
 KEEPS_OUT = "rejected|unable to form|Invalid packet|bad magic|Unsupported version|MTU"
 
 
-def invisible_character(lab: Lab, path: str) -> Finding | None:
+def explain_invisible_character(lab: Lab, path: str) -> Finding | None:
     """Explain a character in a file that looks like a space, or like nothing."""
     for node in lab:
-        if found := invisible.in_file(node.name, path, node.run("cat %s", path).stdout):
-            return found
+        if finding := invisible.in_file(node.name, path, node.run("cat %s", path).stdout):
+            return finding
     return None
 
 
-def corosync_error(node: Node) -> str:
-    """What the running corosync complains about now. It repeats that for each packet or client."""
+def read_corosync_error(node: Node) -> str:
+    """Return what the running corosync complains about now; empty if nothing.
+
+    It repeats a complaint for each packet or client, so the last seconds of its journal suffice.
+    """
     for options in ("--priority=err", f"--priority=warning --grep='{KEEPS_OUT}'"):
-        lines = _journal(node, "corosync", f"--since=-15s {options}")
+        lines = _read_journal(node, "corosync", f"--since=-15s {options}")
         if lines:
             return min(lines)  # the same line, wherever these seconds begin
     return ""
 
 
-def _journal(node: Node, unit: str, options: str) -> list[str]:
+def _read_journal(node: Node, unit: str, options: str) -> list[str]:
     lines = node.run(f"{JOURNAL} {options}", unit, unit).stdout.splitlines()
     return [line.strip() for line in lines]

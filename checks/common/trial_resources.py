@@ -11,44 +11,50 @@ from halab.cluster import scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.shell import Shell
 
-#: The id of a trial resource begins so; the name of the only node that may run it follows.
+#: The prefix of a trial resource's id. The name of the only node that may run it follows.
 TRIAL = "halab-trial-"
 #: Options that can keep the cluster from starting or stopping anything, with harmless values.
-FREE = {"maintenance-mode": "false", "stop-all-resources": "false", "symmetric-cluster": "true"}
+HARMLESS_OPTIONS = {
+    "maintenance-mode": "false",
+    "stop-all-resources": "false",
+    "symmetric-cluster": "true",
+}
 
 
-def hindrances(node: Shell, cib: Element, places: list[str]) -> list[str]:
-    """What the cluster would not do for a resource that is added and later deleted.
+def list_hindrances(node: Shell, cib: Element, places: list[str]) -> list[str]:
+    """Return what the cluster would fail to do for a resource that is added and later deleted.
 
     `places` are names of nodes: each must start a new resource. Fencing plays no part. Raises as
     `scheduler.graph` does.
     """
-    added = _with_trials(cib, places)
+    added = _add_trials(cib, places)
     graph = scheduler.graph(node, added)
     started = {op.node for op in scheduler.read_graph(graph).operations if _is_trial(op, "start")}
-    found = []
+    problems = []
     idle = [place for place in places if place not in started]
     if idle:
-        found.append(f"a new resource does not start on {', '.join(idle)}")
+        problems.append(f"a new resource does not start on {', '.join(idle)}")
     if started and not graph.findall(f".//rsc_op[@operation_key='{TRIAL}{places[0]}_monitor_0']"):
-        found.append("pacemaker does not ask the nodes whether a new resource already runs")
+        problems.append("pacemaker does not ask the nodes whether a new resource already runs")
     if started:
-        deleted = _without_trials(scheduler.carried_out(node, added))
+        deleted = _delete_trials(scheduler.carried_out(node, added))
         stops = [op for op in scheduler.simulate(node, deleted).operations if _is_trial(op, "stop")]
         if not stops:
-            found.append("a deleted resource goes on running")
-    return found
+            problems.append("a deleted resource goes on running")
+    return problems
 
 
-def kept_without_quorum(node: Shell, cib: Element, running: dict[str, str | None]) -> list[str]:
-    """The resources that a partition without quorum would not stop; `a new resource` is one that
-    does not exist yet.
+def list_kept_without_quorum(
+    node: Shell, cib: Element, running: dict[str, str | None]
+) -> list[str]:
+    """Return the resources that a partition without quorum would not stop.
 
-    `running` says on which node each resource runs now. Raises as `scheduler.graph` does.
+    The name `a new resource` stands for one that does not exist yet. `running` says on which node
+    each resource runs now. Raises StudentError if the scheduler fails.
     """
     place = next(cib.iterfind("./configuration/nodes/node")).get("uname", "")
-    added = _with_trials(cib, [place])
-    for option, value in FREE.items():
+    added = _add_trials(cib, [place])
+    for option, value in HARMLESS_OPTIONS.items():
         scheduler.set_option(added, option, value)
     alone = scheduler.without_quorum(scheduler.carried_out(node, added))
     after = scheduler.simulate(node, alone).after({**running, TRIAL + place: place})
@@ -56,8 +62,8 @@ def kept_without_quorum(node: Shell, cib: Element, running: dict[str, str | None
     return ["a new resource" if name.startswith(TRIAL) else name for name in kept]
 
 
-def _with_trials(cib: Element, places: list[str]) -> Element:
-    """A copy of the CIB with a trial resource for each of these nodes, and every one managed."""
+def _add_trials(cib: Element, places: list[str]) -> Element:
+    """Return a copy of the CIB with a trial resource for each of these nodes, all managed."""
     changed = copy.deepcopy(cib)
     changed.set("have-quorum", "1")
     scheduler.set_option(changed, "stonith-enabled", "false")
@@ -68,8 +74,8 @@ def _with_trials(cib: Element, places: list[str]) -> Element:
     return scheduler.managed(changed)
 
 
-def _without_trials(cib: Element) -> Element:
-    """The CIB after its trial resources were deleted."""
+def _delete_trials(cib: Element) -> Element:
+    """Delete the trial resources and their constraints from this CIB, and return it."""
     for element in cib.findall("./configuration/*/*"):
         if TRIAL in (element.get("rsc") or element.get("id") or ""):
             scheduler.remove(element)
@@ -77,5 +83,5 @@ def _without_trials(cib: Element) -> Element:
 
 
 def _is_trial(operation: scheduler.Operation, task: str) -> bool:
-    """Is this the start (or stop) of a trial resource?"""
+    """Tell whether this operation is the given task, such as `start`, of a trial resource."""
     return operation.resource.startswith(TRIAL) and operation.task == task

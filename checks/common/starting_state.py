@@ -1,4 +1,7 @@
-"""Where a chapter or its drill begins, also if its cell has run before or was interrupted."""
+"""Bring the cluster to where a chapter or a drill begins.
+
+Its cell may have run before, or may have been interrupted.
+"""
 
 from halab.core.errors import HalabError, StudentError
 from halab.course import asking, batch_runs, bookmarks, exercises
@@ -8,8 +11,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 lazy from halab.course import questions
 
-#: A pacemaker that has no DC yet would wait for one before it ends. One that is ended during its
-#: start may leave a core file, which would cost the student a point in later chapters.
+#: Kills pacemaker, because without a DC it would wait for one before it stops. Then removes any
+#: core file of that kill, which would cost the student a point in later chapters.
 END_PACEMAKER = """systemctl is-active --quiet pacemaker || exit 0
 systemctl stop --no-block pacemaker; systemctl kill --signal=KILL pacemaker
 systemctl stop pacemaker; systemctl reset-failed pacemaker; rm -f /var/lib/pacemaker/cores/core*"""
@@ -17,10 +20,11 @@ systemctl stop pacemaker; systemctl reset-failed pacemaker; rm -f /var/lib/pacem
 IN_CIB = "cat /var/lib/pacemaker/cib/cib.xml | grep -q "
 
 
-def ask_first(lab: Lab, has_work: str) -> None:
+def confirm_start_over(lab: Lab, has_work: str) -> None:
     """Ask a person before a chapter starts over, if the command `has_work` succeeds on a node.
 
-    After a restart of the kernel, many run all cells again. Raises UsageError to keep the work.
+    Many students run all cells again after a restart of the kernel. Raises UsageError to keep the
+    work.
     """
     if not questions.is_interactive() and not batch_runs.on_own_cluster(lab):
         return
@@ -43,10 +47,10 @@ def require_measured(drills: dict, what: str) -> None:
         raise StudentError(f"this kernel lacks the measurement of {what}", fix=fix)
 
 
-def serving(lab: Lab) -> Node:
-    """Return the node that holds the address, once the cluster is whole and idle."""
+def prepare_and_find_holder(lab: Lab) -> Node:
+    """Repair the cluster if necessary, wait until it is idle, and return the address's holder."""
     # Healing takes seconds even if nothing is broken, so a first run must not pay for it.
-    if not _is_whole(lab):
+    if not is_cluster_whole(lab):
         faults.heal(lab, settings=False)  # a constraint may be an exercise's to remove
     until.idle(lab.nodes[0])
     return lab.node(until.held(lab))
@@ -63,8 +67,8 @@ def move_address(home: Node) -> None:
         home.run("crm_resource --resource ClusterIP --clear")
 
 
-def _is_whole(lab: Lab) -> bool:
-    """Whether one node holds the address, and each sees all nodes ready and no failure."""
+def is_cluster_whole(lab: Lab) -> bool:
+    """Tell whether one node holds the address, and each sees all nodes ready and no failure."""
     if any(node.state != "running" for node in lab) or not lab.holder():
         return False
     try:
