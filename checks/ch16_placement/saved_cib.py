@@ -8,7 +8,7 @@ from lxml import etree
 
 from halab.cluster.pacemaker import Element
 from halab.core.errors import UsageError
-from halab.core.unicode_files import encoding_of
+from halab.core.unicode_files import decode_unicode
 
 LARGEST = 20_000_000
 #: What the time for all losses grows with -> the most of them, and where a CIB has them.
@@ -45,7 +45,7 @@ def read(path: Path) -> Element:
         raise UsageError(f"{path} is larger than 20 MB", fix="run crm_simulate on it yourself")
     if data.startswith(PACKED):
         raise UsageError(f"{path} is compressed", fix="unpack it first")
-    text = data.decode(encoding_of(data), errors="replace").strip()
+    text = decode_unicode(data, errors="replace").strip()
     if not text.startswith("<"):
         raise UsageError(f"{path} {'does not begin as XML' if text else 'is empty'}", fix=SAVE)
     if "<!DOCTYPE" in text:  # its entities could name other files

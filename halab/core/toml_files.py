@@ -3,13 +3,13 @@
 import tomllib
 from typing import Any
 
-from halab.core.unicode_files import encoding_of
+from halab.core.unicode_files import decode_unicode
 
 
 def parse(content: bytes) -> dict[str, Any]:
     """Parse a file in UTF-8 or UTF-16. Raises ValueError."""
     try:
-        text = content.decode(encoding_of(content))
+        text = decode_unicode(content)
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
         raise ValueError(f"line {line} is not UTF-8; save the file as UTF-8") from None

@@ -1,12 +1,12 @@
-"""Text files as people's editors save them."""
+"""Decode text files as people's editors save them: settings, notebooks, rosters, saved CIBs."""
 
-import codecs
+import json
 
 
-def encoding_of(content: bytes) -> str:
-    """The encoding that a byte order mark names, or else UTF-8. Decoding with it drops the mark.
+def decode_unicode(content: bytes, errors: str = "strict") -> str:
+    """Decode UTF-8, UTF-16 or UTF-32, and drop a byte order mark. Raises UnicodeDecodeError.
 
-    Editors on Windows write that mark, and `>` in Windows PowerShell writes UTF-16.
+    Editors on Windows write that mark, and `>` in Windows PowerShell writes UTF-16. Without a mark,
+    UTF-16 and UTF-32 must begin with an ASCII character (RFC 4627, section 3).
     """
-    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return "utf-16" if is_wide else "utf-8-sig"
+    return content.decode(json.detect_encoding(content), errors)

@@ -13,7 +13,7 @@ from nbformat import NotebookNode
 
 from halab.core.errors import UsageError
 from halab.core.manifests import Manifest
-from halab.core.unicode_files import encoding_of
+from halab.core.unicode_files import decode_unicode
 from halab.course import solution_markers
 from halabctl.checker import runner
 
@@ -82,7 +82,7 @@ def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
 
 def marked_lines(content: bytes) -> dict[int, str]:
     """Number -> text of the lines that mark a solution, or stand between two markers."""
-    text = content.decode(encoding_of(content), errors="replace")
+    text = decode_unicode(content, errors="replace")
     forms = (solution_markers.INSIDE, solution_markers.LINE_MARK, TEXT_MARK)
     found, inside = {}, False
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):

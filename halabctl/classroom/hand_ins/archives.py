@@ -21,7 +21,7 @@ from typing import IO
 
 from halab.core.errors import StudentError, UsageError
 from halab.core.files import open_file
-from halabctl.classroom.hand_ins import decoding
+from halabctl.classroom.hand_ins.file_name_encodings import guess_encoding
 
 #: No notebook and no archive of a student may be larger, in bytes. Old outputs count, too.
 LARGEST = 100_000_000
@@ -95,7 +95,7 @@ def _on_disk(path: Path, place: PurePosixPath) -> Iterator[Upload]:
 def _readable(name: str) -> str:
     """The name of a file on disk as text, with composed accents."""
     raw = os.fsencode(name)
-    return unicodedata.normalize("NFC", raw.decode(decoding.encoding(raw), "replace"))
+    return unicodedata.normalize("NFC", raw.decode(guess_encoding(raw), "replace"))
 
 
 def _in_archive(place: PurePosixPath, archive: Archive) -> Iterator[Upload]:
@@ -165,7 +165,7 @@ def _members(archive: Archive) -> list[tuple[str, zipfile.ZipInfo | tarfile.TarI
     entries = [one for one in reader.infolist() if not one.filename.endswith(("/", "\\"))]
     # zipfile takes names without the flag as cp437. Their real encoding is that of the packer.
     raw = {one: one.filename.encode("cp437") for one in entries if not one.flag_bits & UTF8}
-    encoding = decoding.encoding(b"\n".join(raw.values()))
+    encoding = guess_encoding(b"\n".join(raw.values()))
     found: list[tuple[str, zipfile.ZipInfo | tarfile.TarInfo, float]] = []
     for one in entries:
         name = raw[one].decode(encoding, "replace") if one in raw else one.filename

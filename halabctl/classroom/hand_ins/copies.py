@@ -22,9 +22,9 @@ from nbformat.v4 import new_code_cell
 
 from halab.core.errors import StudentError
 from halab.core.paths import NOTEBOOKS
+from halab.core.unicode_files import decode_unicode
 from halab.course import chapters
 from halab.course.variant import Variant
-from halabctl.classroom.hand_ins import decoding
 from halabctl.editions import student_edition
 from halabctl.editions.cell_matching import (
     ADDED,
@@ -243,7 +243,7 @@ def parse_notebook(data: bytes) -> NotebookNode:
         raise StudentError(TOO_LONG)
     try:
         # Without validation: it takes ten times as long, and nbformat only logs what it finds.
-        notebook = nbformat.convert(nbformat.reader.reads(data.decode(decoding.encoding(data))), 4)
+        notebook = nbformat.convert(nbformat.reader.reads(_decode(data)), 4)
         for number, cell in enumerate(notebook.cells):
             cell.setdefault("id", f"without-id-{number}")
             text = cell.source.replace("\r\n", "\n").replace("\r", "\n")
@@ -260,6 +260,14 @@ def parse_notebook(data: bytes) -> NotebookNode:
     if sum(cell.source.count("\n") for cell in notebook.cells) > _MOST_LINES:
         raise StudentError(TOO_LONG)  # some editors write a cell as one string
     return notebook
+
+
+def _decode(data: bytes) -> str:
+    """Decode a notebook. An editor that has saved it in a code page must not cost the grade."""
+    try:
+        return decode_unicode(data)
+    except UnicodeDecodeError:
+        return data.decode("cp1252", "replace")
 
 
 def _has_too_many_values(data: bytes) -> bool:

@@ -12,7 +12,8 @@ from pathlib import Path
 from halab.core.errors import StudentError
 from halab.course import chapters
 from halabctl.classroom.hand_ins import roster_file
-from halabctl.classroom.hand_ins.decoding import plain, spellings, words
+from halabctl.classroom.hand_ins.decoding import plain, words
+from halabctl.classroom.hand_ins.file_name_encodings import list_spellings
 from halabctl.classroom.hand_ins.layouts import Sender, _canvas
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.search import _NOTEBOOK, HandIn, Notebook
@@ -286,7 +287,9 @@ class _Index:
         person = self.numbers.get((sender.platform, sender.number))
         if sender.platform != "Moodle" or person in self._named(sender.name):
             return set()
-        return next(filter(None, map(self.teams.get, map(_team, spellings(sender.name)))), set())
+        return next(
+            filter(None, map(self.teams.get, map(_team, list_spellings(sender.name)))), set()
+        )
 
     def _sent_by(self, sender: Sender, label: str) -> set[str]:
         student = self.numbers.get((sender.platform, sender.number))
@@ -362,7 +365,7 @@ class _Index:
 
     def _named(self, name: str) -> set[str]:
         """The students with exactly this name, in any order of its words and in any encoding."""
-        for spelling in spellings(name):
+        for spelling in list_spellings(name):
             parts = words(spelling)
             for start in range(len(parts)):
                 if ids := self.similar.get(_loose("".join(parts[start:] + parts[:start]))):

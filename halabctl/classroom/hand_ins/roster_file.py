@@ -92,7 +92,7 @@ class Student:
 def sheet(path: Path) -> Sheet:
     """Read the table of a roster. Raises UsageError."""
     return spreadsheet.read(
-        path, "the roster", lambda title: MEANINGS.get(plain(title)), spare=True
+        path, "the roster", lambda title: MEANINGS.get(plain(title)), allow_spare_cells=True
     )
 
 
@@ -139,6 +139,8 @@ def read_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Student
 
     Raises UsageError for a line without an id, and for an id twice.
     """
+    if table.encoding_note:
+        say(table.encoding_note)
     places, aliases = columns(table), _find_aliases(table)
     found: dict[str, Student] = {}
     footers = []
@@ -165,7 +167,9 @@ def read_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Student
             message = f"{table.path} has {student.id} twice, in lines {other.line} and {number}"
             raise UsageError(message, fix="give every student an id of their own")
         found[key] = student
-        if number in table.long and places.get("id"):  # nothing can shift the first column
+        if number in table.overlong_lines and places.get(
+            "id"
+        ):  # nothing can shift the first column
             say(f"{table.path}, line {number}, has more cells than titles; is {student.id} the id?")
     if not found:
         raise UsageError(f"{table.path} has no student", fix="write one line for each student")
