@@ -15,7 +15,7 @@ from halab.lab.lab import current
 from halabctl import chapter_choice
 lazy from halab.course import chapters
 lazy from halabctl.classroom.hand_ins import archives, choosing, copies, missing_files
-lazy from halabctl.classroom.hand_ins.search import HandIn, Notebook
+lazy from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 lazy from halabctl.classroom.records import results
 lazy from halabctl.classroom.records.results import Results
 lazy from halabctl.cli.replay import failed_cells, replay

@@ -18,7 +18,7 @@ from halab.core.errors import StudentError
 from halab.course import chapters, exercises
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies, copying
-from halabctl.classroom.hand_ins.search import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 from halabctl.classroom.records.counting import Attempt, counting, is_earlier
 from halabctl.editions import answered_cells, cell_matching
 from halabctl.editions.submission import HELPER, MANIFEST, TOUR

@@ -11,9 +11,9 @@ from halab.course.variant import Variant
 from halabctl.classroom import job
 from halabctl.classroom.hand_ins import choosing, copying, roster
 from halabctl.classroom.hand_ins.choosing import Choice, Found, Seen
+from halabctl.classroom.hand_ins.hand_in import HandIn
 from halabctl.classroom.hand_ins.layouts import Sender, worksheet_time
 from halabctl.classroom.hand_ins.roster_file import Student
-from halabctl.classroom.hand_ins.search import HandIn
 from halabctl.classroom.records.counting import Attempt
 
 NOTHING = "handed in nothing"

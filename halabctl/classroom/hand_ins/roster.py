@@ -14,9 +14,9 @@ from halab.course import chapters
 from halabctl.classroom.hand_ins import roster_file
 from halabctl.classroom.hand_ins.decoding import plain, words
 from halabctl.classroom.hand_ins.file_name_encodings import list_spellings
+from halabctl.classroom.hand_ins.hand_in import NOTEBOOK_ENDING, HandIn, Notebook
 from halabctl.classroom.hand_ins.layouts import Sender, _canvas
 from halabctl.classroom.hand_ins.roster_file import Student
-from halabctl.classroom.hand_ins.search import _NOTEBOOK, HandIn, Notebook
 from halabctl.editions.submission import MANIFEST
 
 #: Moodle's number of a hand-in, after the student's name.
@@ -69,7 +69,7 @@ def find_conflicts(hand_ins: list[HandIn], students: list[Student]) -> dict[str,
     for hand_in in hand_ins:
         texts: set[str] = set()
         for file in hand_in.notebooks:
-            texts.update(_NOTEBOOK.sub("", part) for part in file.place.parts)
+            texts.update(NOTEBOOK_ENDING.sub("", part) for part in file.place.parts)
             texts.update(file.sender.logins if file.sender else ())
         for login in sorted({index.find_login(text) for text in texts} - {""}):
             fitting = index._named(login) | index.aliases.get(login.casefold(), set())
@@ -246,7 +246,7 @@ class _Index:
             if members := self._members(file.sender):
                 return [({one}, 0, replace(file.sender, team=True)) for one in sorted(members)]
             # An id such as `ada_2024_17` only looks like the marks of Canvas.
-            whole = _NOTEBOOK.sub("", file.place.parts[len(file.sender.above)])
+            whole = NOTEBOOK_ENDING.sub("", file.place.parts[len(file.sender.above)])
             ids = self.exact.get(self.chapters.sub("", whole).strip("_- ").casefold(), set())
             return [(ids, 0, None) if ids else (sent, 0, sender)]
         if not ids:
@@ -264,7 +264,7 @@ class _Index:
         if ids and (len(ids) == 1 or self._in(first)):
             return ids, 0
         person = sum(map(str.isalpha, words(first))) > 1 and not batch and not below
-        for text in (*below, *inner[:-1], _NOTEBOOK.sub("", file.place.name), top):
+        for text in (*below, *inner[:-1], NOTEBOOK_ENDING.sub("", file.place.name), top):
             ids = self._in(text)
             if person and plain(self.chapters.sub("", text)).isdigit():
                 ids = {one for one in ids if _alike(first, self.students[one].name)}

@@ -8,7 +8,7 @@ import pytest
 
 from halab.core import manifests
 from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.search import Notebook
+from halabctl.classroom.hand_ins.hand_in import Notebook
 
 SEE, COPY_OF = choosing.see, copies.copy_of
 

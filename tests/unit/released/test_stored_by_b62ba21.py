@@ -8,7 +8,7 @@ import pytest
 
 from halab.course import chapters
 from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.search import Notebook
+from halabctl.classroom.hand_ins.hand_in import Notebook
 from halabctl.editions import cell_matching, merging, work_copies
 from tests import older_hand_ins
 from tests.lengthy import lengthy_except

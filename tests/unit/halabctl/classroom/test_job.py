@@ -5,8 +5,8 @@ from pathlib import PurePosixPath
 import nbformat
 
 from halab.course.variant import Variant
+from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 from halabctl.classroom.hand_ins.roster_file import Student
-from halabctl.classroom.hand_ins.search import HandIn, Notebook
 from halabctl.classroom.job import Job
 from halabctl.editions import student_edition
 from tests.jobs import job_of

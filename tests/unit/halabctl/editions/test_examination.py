@@ -24,7 +24,7 @@ from halab.our_checks import trouble
 from halabctl.checker import runner
 from halabctl.classroom.gradebooks import tables
 from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.search import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 from halabctl.editions import (
     answered_cells,
     cell_matching,

@@ -9,8 +9,8 @@ import pytest
 from halab.course import chapters
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import choosing, copies, matching
+from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 from halabctl.classroom.hand_ins.roster_file import Student
-from halabctl.classroom.hand_ins.search import HandIn, Notebook
 from halabctl.cli import submit_command
 from tests.downloads import ONE, TWO, answered, untouched
 from tests.unit.halabctl.cli.invoke import halab

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from halab.core.errors import UsageError
 from halabctl.classroom.hand_ins import roster, roster_file
-from halabctl.classroom.hand_ins.search import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 from tests.damage import PROPERTY, damaged_bytes
 
 LIST = """id,first_name,last_name,email

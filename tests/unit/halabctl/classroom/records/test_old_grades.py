@@ -8,7 +8,7 @@ import pytest
 from halabctl.classroom import job
 from halabctl.classroom.graders.regrade import regrade
 from halabctl.classroom.hand_ins import search
-from halabctl.classroom.hand_ins.search import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
 from halabctl.classroom.records.results import Results
 from tests.downloads import ONE, untouched
 from tests.jobs import job_of
