@@ -1,8 +1,10 @@
-"""Grade a class: record the downloads, give labs to what has no grade, and write the results."""
+"""Grade a class: record the downloads, give labs to what has no grade, and write the results.
+
+`grade` is the command `halab grade`. A student's replay uses the steps of `Grading`, too.
+"""
 
 import os
-import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from importlib.util import find_spec
@@ -10,18 +12,19 @@ from pathlib import Path
 
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.locks import only_one
-from halab.core.paths import NOTEBOOKS
 from halab.core.settings import load
 from halab.course import chapters
-from halabctl import chapter_choice
-from halabctl.classroom import job, planning
-from halabctl.classroom.gradebooks import moodle_worksheets, platforms, tables
+from halabctl.classroom import job, planning, summary
+from halabctl.classroom.assigned_chapters import format_numbers, select_chapters
+from halabctl.classroom.gradebooks import class_files, export_choice, platform_files, platforms
+from halabctl.classroom.gradebooks.class_grades import compute_grades
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.graders import leftovers, pool, regrade
 from halabctl.classroom.hand_ins import intake, matching, roster, roster_file, search
+from halabctl.classroom.hand_ins.hand_in import HandIn
 from halabctl.classroom.hand_ins.matching import Entry, Planned
 from halabctl.classroom.job import Job, Outcome
-from halabctl.classroom.records import term_results
+from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import MOVED, ClassRecord
 from halabctl.classroom.records.counting import Attempt, remark
 from halabctl.classroom.records.results import Results
@@ -36,176 +39,195 @@ def grade(request: Request, terminal: Terminal) -> int:
     """Do what `halab grade` is asked to, and return its exit code. Raises UsageError, LabError."""
     request.refuse_wrong_use()
     grading = Grading(request, terminal)
-    book = _gradebook(grading.request, terminal, grading.record.assignment)
+    request = grading.request  # its `--only` lacks the chapters that are passed over
+    export = export_choice.open_export(
+        request, terminal, grading.roster_table, grading.record.assignment
+    )
     grading.check_chapters()
-    # Old results must always open.
+    # A command that only rewrites the tables must work even if the teacher's checks are broken.
     if request.hand_ins or request.regrade or request.again or request.checks:
         examination.examine_teachers_checks(grading.due, request.checks)
-    book = book and grading.checked(book)
+    if export:
+        export = export_choice.confirm_assignment(
+            export, request, terminal, grading.record, grading.planned
+        )
     if request.dry_run:
         terminal.preview(grading.preview())
         return 0
     terminal.as_root()
     assert request.out
-    kept = Results(request.out)
+    results = grading.earlier_results or Results(request.out)
     with only_one(request.out / "lock", "grading"):
-        grading.enter(kept)
-        jobs = grading.regraded(kept) if request.regrade else grading.jobs(kept)
-        grading.run(jobs, kept)
-        return grading.finish(kept, book)
-
-
-def _added_by_a_release(named: list[str], before: Collection[str], request: Request) -> list[str]:
-    """The chapters that an update has put between our chapter 15 and a teacher's own.
-
-    The same range as last week must not raise the maximum, so they count only if the command
-    names one of them, or if it is also the first to have a chapter next to them.
-    """
-    records = chapters.all_manifests()
-    ours = [name for name in named if records[name].folder == NOTEBOOKS]
-    added = [name for name in ours if name[:2] > "15" and name not in before]
-    words = f"{request.first},{request.last},{request.listed},{request.only}"
-    typed = re.findall(r"\d+", re.sub(r"(?i)[a-z][^,]*", "", words))  # not 17 of 50-postgresql-17
-    if not added or any(name[:2] in typed for name in added):
-        return []
-    below = [name for name in named if name < added[0]][-1:]
-    above = [name for name in named if name > added[-1]][:1]
-    return added if below and above and {*below, *above} <= set(before) else []
+        grading.save_downloads(results)
+        jobs = (
+            grading.regrade_from_evidence(results)
+            if request.regrade
+            else grading.plan_jobs(results)
+        )
+        grading.run(jobs, results)
+        return grading.finish(results, export)
 
 
 class Grading:
-    """One command. It reads the downloads at once, so that a mistake shows before sudo asks.
+    """The steps of one `halab grade`.
+
+    It reads the stored results, the roster and the downloads at once, so that a mistake shows
+    before sudo asks for a password.
 
     Attributes:
-        record, known: the class, and student -> outcome before any lab of this command.
+        earlier_results: the folder of the results, if an earlier command has used it.
+        record: the record of the class, to which this command adds its downloads.
+        outcomes: student -> outcome, before any lab of this command.
         assigned, due: the chapters that count, and those of them that this command grades.
         passed_over: the chapters in this command's range that the results do not take on.
-        roster_lines: the roster of this command, or else of the last one that had a roster.
-        students: the lines of that roster that are students.
+        roster_table: the file of `--roster`.
+        roster_lines: its lines, or else those of the last command that had a roster.
+        students: those of the lines that are students, and no footers.
         planned: the students in the downloads and on the roster.
-        failed: how many students got no grade from this command.
+        failures: how many students got no grade from this command.
     """
 
     def __init__(self, request: Request, terminal: Terminal) -> None:
-        self.request, self.terminal, self.failed = request, terminal, 0
-        self._open(Results(request.out) if request.out and request.has_results else None)
+        self.request, self.terminal, self.failures = request, terminal, 0
+        self.earlier_results = Results(request.out) if request.out and request.has_results else None
+        self._take_over(self.earlier_results)
+        self.roster_table = roster_file.sheet(request.roster) if request.roster else None
         self.roster_lines = self.record.roster
-        if request.roster:
-            table = roster_file.sheet(request.roster)
-            self.roster_lines = roster_file.read_lines(table, lambda t: terminal.warn(f"note: {t}"))
-        found = self._read_downloads() if request.hand_ins else []
+        if self.roster_table:
+            self.roster_lines = roster_file.read_lines(self.roster_table, self._note)
+        hand_ins = self._read_downloads() if request.hand_ins else []
         sources = {entry.student: entry.sources for entry in self.record.entries if entry.sources}
-        self.students = roster.without_footers(self.roster_lines, found, sources)
-        kept_lines = {student.line for student in self.students}
-        for line in self.roster_lines if request.roster else ():
-            if line.line not in kept_lines:
-                terminal.warn(f"note: {request.roster}, {line.skip_note}")
+        self.students = roster.without_footers(self.roster_lines, hand_ins, sources)
+        if request.roster:
+            student_lines = {student.line for student in self.students}
+            for line in self.roster_lines:
+                if line.line not in student_lines:
+                    self._note(f"{request.roster}, {line.skip_note}")
         self.planned: list[Planned] = []
         if request.hand_ins:
-            self.planned = matching.plan(found, self.students or None, self.due, sources)
+            self.planned = matching.plan(hand_ins, self.students or None, self.due, sources)
 
-    def _open(self, kept: Results | None) -> None:
-        self.kept, request = kept, self.request
-        self.record, self.known = migration.opened(kept) if kept else (ClassRecord(version=1), {})
-        graded = {name for outcome in self.known.values() for name in outcome.parts}
-        before = self.record.assigned or graded
-        named = request.week or chapter_choice.from_list(
-            request.first, request.last, request.listed
-        )
-        if before and self.record.listed and bool(request.first) != bool(request.last):
-            # The end of the range that this command does not name stays where it was.
-            within = [n for n in named if (n <= max(before) if request.first else n >= min(before))]
-            named = within or named
-        self.passed_over = _added_by_a_release(named, before, request)
-        named = [name for name in named if name not in self.passed_over]
-        if request.week:
-            self.request = replace(request, only=_numbers(named))
-            assigned = {*before, *named}
-        elif not request.hand_ins:
-            assigned = set(named if request.listed else before)
-        elif self.record.assigned and not request.names_chapters:
-            assigned = set(before)
-        elif self.record.listed:
-            assigned = {*before, *named}
-        else:
-            assigned = {*graded, *named}
-        self.assigned = sorted(assigned)
+    def _note(self, text: str) -> None:
+        self.terminal.warn(f"note: {text}")
+
+    def _take_over(self, results: Results | None) -> None:
+        """Start from the record and the outcomes of these results, and select the chapters."""
+        self.record, self.outcomes = ClassRecord(version=1), dict[str, Outcome]()
+        if results:
+            self.record, self.outcomes = migration.opened(results)
+        selection = select_chapters(self.request, self.record, self.outcomes)
+        if self.request.week:
+            self.request = replace(self.request, only=format_numbers(selection.requested))
+        self.assigned, self.passed_over = selection.assigned, selection.passed_over
         self.due = self.request.week or self.assigned
 
-    def _read_downloads(self) -> list[search.HandIn]:
-        request, warn = self.request, self.terminal.warn
-        found = search.find(request.hand_ins, request.pattern, self.record.pattern)
+    def _read_downloads(self) -> list[HandIn]:
+        request = self.request
+        hand_ins = search.find(request.hand_ins, request.pattern, self.record.pattern)
         for path in request.hand_ins:
             if not request.roster and path.suffix.lower() in (".csv", ".tsv"):
-                warn(f"note: {path} is no hand-in; if it lists the class, write --roster {path}")
+                self._note(f"{path} is no hand-in; if it lists the class, write --roster {path}")
         if len(request.hand_ins) == 1:
-            search.refuse_damaged(request.hand_ins[0], found)
-        return found
+            search.refuse_damaged(request.hand_ins[0], hand_ins)
+        return hand_ins
 
     def check_chapters(self) -> None:
         """Refuse a week that nobody has handed in, and name the chapters that are left out."""
         request, week = self.request, self.request.week
-        found = [found for one in self.planned for found in one.found]
-        known = set(self.record.assigned).union(*(one.parts for one in self.known.values()))
-        known |= {seen.chapter for seen, _ in found}
-        missing = [name[:2] for name in week if name not in known]
+        available, answered = set(self.record.assigned), set()
+        for outcome in self.outcomes.values():
+            available.update(outcome.parts)
+        for plan in self.planned:
+            for notebook, attempt in plan.found:
+                available.add(notebook.chapter)
+                if attempt.answered:
+                    answered.add(notebook.chapter)
+        missing = [chapter[:2] for chapter in week if chapter not in available]
         if missing and (len(missing) == len(week) or not request.hand_ins):
             where = "the download has no" if request.hand_ins else "the results have no"
             fix = "correct --only, or name the download of that week"
             raise UsageError(f"{where} chapter {', '.join(missing)}", fix=fix)
         if self.passed_over:
-            self.terminal.warn(
-                f"note: these results keep their chapters, without {_numbers(self.passed_over)}; "
-                f"--chapters {_numbers({*self.assigned, *self.passed_over})} would change that"
+            self._note(
+                f"these results keep their chapters, without {format_numbers(self.passed_over)}; "
+                f"--chapters {format_numbers({*self.assigned, *self.passed_over})} would change that"
             )
-        left = {seen.chapter for seen, new in found if new.answered} - set(self.assigned)
-        if left and not request.names_chapters:
-            self.terminal.warn(
-                f"note: handed in, but not assigned: {_numbers(left)}; add --only {_numbers(left)} "
-                f"for a week's own grade, or --chapters {_numbers({*self.assigned, *left})} for all"
+        unassigned = answered - set(self.assigned)
+        if unassigned and not request.names_chapters:
+            numbers = format_numbers(unassigned)
+            self._note(
+                f"handed in, but not assigned: {numbers}; add --only {numbers} for a week's own "
+                f"grade, or --chapters {format_numbers({*self.assigned, *unassigned})} for all"
             )
 
-    def checked(self, book: platforms.Gradebook) -> platforms.Gradebook | None:
-        """The export, if it may get the grades. Raises UsageError for another assignment's."""
-        request, path, week = self.request, book.table.path, self.request.week
-        if path == request.roster and not moodle_worksheets.fits_the_download(book, self.planned):
-            message = f"{path} has other participant numbers than the download"
-            if week:
-                raise UsageError(message, fix="name the download's own worksheet as --roster")
-            self.terminal.warn(f"warning: {message}, so it belongs to another assignment")
-        if not week or moodle_worksheets.fits_the_week(book, self.record, self.planned, week):
-            return book
-        numbers = _numbers(week)
-        message = f"{path} belongs to another assignment than the uploads of {numbers}"
-        fix = f"name the worksheet of {numbers} with --fill"
-        if request.fill or not request.hand_ins:
-            raise UsageError(message, fix=fix)
-        self.terminal.warn(f"warning: {message}, so halab does not fill it in; {fix}")
-        return None
+    # -- the record of the class -------------------------------------------------------------------
 
-    def _record_downloads(self) -> list[tuple[str, str]]:
-        """Add the downloads to the record in memory. Returns each corrected id, and the new one."""
+    def preview(self) -> list[Planned]:
+        """Return what the same command would grade without `--dry-run`. It writes nothing."""
+        for old_id, new_id in self._record_downloads(self.earlier_results):
+            outcome = self.outcomes.get(new_id)
+            inherited = term_results.inherited(new_id, outcome, self.outcomes[old_id])
+            if inherited.parts:
+                self.outcomes[new_id] = term_results.merged(outcome, inherited)
+        rows, to_grade = [], self._find_chapters_to_grade(self.earlier_results)
+        plans = {plan.entry.student: plan for plan in self.planned}
+        for recorded in sorted(self.record.entries, key=lambda entry: entry.student):
+            student, entry = recorded.student, self.record.shown(recorded, self.due)
+            plan = plans.get(student)
+            if plan:
+                entry.notes += self._explain_attempts(plan, to_grade[student])
+            if plan or to_grade[student]:
+                entry.problems = Grade(Outcome(student=student, digest=""), entry).problems
+                hand_in = plan.hand_in if plan else None
+                rows.append(Planned(entry, hand_in, to_grade=to_grade[student]))
+        return rows
+
+    def save_downloads(self, results: Results) -> None:
+        """Save the downloads and the teacher's checks in the results. Needs their lock."""
+        request = self.request
+        checks = _read_held_back_checks(request)
+        results.refresh()  # another command may have written before we had the lock
+        migration.migrate(results)
+        self._take_over(results)
+        changes_class = request.names_chapters or request.roster or request.assignment
+        if self.planned or (changes_class and request.has_results):
+            compute_grades(results, self.outcomes)  # refuse unreadable overrides before any change
+            for old_id, new_id in self._record_downloads(results):
+                saving.transfer_result(results, self.outcomes[old_id], new_id)
+                self._note(f"the results of {old_id} now belong to {new_id}")
+            for entry in self.record.entries:
+                for note in {note for note in entry.notes if MOVED in note}:
+                    self._note(f"{entry.student}: {note}")
+            results.save_record(self.record)
+            self.outcomes = results.outcomes
+        if request.hand_ins:  # now, so that the teacher can correct them while the labs run
+            for error in compute_grades(results, self.outcomes).override_errors:
+                self.terminal.warn(f"error: {error}")
+        if checks or (self.planned and not results.held_back_checks):
+            results.save_held_back_checks(checks)
+        elif self.planned:
+            self.terminal.say(
+                f"your own checks count, as before; {results.held_back_path} has them"
+            )
+        if (request.regrade or request.again) and not (self.outcomes or self.planned):
+            fix = "name the folder of a graded class"
+            raise UsageError(f"{results.folder} has no results", fix=fix)
+
+    def _record_downloads(self, results: Results | None) -> list[tuple[str, str]]:
+        """Add the downloads to the record in memory.
+
+        Returns the old and the new id of each graded student whose id the roster corrects.
+        """
         record, request = self.record, self.request
-        entries = [one.entry for one in self.planned]
-        old = {*self.known, *(n for one in record.entries for n in (one.student, *one.sources))}
-        old |= {line.id for line in record.roster if line.is_footer}
-        named = [one for one in entries if one.sources or request.roster]
-        new = {name for one in named for name in (one.student, *one.sources)}
-        if self.known and new and old.isdisjoint(new):
-            fix = "add --roster with the class's list or Moodle's worksheet"
-            if request.roster:
-                fix = "name the earlier downloads, too"
-            raise UsageError(
-                "none of these students has results in --out",
-                fix=f"for the same class, {fix}; for other students, name another folder",
-            )
+        entries = [plan.entry for plan in self.planned]
+        self._refuse_another_class(entries)
         if request.roster and not request.hand_ins:
-            rows = {name: Entry(student=name, sources=[name]) for name in self.known}
+            rows = {id: Entry(student=id, sources=[id]) for id in self.outcomes}
             rows |= {entry.student: entry for entry in record.entries}
             entries = matching.relisted(list(rows.values()), self.students)
-        renamed = record.add(entries, self.known, roster=bool(entries and self.students))
+        renamed = record.add(entries, self.outcomes, roster=bool(entries and self.students))
         intake.add(
-            record, self.planned, self.kept, request.week, self.known, preview=request.dry_run
+            record, self.planned, results, request.week, self.outcomes, preview=request.dry_run
         )
         record.entries = [record.shown(entry, self.assigned) for entry in record.entries]
         record.listed |= request.names_chapters
@@ -216,178 +238,179 @@ class Grading:
         record.pattern = request.pattern or record.pattern
         if request.assignment and not request.week:
             record.assignment = request.assignment
-        return [(name, heir) for name, heir in renamed if name in self.known]
+        return [(old_id, new_id) for old_id, new_id in renamed if old_id in self.outcomes]
 
-    def _to_grade(self) -> dict[str, list[str]]:
-        """Student -> the chapters that need a lab."""
-        named = {one.entry.student: [seen.chapter for seen, _ in one.found] for one in self.planned}
-        checks = _held_back(self.request) or (self.kept and self.kept.checks()) or {}
-        present = job._empty(checks) if self.request.again else None
-        found = {}
-        for id in sorted({*self.known, *(entry.student for entry in self.record.entries)}):
-            counts, outcome = self.record.counts(id), self.known.get(id)
-            names = planning.to_grade(counts, outcome, self.due, named.get(id, ())) if named else []
-            names += (
-                term_results.outdated(outcome, present, self.due) if outcome and present else []
+    def _refuse_another_class(self, entries: list[Entry]) -> None:
+        """Raise UsageError if the results have none of the students of this command."""
+        old_names = {*self.outcomes, *(line.id for line in self.record.roster if line.is_footer)}
+        for entry in self.record.entries:
+            old_names |= {entry.student, *entry.sources}
+        new_names = set[str]()
+        for entry in entries:
+            if entry.sources or self.request.roster:
+                new_names |= {entry.student, *entry.sources}
+        if self.outcomes and new_names and old_names.isdisjoint(new_names):
+            fix = "add --roster with the class's list or Moodle's worksheet"
+            if self.request.roster:
+                fix = "name the earlier downloads, too"
+            raise UsageError(
+                "none of these students has results in --out",
+                fix=f"for the same class, {fix}; for other students, name another folder",
             )
-            found[id] = planning.with_followers(list(counts.keys() & names), self._graded(id))
-        return found
 
-    def _graded(self, student: str) -> dict[str, Attempt]:
-        known = self.record.attempts.get(student, {})
-        return planning.graded_attempts(known, self.known.get(student))
+    # -- the jobs ----------------------------------------------------------------------------------
 
-    def _remarks(self, one: Planned, to_grade: list[str]) -> list[str]:
-        """Which files of a download do not count, and which count only by the order of commands."""
-        counts, found = self.record.counts(one.entry.student), []
-        for seen, new in one.found:
-            settled = seen.chapter in counts and counts[seen.chapter].work == new.work
-            if seen.chapter in self.assigned and (seen.chapter in to_grade or not settled):
-                why = remark(self.record.attempts[one.entry.student][seen.chapter], new)
-                if new.aside and not self.request.week:
-                    why = f"was left out by an earlier halab; --only {seen.chapter[:2]} accepts it"
-                found += [f"{new.place} {why}"] if why else []
-            if seen.withheld and settled and seen.chapter in to_grade:
-                found.append(f"{seen.chapter}: {seen.withheld}")
-        return found
-
-    def preview(self) -> list[Planned]:
-        """What the same command would grade."""
-        for name, heir in self._record_downloads():
-            own = self.known.get(heir)
-            if (more := term_results.inherited(heir, own, self.known[name])).parts:
-                self.known[heir] = term_results.merged(own, more)
-        rows, to_grade = [], self._to_grade()
-        planned = {one.entry.student: one for one in self.planned}
-        for entry in sorted(self.record.entries, key=lambda one: one.student):
-            id, entry = entry.student, self.record.shown(entry, self.due)
-            if one := planned.get(id):
-                entry.notes += self._remarks(one, to_grade[id])
-            if one or to_grade[id]:
-                entry.problems = Grade(Outcome(student=id, digest=""), entry).problems
-                rows.append(Planned(entry, one.hand_in if one else None, to_grade=to_grade[id]))
-        return rows
-
-    def enter(self, kept: Results) -> None:
-        """Save the downloads and the teacher's checks."""
-        request, warn = self.request, self.terminal.warn
-        checks = _held_back(request)
-        migration.migrate(kept)
-        self._open(kept)  # another command may have written before we had the lock
-        changes = request.names_chapters or request.roster or request.assignment
-        if self.planned or (changes and request.has_results):
-            kept.as_rows(self.known)  # refuse unreadable overrides before anything changes
-            for name, heir in self._record_downloads():
-                kept.inherit(heir, self.known[name])
-                warn(f"note: the results of {name} now belong to {heir}")
-            for entry in self.record.entries:
-                for note in {note for note in entry.notes if MOVED in note}:
-                    warn(f"note: {entry.student}: {note}")
-            self.record.write(kept.folder)
-            self.known = kept.known()
-        for line in kept.sorted_overrides(self.known)[1] if request.hand_ins else ():
-            warn(f"error: {line}")  # now, so that the teacher can correct it while the labs run
-        if checks or (self.planned and not kept.checks()):
-            kept.keep_checks(checks)
-        elif self.planned:
-            path = kept.folder / "held-back.json"
-            self.terminal.say(f"your own checks count, as before; {path} has them")
-        if (request.regrade or request.again) and not (self.known or self.planned):
-            fix = "name the folder of a graded class"
-            raise UsageError(f"{kept.folder} has no results", fix=fix)
-
-    def jobs(self, kept: Results) -> list[Job]:
-        """The jobs for all that needs a lab. Prints the notes about the downloads."""
-        to_grade, empty, jobs = self._to_grade(), _empty(kept), []
-        planned = {one.entry.student: one for one in self.planned}
-        for id, names in to_grade.items():
-            one, old = planned.get(id), self.known.get(id)
-            if one:
-                self._tell_notes(one, names)
-            problems = one.entry.problems if one and one.hand_in else []
-            problems = [note for note in problems if not matching.OF_AN_ATTEMPT.match(note)]
-            own = empty.model_copy(update={"student": id, "notes": problems})
-            jobs += self._prepared(own, names, kept)
-            if one and one.hand_in and not names and (not old or (old.error and not old.parts)):
-                jobs.append(own)  # the student gets a page that says what is missing
+    def plan_jobs(self, results: Results) -> list[Job]:
+        """Return the jobs for all that needs a lab, and print the notes about the downloads."""
+        to_grade = self._find_chapters_to_grade(results)
+        template, jobs = job._empty(results.held_back_checks), []
+        plans = {plan.entry.student: plan for plan in self.planned}
+        for student, chapter_names in to_grade.items():
+            plan, problems = plans.get(student), []
+            if plan:
+                self._print_notes(plan, chapter_names)
+            if plan and plan.hand_in:
+                problems = [
+                    note for note in plan.entry.problems if not matching.OF_AN_ATTEMPT.match(note)
+                ]
+            empty_job = template.model_copy(update={"student": student, "notes": problems})
+            jobs += self._fill_jobs(empty_job, chapter_names, results)
+            old = self.outcomes.get(student)
+            has_no_grade = not old or (old.error and not old.parts)
+            if plan and plan.hand_in and not chapter_names and has_no_grade:
+                jobs.append(empty_job)  # the student gets a page that says what is missing
         if self.planned:
-            handed_in = {id for id, one in planned.items() if one.hand_in}
-            before = handed_in - {one.student for one in jobs}
-            self.terminal.say(f"students: {len(handed_in)}; graded before: {len(before)}")
+            handed_in = {student for student, plan in plans.items() if plan.hand_in}
+            graded_before = handed_in - {new_job.student for new_job in jobs}
+            self.terminal.say(f"students: {len(handed_in)}; graded before: {len(graded_before)}")
         if self.request.again:
             self.terminal.say(f"new labs needed: {len(jobs)}")
         return jobs
 
-    def _tell_notes(self, one: Planned, to_grade: list[str]) -> None:
-        id = one.entry.student
-        notes = [*one.entry.notes, *self._remarks(one, to_grade)]
-        if id in self.known and one.hand_in:  # older points would hide the problems
-            notes += [note for note in one.entry.problems if not note.startswith("not handed in")]
-        for note in notes:
-            if MOVED not in note:
-                self.terminal.warn(f"note: {id}: {note}")
-        if not (one.hand_in or id in self.known):
-            self.terminal.warn(f"note: {id} handed in nothing")
+    def regrade_from_evidence(self, results: Results) -> list[Job]:
+        """Grade everybody again without a lab. Returns the jobs of those who need one after all."""
+        template, jobs = job._empty(results.held_back_checks), []
+        for student, stored in self.outcomes.items():
+            parts = {chapter: part for chapter, part in stored.parts.items() if not part.error}
+            if stored.error and not parts:
+                continue
+            old = stored.model_copy(update={"parts": parts, "error": ""})
+            with self._keep_old_grade_on_error(student):
+                _, new = regrade.regrade(old, results.evidence(student), template.checks)
+                if new is None or regrade.changes_a_start(old, new):
+                    empty_job = template.model_copy(update={"student": student})
+                    jobs += self._fill_jobs(empty_job, list(parts), results)
+                elif new.digest != old.digest:
+                    saving.save_result(results, pool.Graded(new, b""))
+        self.terminal.say(f"students: {len(self.outcomes)}; new labs needed: {len(jobs)}")
+        return jobs
 
-    def _prepared(self, empty: Job, names: list[str], kept: Results) -> list[Job]:
-        counts, graded = self.record.counts(empty.student), self._graded(empty.student)
-        counts |= {name: one for name, one in graded.items() if name not in self.due}
-        attempts = {name: counts[name] for name in names if name in counts}
+    def _find_chapters_to_grade(self, results: Results | None) -> dict[str, list[str]]:
+        """Return student -> the chapters that need a lab."""
+        downloaded = {}
+        for plan in self.planned:
+            downloaded[plan.entry.student] = [notebook.chapter for notebook, _ in plan.found]
+        checks = _read_held_back_checks(self.request)
+        if results and not checks:
+            checks = results.held_back_checks
+        present = job._empty(checks) if self.request.again else None
+        to_grade = {}
+        for student in sorted({*self.outcomes, *(entry.student for entry in self.record.entries)}):
+            attempts, outcome = self.record.counts(student), self.outcomes.get(student)
+            names = []
+            if downloaded:
+                names += planning.to_grade(attempts, outcome, self.due, downloaded.get(student, ()))
+            if outcome and present:
+                names += term_results.outdated(outcome, present, self.due)
+            names = [name for name in names if name in attempts]
+            to_grade[student] = planning.with_followers(names, self._find_graded_attempts(student))
+        return to_grade
+
+    def _find_graded_attempts(self, student: str) -> dict[str, Attempt]:
+        attempts = self.record.attempts.get(student, {})
+        return planning.graded_attempts(attempts, self.outcomes.get(student))
+
+    def _fill_jobs(self, empty_job: Job, chapter_names: list[str], results: Results) -> list[Job]:
+        """Return a student's jobs for these chapters; none if the results have lost a notebook."""
+        student = empty_job.student
+        graded = self._find_graded_attempts(student)
+        # A chapter that is not due runs again only with the work that already has its grade.
+        candidates = self.record.counts(student)
+        candidates |= {name: attempt for name, attempt in graded.items() if name not in self.due}
+        attempts = {name: candidates[name] for name in chapter_names if name in candidates}
         jobs = []
-        with self._keeping_the_grade(empty.student):
-            jobs = planning.prepare(empty, attempts, self.known.get(empty.student), kept)
-            for one in jobs if graded else ():
-                planning.add_passed(one, graded, self.known[empty.student], kept)
+        with self._keep_old_grade_on_error(student):
+            jobs = planning.prepare(empty_job, attempts, self.outcomes.get(student), results)
+            if graded:
+                for new_job in jobs:
+                    planning.add_passed(new_job, graded, self.outcomes[student], results)
         return jobs
 
     @contextmanager
-    def _keeping_the_grade(self, student: str) -> Iterator[None]:
+    def _keep_old_grade_on_error(self, student: str) -> Iterator[None]:
+        """Report an error that concerns one student, and go on with the others."""
         try:
             yield
         except (LabError, StudentError) as error:
             self.terminal.warn(f"{student} keeps the old grade: {error}")
-            self.failed += 1
+            self.failures += 1
 
-    def regraded(self, kept: Results) -> list[Job]:
-        """Grade everybody again from the evidence. Returns the jobs of those who need a lab."""
-        jobs, empty = [], _empty(kept)
-        for id, whole in self.known.items():
-            parts = {name: part for name, part in whole.parts.items() if not part.error}
-            if whole.error and not parts:
-                continue
-            outcome = whole.model_copy(update={"parts": parts, "error": ""})
-            with self._keeping_the_grade(id):
-                _, again = regrade.regrade(outcome, kept.evidence(id), empty.checks)
-                if again is None or regrade.changes_a_start(outcome, again):
-                    jobs += self._prepared(empty.model_copy(update={"student": id}), [*parts], kept)
-                elif again.digest != outcome.digest:
-                    kept.add(pool.Graded(again, b""))
-        self.terminal.say(f"students: {len(self.known)}; new labs needed: {len(jobs)}")
-        return jobs
+    def _print_notes(self, plan: Planned, to_grade: list[str]) -> None:
+        """Tell the teacher what is unusual about one student's hand-in."""
+        student = plan.entry.student
+        notes = [*plan.entry.notes, *self._explain_attempts(plan, to_grade)]
+        if student in self.outcomes and plan.hand_in:  # older points would hide the problems
+            notes += [note for note in plan.entry.problems if not note.startswith("not handed in")]
+        for note in notes:
+            if MOVED not in note:  # `save_downloads` has printed these
+                self._note(f"{student}: {note}")
+        if not (plan.hand_in or student in self.outcomes):
+            self._note(f"{student} handed in nothing")
 
-    def run(self, jobs: list[Job], kept: Results) -> None:
+    def _explain_attempts(self, plan: Planned, to_grade: list[str]) -> list[str]:
+        """Say which of a student's files do not count, and which only because they came last."""
+        student, notes = plan.entry.student, []
+        counting = self.record.counts(student)
+        for notebook, attempt in plan.found:
+            chapter = notebook.chapter
+            is_counted = chapter in counting and counting[chapter].work == attempt.work
+            if chapter in self.assigned and (chapter in to_grade or not is_counted):
+                why = remark(self.record.attempts[student][chapter], attempt)
+                if attempt.aside and not self.request.week:
+                    why = f"was left out by an earlier halab; --only {chapter[:2]} accepts it"
+                if why:
+                    notes.append(f"{attempt.place} {why}")
+            if notebook.withheld and is_counted and chapter in to_grade:
+                notes.append(f"{chapter}: {notebook.withheld}")
+        return notes
+
+    # -- the labs, and the end ---------------------------------------------------------------------
+
+    def run(self, jobs: list[Job], results: Results) -> None:
         """Grade the jobs, each in a lab. Save and show each result as soon as it arrives."""
-        teams, labs = planning.by_upload(jobs), self.request.labs
-        names = {name for one in jobs for name in one.notebooks if not self.request.scheduler}
-        for name in filter(chapters.on_machines, names):
-            self.terminal.require(
-                load(**chapters.demanded_settings(name))
-            )  # or other chapters fail, too
-            labs = labs or 1  # emulated machines miss their deadlines beside other work
+        labs = self.request.labs
+        if not self.request.scheduler:
+            chapter_names = {name for new_job in jobs for name in new_job.notebooks}
+            for name in filter(chapters.on_machines, chapter_names):
+                # Refuse now: in a job, this chapter would take the student's others down with it.
+                self.terminal.require(load(**chapters.demanded_settings(name)))
+                labs = labs or 1  # emulated machines miss their deadlines beside other work
+        teams = planning.by_upload(jobs)
+        lab_jobs = [team[0] for team in teams.values()]  # a team shares one lab
         try:
-            with self.terminal.progress() as progress, self._labs(labs, progress) as submit:
-                progress.expect(len(jobs), sum(len(team[0].notebooks) for team in teams.values()))
-                graded = pool.grade_all([team[0] for team in teams.values()], submit)
-                for one in planning.for_each_member(graded, teams):
-                    self.failed += bool(one.outcome.error)
-                    kept.add(one)
-                    progress.graded(one.outcome)
+            with self.terminal.progress() as progress, self._open_pool(labs, progress) as submit:
+                progress.expect(len(jobs), sum(len(lab_job.notebooks) for lab_job in lab_jobs))
+                for graded in planning.for_each_member(pool.grade_all(lab_jobs, submit), teams):
+                    if graded.outcome.error:
+                        self.failures += 1
+                    saving.save_result(results, graded)
+                    progress.graded(graded.outcome)
         except KeyboardInterrupt:
             self.terminal.warn("run the same command again, and it goes on from here")
             raise
 
     @contextmanager
-    def _labs(self, labs: int | None, progress: Progress) -> Iterator[pool.Submit]:
+    def _open_pool(self, labs: int | None, progress: Progress) -> Iterator[pool.Submit]:
         """Yield the function that submits jobs to this machine, or to a Dask cluster."""
         if not self.request.scheduler:
             leftovers.remove()
@@ -399,46 +422,55 @@ class Grading:
                 self.terminal.warn(f"warning: {sentence}")
             yield dask_cluster.workers(client, progress.began)
 
-    def finish(self, kept: Results, book: platforms.Gradebook | None) -> int:
+    def finish(self, results: Results, export: platforms.Gradebook | None) -> int:
         """Write the tables and pages, say what has changed, and return the exit code."""
-        request, after = self.request, kept.known()
-        grades, filled = kept.finish_run(book, request.week)
-        said = []
+        request, new_outcomes = self.request, results.outcomes
+        class_grades = compute_grades(results, new_outcomes)
+        grades = class_grades.grades
+        if class_grades.encoding_note:
+            self._note(class_grades.encoding_note)
+        class_files.write_all(results, grades)
+        upload_lines = platform_files.write_uploads(results, grades, export, request.week)
+        lines = []
         if request.regrade or request.again:
-            said += regrade.differences(self.known, after) or ["no verdict has changed"]
-        said += regrade.changed_points(self.known, after)
-        said += self._update_gradebook(kept, grades)
-        said.append(f"the points are in {kept.folder / 'class.html'} and class.csv")
-        counts = what_counts(grades)
-        if request.week:
-            counts[0] += " in the whole term"
-        for line in [*said, *what_is_outdated(kept), *counts, *filled]:
+            lines += regrade.differences(self.outcomes, new_outcomes) or ["no verdict has changed"]
+        lines += regrade.changed_points(self.outcomes, new_outcomes)
+        lines += self._update_nbgrader(results, grades)
+        lines.append(f"the points are in {results.folder / 'class.html'} and class.csv")
+        lines += summary.describe_outdated_grades(results)
+        lines += summary.describe_totals(grades, is_weekly=bool(request.week))
+        for line in lines + upload_lines:
             self.terminal.say(line)
-        if wrong := kept.sorted_overrides(after)[1]:
-            fix = f"correct {kept.folder / 'overrides.csv'}, and run this again"
-            raise UsageError("\n".join(wrong), fix=fix)
-        if self.failed:
-            return LabError.exit_code
-        grades = [one.of_week(request.week) for one in grades] if request.week else grades
-        least = request.pass_points or 0
-        if short := [one.entry.student for one in grades if (one.total or 0) < least]:
-            self.terminal.warn(f"fewer than {least:g} points: {', '.join(short)}")
-        return StudentError.exit_code if short else 0
+        if class_grades.override_errors:
+            fix = f"correct {results.overrides_path}, and run this again"
+            raise UsageError("\n".join(class_grades.override_errors), fix=fix)
+        return LabError.exit_code if self.failures else self._apply_pass_points(grades)
 
-    def _update_gradebook(self, kept: Results, grades: list[Grade]) -> list[str]:
+    def _apply_pass_points(self, grades: list[Grade]) -> int:
+        """Name the students below `--pass-points`, and return the exit code that follows."""
+        week, needed = self.request.week, self.request.pass_points or 0
+        if week:
+            grades = [grade.of_week(week) for grade in grades]
+        below = [grade.entry.student for grade in grades if (grade.total or 0) < needed]
+        if not below:
+            return 0
+        self.terminal.warn(f"fewer than {needed:g} points: {', '.join(below)}")
+        return StudentError.exit_code
+
+    def _update_nbgrader(self, results: Results, grades: list[Grade]) -> list[str]:
         """Enter the grades into the nbgrader gradebook of this command, or else of an earlier one.
 
-        Returns what to tell the teacher.
+        Returns lines for the teacher.
         """
-        record, named = kept.class_record(), self.request.gradebook
-        if named:
-            record.gradebook = str(named.absolute())
-            record.write(kept.folder)
-        if not record.gradebook:
+        option = self.request.gradebook
+        if option:
+            update = {"gradebook": str(option.absolute())}
+            results.save_record(results.record.model_copy(update=update))
+        if not results.record.gradebook:
             return []
-        path = Path(record.gradebook)
+        path = Path(results.record.gradebook)
         with self.terminal.as_owner():
-            if not (named or (os.path.isfile(path) and find_spec("nbgrader"))):
+            if not (option or (os.path.isfile(path) and find_spec("nbgrader"))):
                 why = "nbgrader is not installed" if os.path.isfile(path) else "it is missing"
                 fix = "name it with --gradebook"
                 return [f"note: the gradebook {path} lacks these grades, because {why}; {fix}"]
@@ -446,70 +478,12 @@ class Grading:
         return [*notes, f"nbgrader's gradebook {path} is up to date"]
 
 
-def _numbers(names: Iterable[str]) -> str:
-    return ",".join(sorted(name[:2] for name in names))
-
-
-def what_is_outdated(kept: Results) -> list[str]:
-    """A sentence about the grades that today's halab might give differently, if there are any."""
-    present, old = _empty(kept), []
-    record, known = kept.class_record(), kept.known()
-    for outcome in known.values():
-        names = term_results.outdated(outcome, present, record.assigned or outcome.parts)
-        old += [(outcome.parts[name], present.as_part(name)) for name in names]
-    what, option = "halab, the checks or the incidents have", "--again"
-    if all(then.conditions == now.conditions for then, now in old):
-        what, option = "the checks have", "--regrade"
-    note = f"{what} changed since {len(old)} of the grades; they stay until you add {option}"
-    return [f"note: {note}"] if old else []
-
-
-def _empty(kept: Results) -> Job:
-    return job._empty(kept.checks() or {})
-
-
-def _held_back(request: Request) -> dict[str, str]:
-    """The checks of `--checks`: file -> text. Raises UsageError if the folder has none."""
+def _read_held_back_checks(request: Request) -> dict[str, str]:
+    """Return the checks of `--checks`: file -> text. Raises UsageError if the folder has none."""
     folder = request.checks
-    files = {path.name: path.read_text() for path in sorted(folder.glob("*.py"))} if folder else {}
-    if folder and not files:
+    if not folder:
+        return {}
+    files = {path.name: path.read_text() for path in sorted(folder.glob("*.py"))}
+    if not files:
         raise UsageError(f"{folder} has no checks", fix="name a folder with test_NN_*.py in it")
     return files
-
-
-def _gradebook(request: Request, terminal: Terminal, usual: str) -> platforms.Gradebook | None:
-    """The export of a platform that gets the grades, if the teacher named one.
-
-    `usual`: the assignment of Canvas that got the term's points before.
-    """
-    fill, path = request.fill, request.fill or request.roster
-    try:
-        book = platforms.read(path, request.assignment, request.week, usual) if path else None
-    except UsageError as error:
-        if fill or request.assignment or not request.roster:
-            raise
-        roster.read(request.roster)  # it may still be a good roster
-        terminal.warn(f"warning: {error.expected}; you get no file to upload")
-        return None
-    if (fill or request.assignment) and not book:
-        message = f"{path or '--assignment'} is no Moodle worksheet and no Canvas export"
-        raise UsageError(message, fix="name the file that the platform gave you with --fill")
-    if request.assignment and book and book.platform != "Canvas":
-        raise UsageError(f"--assignment is for Canvas, but {path} is Moodle's", fix="leave it out")
-    if request.hand_ins and path != request.roster and book and any(s.team for s in book.students):
-        terminal.warn(f"note: if teams hand in together, name {fill} as --roster")
-    return book
-
-
-def what_counts(grades: list[Grade]) -> list[str]:
-    """A sentence about the maximum, the overrides, and each student whose lab gave no grade."""
-    worth = tables.points_by_chapter(grades)
-    numbers = ",".join(name[:2] for name in worth)
-    said = [f"chapters that count: {numbers or 'none'}; maximum: {sum(worth.values()):g} points"]
-    for one in grades:
-        if one.decided:
-            said.append(f"override: {one.entry.student}: {one.decisions}")
-        if one.total is None and one.error and not one.refused:
-            advice = "name that download again, or write an override"
-            said.append(f"note: {one.entry.student} has no total ({one.error}); {advice}")
-    return said

@@ -61,7 +61,7 @@ def replay(line: bytes, folder: Path) -> Outcome:
         grading = Grading(request, _TERMINAL)
         if len(grading.planned) != 1:
             raise UsageError("a replay takes one student's hand-in", fix="use halab submit")
-        grading.enter(kept)
+        grading.save_downloads(kept)
         student, last = grading.planned[0].entry.student, earlier / f"{settings.name}.json"
         # Only the grades carry over, because an earlier attempt could count in place of this one.
         with suppress(OSError, ValueError):
@@ -69,12 +69,12 @@ def replay(line: bytes, folder: Path) -> Outcome:
             gone = list(old.parts.keys() - grading.record.counts(student).keys())
             gone = planning.with_followers(gone, old.parts)
             kept.append(term_results.without(old, gone).model_copy(update={"student": student}))
-            grading.known = kept.known()
-        if jobs := grading.jobs(kept):
+            grading.outcomes = kept.outcomes
+        if jobs := grading.plan_jobs(kept):
             doctor.require(settings)
             doctor.require_memory(settings)
         grading.run(jobs, kept)
-        outcome = kept.known().get(student) or Outcome(student=student, digest="")
+        outcome = kept.outcomes.get(student) or Outcome(student=student, digest="")
         write_text(last, outcome.model_dump_json(by_alias=True))
     return outcome
 

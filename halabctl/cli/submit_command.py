@@ -153,7 +153,7 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
                         click.echo(f"{chapter} …")
                 elif not line.startswith(FOR_TEACHERS):
                     click.echo(line, nl=False, err=True)
-        outcomes = list(Results(out).known().values()) if out.exists() else []
+        outcomes = list(Results(out).outcomes.values()) if out.exists() else []
         page = path.with_name(f"{path.stem}-feedback.html")
         if page.is_file() and student_files.is_noted(page, page.read_bytes()):
             page.unlink()  # it is about an earlier file, also if this one gets no grade

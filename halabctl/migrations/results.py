@@ -3,44 +3,54 @@
 from halabctl.classroom.hand_ins.layouts import worksheet_time
 from halabctl.classroom.hand_ins.matching import OF_AN_ATTEMPT, Entry
 from halabctl.classroom.job import Outcome, Part
-from halabctl.classroom.records import term_results
+from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import ClassRecord
 from halabctl.classroom.records.counting import Attempt
 from halabctl.classroom.records.results import Results
 from halabctl.migrations.downloads import work
 
 
-def migrate(kept: Results) -> None:
+def migrate(results: Results) -> None:
     """Save old results in today's form. Needs their lock; safe to repeat after a crash.
 
     The old lines of `results.jsonl` stay, and the record is replaced last, in one step.
     """
-    before, (record, known) = kept.known(), opened(kept)
-    for name, outcome in known.items():
-        if outcome != before[name]:
-            if not before[name].parts:
-                kept.write_notebooks(name, term_results.unpacked(kept.evidence(name)))
-            kept.append(outcome)
-    if (known or record.entries) and record != kept.class_record():
-        record.write(kept.folder)
+    stored = results.outcomes
+    record, outcomes = opened(results)
+    for student, outcome in outcomes.items():
+        if outcome != stored[student]:
+            if not stored[student].parts:
+                evidence = term_results.unpacked(results.evidence(student))
+                saving.write_notebook_pages(results, student, evidence)
+            results.append(outcome)
+    if (outcomes or record.entries) and record != results.record:
+        results.save_record(record)
 
 
-def opened(kept: Results) -> tuple[ClassRecord, dict[str, Outcome]]:
-    """The record and the outcomes in today's form. It writes nothing, so a preview can use it."""
-    record, known = kept.class_record(), kept.known()
+def opened(results: Results) -> tuple[ClassRecord, dict[str, Outcome]]:
+    """Return a copy of the record, and student -> outcome, both in today's form.
+
+    It writes nothing, so a preview can use it.
+    """
+    record, outcomes = results.record.model_copy(deep=True), results.outcomes
     entries = {entry.student: entry for entry in record.entries}
-    for id, own in record.attempts.items() if not record.version else ():
-        entry = entries.get(id)
-        record.attempts[id] = {name: attempts(old, name, entry) for name, old in own.items() if old}
-    record.version = 1
-    for id in known:
-        entry, own = entries.get(id), record.attempts.setdefault(id, {})
-        known[id] = _outcome(known[id], entry, kept)
-        for name, part in known[id].parts.items():
-            if name not in own and not part.error:
-                place = entry.files.get(name, "") if entry else ""
-                own[name] = attempts([Attempt(work=part.work, place=place)], name, entry)
-    return record, known
+    if not record.version:
+        for student, by_chapter in record.attempts.items():
+            record.attempts[student] = {
+                chapter: attempts(old, chapter, entries.get(student))
+                for chapter, old in by_chapter.items()
+                if old
+            }
+        record.version = 1
+    for student in outcomes:
+        entry, by_chapter = entries.get(student), record.attempts.setdefault(student, {})
+        outcomes[student] = _outcome(outcomes[student], entry, results)
+        for chapter, part in outcomes[student].parts.items():
+            if chapter not in by_chapter and not part.error:  # graded, but never recorded
+                place = entry.files.get(chapter, "") if entry else ""
+                graded = Attempt(work=part.work, place=place)
+                by_chapter[chapter] = attempts([graded], chapter, entry)
+    return record, outcomes
 
 
 def _outcome(old: Outcome, entry: Entry | None, kept: Results) -> Outcome:

@@ -80,7 +80,7 @@ def measure(folder: Path, students: int, labs: int, dask: bool) -> Run:
         seconds, work = time.monotonic() - start, processor_seconds() - before
     begun = [json.loads(line).get("running") for line in done.stdout.splitlines()]
     results = Results(folder / "out")
-    outcomes = results.known()
+    outcomes = results.outcomes
     return Run(
         about=conditions(),
         labs=labs,

@@ -119,7 +119,7 @@ def judge(folder):
         "|---" * 6 + "|",
         sep="\n",
     )
-    for name, outcome in sorted(Results(folder).known().items()):
+    for name, outcome in sorted(Results(folder).outcomes.items()):
         row = ["", "", "", "", outcome.error or "no grade"]
         for graded in outcome.chapters:
             blamed = [exercise.name for exercise in graded.exercises if exercise.verdict != "right"]

@@ -201,7 +201,7 @@ def test_a_hand_in_that_fills_the_machines_disk_harms_no_other(
     fill = "%%node pacemaker01\ndd if=/dev/zero of=/root/x bs=1M oflag=dsync"
     save(added(ONE, fill), tmp_path / "in/eve", ONE)
     grade(tmp_path, "--labs=2", env={"HALAB_STATE": str(state)}, status=3)
-    known = Results(tmp_path / "out").known()
+    known = Results(tmp_path / "out").outcomes
     assert "less than 512 MiB is free" in known["eve"].error
     assert {name: {ONE: known[name].points} for name in names} == deserved(names)
 

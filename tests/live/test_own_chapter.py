@@ -48,4 +48,4 @@ def test_it_is_reset_run_given_to_students_and_graded(new_lab, tmp_path):
     hand_in(edition, hand_ins / "ada", ANSWER)
     hand_in(edition, hand_ins / "bob", THEFT)
     ok("grade", hand_ins, "--from", "50", "--out", out, "--labs", "1")
-    assert {name: one.points for name, one in Results(out).known().items()} == {"ada": 3, "bob": 0}
+    assert {name: one.points for name, one in Results(out).outcomes.items()} == {"ada": 3, "bob": 0}

@@ -121,7 +121,7 @@ def test_results_of_0_2_regrade_and_continue(new_lab, tmp_path):
     options = ("--to", "01", "--out", str(out))
     done = live.halab("grade", str(tmp_path / "hand-ins"), *options, timeout=600)
     assert done.ok, done.stdout + done.stderr
-    assert Results(out).known()["ada"].points == 16
+    assert Results(out).outcomes["ada"].points == 16
 
 
 @pytest.mark.slow
@@ -142,7 +142,7 @@ def test_a_solved_chapter_gets_every_point_or_no_grade(new_lab, tmp_path, releas
     options = ("--chapters", "01-07", "--labs", "1", "--out", str(out))
     done = new_lab().halab("grade", str(work.parent), *options, timeout=9000)
     assert done.ok != bool(withheld), done.stdout + done.stderr
-    ada = Results(out).known()["ada"]
+    ada = Results(out).outcomes["ada"]
     assert [name[:2] for name, part in ada.parts.items() if "0.7.0" in part.error] == withheld
     solved = [path.stem for path in work.glob("0[1-7]*.ipynb") if path.name[:2] not in withheld]
     assert ada.points == sum(map(maximum_points.points, solved))
@@ -155,7 +155,7 @@ def test_hand_ins_of_b62ba21_get_every_point(new_lab, tmp_path):
     done = new_lab().halab("grade", str(folder), *options, timeout=9000)
     assert done.ok, done.stdout + done.stderr
     full = sum(map(maximum_points.points, older_hand_ins.PRINTING))
-    points = {student: one.points for student, one in Results(out).known().items()}
+    points = {student: one.points for student, one in Results(out).outcomes.items()}
     assert points == dict.fromkeys(older_hand_ins.STUDENTS, full)
 
 

@@ -142,50 +142,58 @@ def held(
     return found
 
 
-def overrides(path: Path, students: Collection[str]) -> list[Override]:
-    """Read a teacher's overrides, if the file exists. Raises UsageError for a wrong line."""
-    right, wrong = sorted_out(path, students, {})
-    if wrong:
-        raise UsageError(wrong[0][1], fix="correct that line")
-    return right
+@dataclass(frozen=True)
+class WrongLine:
+    """A line of `overrides.csv` that halab cannot apply. `student` is empty if it names nobody."""
+
+    student: str
+    reason: str
 
 
-def sorted_out(
-    path: Path, students: Collection[str], worth: dict[str, float]
-) -> tuple[list[Override], list[tuple[str, str]]]:
-    """The right overrides, and for each wrong one its student, if any, and what is wrong.
+@dataclass
+class Overrides:
+    """The lines of `overrides.csv`, and a sentence if the file's encoding is in doubt."""
 
-    `worth`: each assigned chapter -> its points. Raises UsageError if the file cannot be read.
+    valid: list[Override] = field(default_factory=list)
+    wrong: list[WrongLine] = field(default_factory=list)
+    encoding_note: str = ""
+
+
+def sorted_out(path: Path, students: Collection[str], max_points: dict[str, float]) -> Overrides:
+    """Read a teacher's overrides, if the file exists. Raises UsageError if it cannot be read.
+
+    `max_points` has each assigned chapter -> the points that it is worth.
     """
     if not path.exists():
-        return [], []
+        return Overrides()
     table = spreadsheet.read(
-        path, "the overrides", lambda title: plain(title) in COLUMNS, "comment"
+        path, "the overrides", lambda title: plain(title) in COLUMNS, prose_column="comment"
     )
     titles = [plain(title) for title in table.header]
     # A misspelt `chapter` would turn the points of a chapter into the total.
-    others = set(titles) - {*COLUMNS, "name", ""}
-    if not {"id", "points"} <= set(titles) or (others and "chapter" not in titles):
+    unknown_titles = set(titles) - {*COLUMNS, "name", ""}
+    if not {"id", "points"} <= set(titles) or (unknown_titles and "chapter" not in titles):
         raise UsageError(f"{path} has the columns {', '.join(table.header)}", fix=FIX)
-    right: list[Override] = []
-    wrong, taken = [], set()
+    overrides = Overrides(encoding_note=table.encoding_note)
+    already_set = set()  # pairs of student and chapter
     for number, row in table.rows.items():
         line = dict(zip(titles, row, strict=True))
-        ids = [one for one in students if one == line["id"]]
-        ids = ids or [one for one in students if _alike(one, line["id"])]
+        ids = [student for student in students if student == line["id"]]
+        ids = ids or [student for student in students if _alike(student, line["id"])]
         try:
             if len(ids) != 1:
                 raise ValueError(f'"{line["id"]}" is not the id of one student in class.csv')
-            one = _override(ids[0], line, worth)
-            if one.points is not None:
-                if (one.student, one.chapter) in taken:
+            override = _override(ids[0], line, max_points)
+            if override.points is not None:
+                if (override.student, override.chapter) in already_set:
                     raise ValueError("an earlier line is about the same points")
-                taken.add((one.student, one.chapter))
-            right.append(one)
+                already_set.add((override.student, override.chapter))
+            overrides.valid.append(override)
         except (ValueError, UsageError) as error:
             why = error.expected if isinstance(error, UsageError) else error
-            wrong += [(name, f"{path.name}, line {number}: {why}") for name in ids or [""]]
-    return right, wrong
+            for student in ids or [""]:
+                overrides.wrong.append(WrongLine(student, f"{path.name}, line {number}: {why}"))
+    return overrides
 
 
 def _override(student: str, line: dict[str, str], worth: dict[str, float]) -> Override:

@@ -12,9 +12,9 @@ import sys
 import zipfile
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 lazy import nbgrader.api
 
@@ -23,7 +23,6 @@ from halab.grading.export import into_gradebook
 from halab.grading.report import CREDIT
 from halabctl.checker.export import as_sheet, as_text, csv_line
 from halabctl.classroom.gradebooks.overriding import Grade
-from halabctl.classroom.hand_ins import roster_file
 from halabctl.classroom.hand_ins.decoding import plain, words
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.spreadsheet import Sheet
@@ -41,6 +40,14 @@ _OURS = re.compile(r"(\d\d-[\w-]+|total) set to \d")
 _MARKS = ("", "EX", "N/A")
 
 
+class FilledExport(NamedTuple):
+    """The text of an export with our grades, how many it got, and notes for the teacher."""
+
+    text: str
+    grade_count: int
+    notes: list[str]
+
+
 @dataclass(frozen=True)
 class Gradebook:
     """A teacher's own export. `column` takes the grades; None means a new column, `title`."""
@@ -56,35 +63,33 @@ class Gradebook:
         """The name of the filled file."""
         return FILES[self.platform]
 
-    def filled(self, grades: list[Grade], worth: float) -> str:
-        """The export with our grades, as a share of its own largest grade."""
-        return self.fill_in(grades, worth)[0]
-
-    def fill_in(self, grades: list[Grade], worth: float) -> tuple[str, int, list[str]]:
-        """The filled export, how many grades it got, and what the teacher must know."""
-        by_line, notes = _by_line(self, grades), []
-        matched = {grade.entry.student for grade in by_line.values()}
-        graded = [one.entry.student for one in grades if one.total is not None]
-        if strangers := [name for name in graded if name not in matched]:
-            notes.append(f"{self.table.path.name} has no line for {', '.join(strangers)}")
-        written, without = {}, []
+    def fill_in(self, grades: list[Grade], max_total: float) -> FilledExport:
+        """Enter the grades, each as the same share of the assignment's largest grade."""
+        grades_by_line, notes = _by_line(self, grades), []
+        matched = {grade.entry.student for grade in grades_by_line.values()}
+        graded = [grade.entry.student for grade in grades if grade.total is not None]
+        if unlisted := [name for name in graded if name not in matched]:
+            notes.append(f"{self.table.path.name} has no line for {', '.join(unlisted)}")
+        new_grades, ungraded = {}, []
         for student in self.students:
-            who, grade = student.name or student.id, by_line.get(student.line)
+            name, grade = student.name or student.id, grades_by_line.get(student.line)
             row = self.table.rows[student.line]
             old = "" if self.column is None else row[self.column]
             if not grade or grade.total is None:
-                without.append(who)
+                ungraded.append(name)
             elif self._is_locked(row) or (old and not _is_number(old)):
-                notes.append(f"{who} keeps {old or 'an empty grade'}: halab does not replace it")
+                notes.append(f"{name} keeps {old or 'an empty grade'}: halab does not replace it")
             else:
-                new = written[student.line] = _scaled(grade, worth, self._most(row))
+                new = new_grades[student.line] = _scaled(grade, max_total, self._most(row))
                 if old and _number(old) != _number(new):
-                    notes.append(f"{who}: {new} replaces {old}")
-        if without:
-            notes.append(f"no grade for {', '.join(without)}")
+                    notes.append(f"{name}: {new} replaces {old}")
+        if ungraded:
+            notes.append(f"no grade for {', '.join(ungraded)}")
         if self.platform == "Moodle":
-            return _worksheet(self, written, by_line), len(written), notes
-        return _canvas(self, written, worth), len(written), notes
+            text = _worksheet(self, new_grades, grades_by_line)
+        else:
+            text = _canvas(self, new_grades, max_total)
+        return FilledExport(text, len(new_grades), notes)
 
     def _most(self, row: list[str]) -> str:
         """The largest grade of the assignment in this line; empty if the export tells none."""
@@ -115,50 +120,60 @@ class Gradebook:
         return ""
 
 
-def read(
-    path: Path, assignment: str | None = None, week: Sequence[str] = (), usual: str = ""
+def parse_export(
+    table: Sheet,
+    students: list[Student],
+    assignment: str | None = None,
+    week: Sequence[str] = (),
+    earlier_assignment: str = "",
 ) -> Gradebook | None:
-    """Read a Moodle worksheet or a Canvas export; None for another roster. Raises UsageError.
+    """Take a roster as a Moodle worksheet or a Canvas export. Returns None if it is neither.
 
-    `week` are the chapters whose points it gets, unless it gets the total. That goes by default
-    to the assignment `usual`, if the export has it.
+    `week` are the chapters whose points it gets, unless it gets the total. In Canvas, the total
+    goes by default to the `earlier_assignment`, if the export has it. Raises UsageError.
     """
-    title = f"{NEW} {','.join(name[:2] for name in week)}".strip()
-    book = _read(path, assignment, title, "" if week else usual)
-    if book and (why := book._unfit):
-        fix = f"let {book.platform} grade this assignment in points, and export it again"
-        raise UsageError(f"halab cannot fill the assignment in {path}: {why}", fix=fix)
-    return book and replace(book, title=title)
-
-
-def _read(path: Path, assignment: str | None, own_title: str, usual: str) -> Gradebook | None:
-    table = roster_file.sheet(path)
-    students = roster_file.students(table)
     platform = students[0].platform
+    title = f"{NEW} {','.join(name[:2] for name in week)}".strip()
     if platform == "Moodle":
         column = _column(table, GRADE)
         if column is None:
-            fix = "download the worksheet in English"
-            raise UsageError(f"{path} has no column for the grade that halab knows", fix=fix)
-        return Gradebook(platform, table, students, column)
-    if platform != "Canvas":
+            message = f"{table.path} has no column for the grade that halab knows"
+            raise UsageError(message, fix="download the worksheet in English")
+    elif platform == "Canvas":
+        default = "" if week else earlier_assignment
+        column = _choose_canvas_column(table, students, assignment, default, title)
+    else:
         return None
-    titles = {
-        m[1]: at for at, title in enumerate(table.header) if (m := ASSIGNMENT.fullmatch(title))
-    }
-    if assignment is None and usual in titles:
-        assignment = usual
-    if assignment is None:  # one assignment of many must not get our grades by chance
-        if len(titles) == 1:
-            only = Gradebook(platform, table, students, min(titles.values()))
-            if not only._unfit and not any(
-                table.rows[s.line][min(titles.values())] for s in students
-            ):
-                return only
-        return Gradebook(platform, table, students, titles.get(own_title))
-    if assignment not in titles:
-        raise unknown("assignment", assignment, titles)
-    return Gradebook(platform, table, students, titles[assignment])
+    book = Gradebook(platform, table, students, column, title)
+    if why := book._unfit:
+        fix = f"let {platform} grade this assignment in points, and export it again"
+        raise UsageError(f"halab cannot fill the assignment in {table.path}: {why}", fix=fix)
+    return book
+
+
+def _choose_canvas_column(
+    table: Sheet, students: list[Student], assignment: str | None, default: str, our_title: str
+) -> int | None:
+    """Return the column of the assignment that gets the grades; None for a new one.
+
+    Raises UsageError if the export lacks the `assignment` that the teacher has named.
+    """
+    columns = {}
+    for column, title in enumerate(table.header):
+        if match := ASSIGNMENT.fullmatch(title):
+            columns[match[1]] = column
+    if assignment is not None:
+        if assignment not in columns:
+            raise unknown("assignment", assignment, columns)
+        return columns[assignment]
+    if default in columns:
+        return columns[default]
+    if len(columns) == 1:  # one assignment of many must not get our grades by chance
+        (column,) = columns.values()
+        is_empty = not any(table.rows[student.line][column] for student in students)
+        if is_empty and not Gradebook("Canvas", table, students, column)._unfit:
+            return column
+    return columns.get(our_title)
 
 
 def _column(table: Sheet, names: tuple[str, ...]) -> int | None:

@@ -20,7 +20,7 @@ COMMANDS = {
 
 
 def stored(out):
-    verdicts = {name: one.report for name, one in Results(out).known().items()}
+    verdicts = {name: one.report for name, one in Results(out).outcomes.items()}
     attempts = {path.name: path.read_bytes() for path in (out / "attempts").iterdir()}
     return verdicts, attempts, (out / "overrides.csv").read_bytes()
 

@@ -78,12 +78,12 @@ def test_results_keep_their_verdicts_their_table_and_their_override(tmp_path, mo
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-3b76499", tmp_path) / "results"
     before, overrides = table(out / "class.csv"), (out / "overrides.csv").read_bytes()
-    verdicts = {name: one.report for name, one in Results(out).known().items()}
+    verdicts = {name: one.report for name, one in Results(out).outcomes.items()}
     (out / "class.csv").unlink()
     done = halab("grade", "--regrade", "--out", "results")
     assert done.exit_code == 0, done.output
     assert sorted(asked) == ["01-environment"] * 2 + ["02-corosync"] * 2
-    assert {name: one.report for name, one in Results(out).known().items()} == verdicts
+    assert {name: one.report for name, one in Results(out).outcomes.items()} == verdicts
     now = table(out / "class.csv")
     assert [row["points"] for row in now.values()] == ["40", "36"]
     for name, row in before.items():

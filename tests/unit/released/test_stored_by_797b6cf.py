@@ -275,12 +275,12 @@ def test_results_keep_their_points_their_roster_and_their_overrides(tmp_path, mo
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-797b6cf", tmp_path) / "results"
     before, overrides = table(out / "class.csv"), (out / "overrides.csv").read_bytes()
-    verdicts = {name: one.report for name, one in Results(out).known().items()}
+    verdicts = {name: one.report for name, one in Results(out).outcomes.items()}
     (out / "class.csv").unlink()
     done = halab("grade", "--regrade", "--out", "results")
     assert done.exit_code == 0, done.output
     assert asked == [["01-environment"]] * 2
-    assert {name: one.report for name, one in Results(out).known().items()} == verdicts
+    assert {name: one.report for name, one in Results(out).outcomes.items()} == verdicts
     now = table(out / "class.csv")
     assert {name: now[name]["points"] for name in now} == {"ada": "16", "bob": "15.5", "cleo": "12"}
     for name, row in before.items():

@@ -108,7 +108,7 @@ def test_a_hand_in_and_its_results_of_0_2(tmp_path):
     assert prepared.variant == Variant.of("ada")
     assert "masquerade" in prepared.notebooks["01-environment"]
     assert chapters.MISSING not in prepared.notebooks["01-environment"]
-    assert Results(tmp_path / "results").known()["ada"].points == 16
+    assert Results(tmp_path / "results").outcomes["ada"].points == 16
 
 
 def test_a_notebook_that_only_results_of_0_2_have_can_be_graded_again(tmp_path):

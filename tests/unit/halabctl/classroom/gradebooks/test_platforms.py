@@ -6,6 +6,7 @@ import pytest
 
 from halabctl.classroom.gradebooks import platforms
 from halabctl.classroom.gradebooks.overriding import Grade, Override
+from halabctl.classroom.hand_ins import roster_file
 from halabctl.classroom.hand_ins.matching import Entry
 from tests.unit.halabctl.classroom.records.test_results import outcome
 
@@ -29,7 +30,10 @@ def filled(request, tmp_path):
     (tmp_path / "export.csv").write_text(EXPORTS[column])
 
     def fill(*grades):
-        text = platforms.read(tmp_path / "export.csv").filled(list(grades), 2)
+        table = roster_file.sheet(tmp_path / "export.csv")
+        text = (
+            platforms.parse_export(table, roster_file.students(table)).fill_in(list(grades), 2).text
+        )
         rows = csv.DictReader(text.splitlines())
         found = {row.get("Full name") or row["Student"]: row[column] for row in rows}
         return {name: found[name] for name in "AB" if found.get(name)}

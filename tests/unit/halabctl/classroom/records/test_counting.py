@@ -499,7 +499,7 @@ def test_old_downloads_start_no_lab_and_change_no_grade(term, old, order):
 @pytest.mark.lengthy
 def test_a_draft_that_old_results_left_out_counts_only_if_the_teacher_says_so(term, old):
     ada, path, kept = "ada@example.org", term.out / "class.json", Results(term.out)
-    kept.append(term_results.without(kept.known()[ada], [TWO]))  # she handed in nothing in week 2
+    kept.append(term_results.without(kept.outcomes[ada], [TWO]))  # she handed in nothing in week 2
     record = json.loads(path.read_text())
     del record["attempts"][ada][TWO]
     path.write_text(json.dumps(record))

@@ -67,4 +67,4 @@ def test_a_grade_of_0_2_opens_with_its_job_and_is_old(tmp_path):
         stored = job.Job.model_validate_json(archive.extractfile("./job.json").read())
     (ada,) = search.find([tmp_path / "hand-ins"])
     assert list(stored.notebooks) == [ONE]
-    assert job_of(ada, [ONE]).digest != results.known()["ada"].digest
+    assert job_of(ada, [ONE]).digest != results.outcomes["ada"].digest

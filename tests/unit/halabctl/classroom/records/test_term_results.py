@@ -20,11 +20,12 @@ from halab.course import chapters
 from halab.grading.report import Chapter, Check, Report
 from halabctl import chapter_choice
 from halabctl.checker import runner
-from halabctl.classroom import grading, job
+from halabctl.classroom import assigned_chapters, job
 from halabctl.classroom.gradebooks import overriding, pages, platforms, tables
 from halabctl.classroom.gradebooks.overriding import Grade, Override
 from halabctl.classroom.graders import pool
 from halabctl.classroom.graders.pool import Graded
+from halabctl.classroom.hand_ins import roster_file
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records.results import Results
@@ -577,11 +578,11 @@ def test_results_of_a_released_halab_go_on(term, released):
     old = unpack(released, term.folder / "old")
     shutil.copytree(old / "results", term.out)
     roster = (old / "roster.csv").read_text() if (old / "roster.csv").exists() else None
-    before = Results(term.out).known()["ada"].report
+    before = Results(term.out).outcomes["ada"].report
     said = term.run(str(old / "hand-ins"), "--to", "01", roster=roster)
     assert term.labs == [] and "they stay until you add --again" in said
     term.run(term.download(ada={TWO: 20}), "--to", "02", roster=roster)
-    assert Results(term.out).known()["ada"].chapters[0] == before.chapters[0]
+    assert Results(term.out).outcomes["ada"].chapters[0] == before.chapters[0]
     assert (term.table()["ada"]["points"], term.table()["ada"]["of"]) == ("36", "40")
     assert f"{ONE}.answers" in term.kept("ada") and (term.out / f"students/ada/{ONE}.html").exists()
 
@@ -603,7 +604,9 @@ def find_passed_over(had, **options):
     """The chapters that these options name, but that results with the list `had` do not take on."""
     request = Request(**options)
     named = request.week or chapter_choice.from_list(request.first, request.last, request.listed)
-    return grading._added_by_a_release(named, chapter_choice.from_list(None, None, had), request)
+    return assigned_chapters._find_added_by_update(
+        named, chapter_choice.from_list(None, None, had), request
+    )
 
 
 @pytest.mark.parametrize(
@@ -656,7 +659,7 @@ def test_a_range_that_the_teacher_widens_takes_on_all_its_chapters(term, monkeyp
     monkeypatch.setenv("HALAB_COURSE", str(unpack("course-797b6cf", term.folder / "course")))
     term.week("01-07,50", ada={ONE: 10})
     assert "keep their chapters" not in term.run("--chapters", "01-50")
-    assert {"16-placement", "17-monitoring"} <= set(Results(term.out).class_record().assigned)
+    assert {"16-placement", "17-monitoring"} <= set(Results(term.out).record.assigned)
 
 
 @pytest.mark.parametrize(
@@ -728,7 +731,9 @@ def test_an_edition_has_only_the_chosen_chapters(tmp_path):
 )
 def test_an_override_that_halab_cannot_apply_is_named_with_its_student(term, line):
     term.override("ada,01,3,", line)
-    right, [(student, why)] = overriding.sorted_out(term.out / "overrides.csv", PEOPLE, {ONE: 16})
+    overrides = overriding.sorted_out(term.out / "overrides.csv", PEOPLE, {ONE: 16})
+    (line_at_fault,) = overrides.wrong
+    right, student, why = overrides.valid, line_at_fault.student, line_at_fault.reason
     assert right == [Override("ada", ONE, 3, "")]
     assert student == "ada" and why.startswith("overrides.csv, line 3: ")
 
@@ -768,7 +773,8 @@ def graded(student, points, *overrides, name=""):
 
 
 def read_export(term, text, assignment=None):
-    return platforms.read(Path(term.write("export.csv", text)), assignment)
+    table = roster_file.sheet(Path(term.write("export.csv", text)))
+    return platforms.parse_export(table, roster_file.students(table), assignment)
 
 
 def rows_by(key, text):
@@ -800,7 +806,7 @@ def test_a_corrected_override_replaces_its_own_comment(term):
         ([Override("ada", ONE, 17, "b")], ["17: b"]),
         ([], []),
     ]:
-        text = read_export(term, text).filled([graded("ada", 16, *overrides)], 16)
+        text = read_export(term, text).fill_in([graded("ada", 16, *overrides)], 16).text
         comment = rows_by("Username", text)["ada"]["Feedback comments"]
         assert comment.split(f"<br>{ONE} set to ") == ["good<br><br>work", *own]
 
@@ -856,7 +862,7 @@ def test_a_worksheet_with_a_scale_is_still_a_roster(term):
 
 @pytest.mark.parametrize("mark", ["B+", "complete", "0.00", "EX"])
 def test_halab_takes_the_only_assignment_of_canvas_only_if_it_is_empty(term, mark):
-    text = read_export(term, export(cy=mark)).filled([graded("ada", 16)], 16)
+    text = read_export(term, export(cy=mark)).fill_in([graded("ada", 16).text], 16)
     assert rows_by("SIS Login ID", text)["ada"]["HA workbook"] == "16.00"
 
 
@@ -1059,7 +1065,7 @@ def find_formulas(text):
 @pytest.mark.parametrize("name", ["a;=1+1", "a\t=1+1", 'a;"=1+1', "a\n=1+1", "a; @x"])
 def test_a_name_stays_text_wherever_a_spreadsheet_splits(term, name):
     grades = [graded("ada", 5, name=name)]
-    texts = [read_export(term, sheet).filled(grades, 16) for sheet in exports_with(name)]
+    texts = [read_export(term, sheet).fill_in(grades, 16).text for sheet in exports_with(name)]
     for text in [*texts, tables.class_csv(grades), tables.canvas_csv(grades)]:
         assert name[-2:] in text and not find_formulas(text)
 
@@ -1069,3 +1075,25 @@ def test_no_table_of_the_results_has_a_name_as_a_formula(term):
         term.run(term.download(ada={ONE: 5}), "--to", "01", roster=sheet)
         for path in term.out.glob("*.csv"):
             assert not find_formulas(path.read_text()), path
+
+
+def test_a_command_reads_its_roster_and_its_stored_results_once(term, monkeypatch):
+    term.week("01", ada={ONE: 16})
+    download, reads, path_open = term.download(ben={ONE: 10}, cy={ONE: 5}), [], io.open
+
+    def counting_open(file, mode="r", *arguments, **options):
+        if "r" in mode and not isinstance(file, int):
+            reads.append(Path(file).name)
+        return path_open(file, mode, *arguments, **options)
+
+    monkeypatch.setattr(io, "open", counting_open)
+    assert "3 of 3 grades written" in term.run(download, "--only", "01", roster=worksheet())
+    for name in ("roster.csv", "results.jsonl", "class.json", "held-back.json"):
+        assert reads.count(name) == 1, name
+
+
+def test_an_export_and_overrides_that_are_not_unicode_get_a_note(term):
+    term.week("01", ada={ONE: 16})
+    term.write("out/overrides.csv", "id,points,comment\nada,,schön\n".encode("cp1252"))
+    said = term.fill(worksheet(ben=",100.00,Yes,früh").encode("cp1252"))
+    assert "overrides.csv is not UTF-8" in said and "export.csv is not UTF-8" in said
