@@ -1,127 +1,115 @@
-"""A verdict says each thing once, and in words. Every form of a verdict passes these rules."""
+"""Remove the repetitions from a verdict, before `verdict_prose` puts it into words."""
 
-import ast
 import re
 
-from halab.core.plain_values import NODE, in_words, listed, once
+from halab.core.plain_values import NODE, listed, once
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
-#: What a machine has said, or the student has written. It stays as it is.
+#: Text in backticks or in quotation marks: a machine's output, or what the student wrote.
 QUOTE = re.compile(r"`[^`\n]+`|\"[^\"\n]+\"|“[^”\n]+”")
-VALUE = re.compile(
-    rf"{QUOTE.pattern}|(?<![\w\])=$/-])(?P<start>[\[({{]|(?:None(?! of)|True|False)(?![\w-]))"
-)
+#: The start of an error of Apache, such as `(98)Address already in use: AH00072: `.
 APACHE_START = r"(?:\(\d+\)[A-Za-z ]+: )?(AH\d{5}): "
+#: One error of Apache, up to the next one or to the end of the quote. The group is its code.
 APACHE_ERROR = re.compile(rf' ?{APACHE_START}.*?(?= {APACHE_START}| no listening|[`"”;]|$)')
-SERIES = re.compile(
-    rf"\b(\w+) on {NODE.pattern}: ([^,;()]+)"
-    rf"(?:(?:, |; |\) \()\1 on {NODE.pattern}: \2(?![^,;)]))+"
+#: The same result on several nodes, such as `A on node01: failed, A on node02: failed`.
+SAME_RESULTS = re.compile(
+    rf"\b(?P<subject>\w+) on {NODE.pattern}: (?P<result>[^,;()]+)"
+    rf"(?:(?:, |; |\) \()(?P=subject) on {NODE.pattern}: (?P=result)(?![^,;)]))+"
 )
 #: A quote of this length, with blanks in it, is a message rather than a name or a value.
-MESSAGE = 25
+MIN_MESSAGE_LENGTH = 25
+#: A log line only repeats a quote if it has fewer than so many other characters.
+MAX_PREFIX_LENGTH = 60
 #: Beside a sentence, these observations add nothing.
 BLANK = ("", "none", "nothing", "no")
 
 
 def condensed(parts: Parts) -> Parts:
-    """The same verdict without repeats, and without Python's notation."""
-    if (
-        not parts.observed and not parts.expected
-    ):  # an error of the lab, or an `assert` whose values are its point
-        return parts
-    sentence, hint, more, expected = map(
-        _plain, (parts.sentence, parts.hint, parts.more, parts.expected)
-    )
-    quotes = [one[1:-1].strip(" .") for one in QUOTE.findall(f"{sentence}\n{hint}")]
-    quotes = [one for one in quotes if len(one) >= MESSAGE and " " in one]
-    rows = once((row.of, _plain(row.text)) for row in parts.observed)
-    observed = []
-    for of, text in rows:
-        bare = text.strip(" .")
-        if sentence and not of and (bare in BLANK or _has(sentence, bare)):
-            continue
-        for one in quotes:
-            text = re.sub(rf"{re.escape(one)}[ .]*$", "as quoted above", text)
-        observed.append(Row(of=of, text=text))
+    """Return the verdict without the observations and evidence that only repeat something."""
+    if not parts.observed and not parts.expected:
+        return parts  # an error of the lab, or an `assert`: its message stays as it is
+    sentence, hint = _condense_text(parts.sentence), _condense_text(parts.hint)
+    quotes = _list_quoted_messages(f"{sentence}\n{hint}")
+    observed = _condense_rows(parts.observed, sentence, quotes)
+    expected = _condense_text(parts.expected)
+    if not observed and _has_phrase(sentence, expected):
+        expected = ""
     changes = {
         "sentence": sentence,
         "hint": hint,
-        "more": more,
-        "expected": "" if not observed and _has(sentence, expected) else expected,
+        "more": _condense_text(parts.more),
+        "expected": expected,
         "observed": observed,
-        "evidence": _new_evidence(parts.evidence, quotes),
+        "evidence": _condense_evidence(parts.evidence, quotes),
     }
     return parts.model_copy(update=changes)
 
 
-def _plain(text: str) -> str:
-    return SERIES.sub(_for_all_nodes, _each_error_once(without_python(text)))
+def _list_quoted_messages(text: str) -> list[str]:
+    """Return the long quotes in a text, without their quotation marks."""
+    quotes = [quote[1:-1].strip(" .") for quote in QUOTE.findall(text)]
+    return [quote for quote in quotes if len(quote) >= MIN_MESSAGE_LENGTH and " " in quote]
 
 
-def _for_all_nodes(series: re.Match[str]) -> str:
-    """`A on node01: failed, A on node02: failed` becomes `A on node01 and node02: failed`."""
-    nodes = dict.fromkeys(re.findall(rf" on ({NODE.pattern}): ", series[0]))
-    return f"{series[1]} on {listed(nodes)}: {series[2]}"
+def _condense_rows(rows: list[Row], sentence: str, quotes: list[str]) -> list[Row]:
+    """Merge the rows of nodes that say the same, and leave out what the sentence has said."""
+    new_rows = []
+    for subject, text in once((row.of, _condense_text(row.text)) for row in rows):
+        bare_text = text.strip(" .")
+        adds_nothing = bare_text in BLANK or _has_phrase(sentence, bare_text)
+        if sentence and not subject and adds_nothing:
+            continue
+        for quote in quotes:
+            text = re.sub(rf"{re.escape(quote)}[ .]*$", "as quoted above", text)
+        new_rows.append(Row(of=subject, text=text))
+    return new_rows
 
 
-def _each_error_once(text: str) -> str:
-    """Apache repeats an error for each site or address, and its agent joins these lines."""
-    known = set()
+def _condense_evidence(evidence: list[Evidence], quotes: list[str]) -> list[Evidence]:
+    """Leave out the messages that the verdict has already. A diff of files stays whole."""
+    new_evidence = []
+    shown_messages: set[str] = set()
+    for piece in evidence:
+        lines = []
+        for line in map(_drop_repeated_apache_errors, piece.lines):
+            is_diff = line.startswith(("+ ", "- "))
+            if is_diff or not (line in shown_messages or _repeats_quote(line, quotes)):
+                lines.append(line)
+        shown_messages.update(line for line in lines if ": " in line)
+        # A title that ends with a colon makes no sense once its lines are gone.
+        is_emptied = bool(piece.lines) and not lines and piece.title.endswith(":")
+        if not is_emptied:
+            new_evidence.append(Evidence(title=piece.title, lines=lines, table=piece.table))
+    return new_evidence
 
-    def first(error: re.Match[str]) -> str:
-        if error[1] in known:
+
+def _repeats_quote(line: str, quotes: list[str]) -> bool:
+    return any(quote in line and len(line) < len(quote) + MAX_PREFIX_LENGTH for quote in quotes)
+
+
+def _condense_text(text: str) -> str:
+    return SAME_RESULTS.sub(_merge_results, _drop_repeated_apache_errors(text))
+
+
+def _merge_results(results: re.Match[str]) -> str:
+    """Turn `A on node01: failed, A on node02: failed` into `A on node01 and node02: failed`."""
+    node_names = dict.fromkeys(re.findall(rf" on ({NODE.pattern}): ", results[0]))
+    return f"{results['subject']} on {listed(node_names)}: {results['result']}"
+
+
+def _drop_repeated_apache_errors(text: str) -> str:
+    """Keep the first error of each code. Apache repeats an error for each site or address."""
+    codes = set()
+
+    def keep_if_new(error: re.Match[str]) -> str:
+        if error[1] in codes:
             return ""
-        known.add(error[1])
+        codes.add(error[1])
         return error[0]
 
-    return APACHE_ERROR.sub(first, text)
+    return APACHE_ERROR.sub(keep_if_new, text)
 
 
-def _has(sentence: str, words: str) -> bool:
-    return " " in words and bool(re.search(rf"(?i)(?<!\w){re.escape(words)}(?!\w)", sentence))
-
-
-def _new_evidence(evidence: list[Evidence], quotes: list[str]) -> list[Evidence]:
-    """Leave out the messages that the verdict has already. A difference of files stays whole."""
-    found = []
-    known: set[str] = set()
-    for one in evidence:
-        lines = []
-        for line in map(_each_error_once, one.lines):
-            quoted = any(quote in line and len(line) < len(quote) + 60 for quote in quotes)
-            if line.startswith(("+ ", "- ")) or not (quoted or line in known):
-                lines.append(line)
-        known.update(line for line in lines if ": " in line)
-        if lines or not one.lines or not one.title.endswith(":"):
-            found.append(Evidence(title=one.title, lines=lines, table=one.table))
-    return found
-
-
-def without_python(text: str) -> str:
-    """Put the values into words that a check has printed into its text.
-
-    >>> without_python("it runs on ('a', 'b'), not on [] or None: `f([])`, corosync[7], (98)")
-    'it runs on a, b, not on none or nothing: `f([])`, corosync[7], (98)'
-    """
-    position = 0
-    while found := VALUE.search(text, position):
-        start, position = found.span()
-        if found["start"] and (printed := _printed_value(text[start:], found["start"])):
-            words = in_words(ast.literal_eval(printed))
-            text = text[:start] + words + text[start + len(printed) :]
-            position = start + len(words)
-    return text
-
-
-def _printed_value(text: str, start: str) -> str:
-    """The beginning of the text, if Python prints a value exactly like that; else empty."""
-    if start.isalpha():
-        return start
-    for end in re.finditer(r"[\])}]", text[:2000]):
-        printed = text[: end.end()]
-        try:
-            # A set has no fixed order.
-            return printed if sorted(repr(ast.literal_eval(printed))) == sorted(printed) else ""
-        except SyntaxError, ValueError, TypeError, MemoryError, RecursionError:
-            continue
-    return ""
+def _has_phrase(sentence: str, phrase: str) -> bool:
+    """Tell whether a sentence contains this phrase of several words."""
+    return " " in phrase and bool(re.search(rf"(?i)(?<!\w){re.escape(phrase)}(?!\w)", sentence))

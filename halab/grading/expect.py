@@ -23,8 +23,7 @@ A node that does not answer is the lab's failure (`LabError`); one is never repo
 Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
 """
 
-import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, ItemsView, Iterator, KeysView, ValuesView
 from contextlib import contextmanager
 
 from halab.access.addresses import Sight
@@ -32,7 +31,7 @@ from halab.cluster.errors import Unobserved
 from halab.core.command import Result
 from halab.core.conditions import accepts, is_true
 from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
-from halab.core.plain_values import in_words
+from halab.core.plain_values import NODE, in_words
 from halab.core.plain_values import listed as listed
 from halab.core.timeouts import eventually, stays
 from halab.grading import finding, settled
@@ -76,7 +75,7 @@ class Mismatch(StudentError):
         """A row for each node's answer, unless a check has rewritten `seen`."""
         value = self.raw_value
         if isinstance(value, dict) and value and describe(value) == self.seen:
-            return [Row(of=str(key), text=_inner(one)) for key, one in value.items()]
+            return [Row(of=in_words(key), text=_inner(answer)) for key, answer in value.items()]
         return [Row(text=in_words(self.seen))]
 
     def explain(self, says: Callable[..., Finding | str | None] | None, *seen: object) -> Mismatch:
@@ -92,10 +91,14 @@ class Mismatch(StudentError):
 
     def __str__(self) -> str:
         lines = [self.sentence] if self.sentence else []
-        lines += [f"expected: {self.expected}", f"observed: {in_words(self.seen)}"]
+        lines += [f"expected: {in_words(self.expected)}", f"observed: {in_words(self.seen)}"]
         if self.fix:
             lines.append(f"shown by: {self.fix}")
         return "\n".join(lines)
+
+
+class _NotRunning(Unobserved):
+    """Stands in for the answer of a node that does not run. `seen` is the node's state."""
 
 
 def _one_line(text: str) -> str:
@@ -251,7 +254,7 @@ def _is(answer: object, want: object) -> bool:
 def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | None) -> None:
     """Explain one node's answer. A node without power comes first: it explains the others'."""
     for name, answer in wrong.items():
-        if isinstance(answer, Unobserved) and answer.expected == f"{name} is powered on":
+        if isinstance(answer, _NotRunning):
             mismatch.sentence = f"{name} is {answer.seen}."
             if answer.seen == "shut off":
                 mismatch.hint = (
@@ -276,7 +279,7 @@ def attempt[T](node: Node, ask: Callable[[Node], T]) -> T | StudentError:
     """`ask(node)`, or the StudentError that it raised; a node without power gives one too."""
     try:
         if node.state != "running":
-            raise Unobserved(f"{node.name} is powered on", node.state)
+            raise _NotRunning(f"{node.name} is powered on", node.state)
         return ask(node)
     except StudentError as error:
         vars(error)["_in_place_of_answer"] = True  # so that `require` does not take it as a yes
@@ -315,11 +318,22 @@ def describe(value: object) -> str:
         lines = in_words(value.seen or "").splitlines()
         return f"{lines[0] if lines else 'no answer'} (expected: {value.expected})"
     if isinstance(value, dict):
-        return "; ".join(f"{key}: {_inner(one)}" for key, one in value.items()) or "nothing"
+        rows = [f"{in_words(key)}: {_inner(answer)}" for key, answer in value.items()]
+        return "; ".join(rows) or "nothing"
+    if isinstance(value, KeysView | ValuesView | ItemsView):  # such as `answers.values()`
+        return in_words(list(value))
     return in_words(value)
 
 
 def _inner(answer: object) -> str:
-    """One node's answer. What it says about other nodes must not look like their own answers."""
-    text = describe(answer)
-    return re.sub(r"(^|; )([a-z]+\d\d): ", r"\1\2 → ", text) if isinstance(answer, dict) else text
+    """Describe one node's answer.
+
+    If that is itself about nodes, arrows keep it from looking like those nodes' own answers.
+    """
+    if not isinstance(answer, dict) or not answer:
+        return describe(answer)
+    rows = []
+    for key, value in answer.items():
+        separator = " → " if NODE.fullmatch(str(key)) else ": "
+        rows.append(f"{in_words(key)}{separator}{_inner(value)}")
+    return "; ".join(rows)

@@ -36,8 +36,6 @@ COLOURS = {
 }
 #: Exit status of a chapter -> its verdict in a summary.
 OUTCOMES = {0: "passed", 1: "falls short", 3: "lab error"}
-#: In the message of an error, this stands before the line at which a check's own code crashed.
-CRASHED = "a check crashed in"
 #: The id of the row with the credit of a second pass is the chapter's name, and this.
 CREDIT = "/carried-forward"
 
@@ -96,7 +94,7 @@ class Check(BaseModel):
         # A program that empties the message hides its parts, too.
         if self.parts and self.shown_message:
             return verdict_prose.worded(self.parts, reword)
-        return verdict_prose.parse(self.shown_message, reword)
+        return verdict_prose.worded(Parts(sentence=self.shown_message), reword)
 
     def as_html(self, reword: Callable[[str], str] = str) -> str:
         return verdict_prose.html(self._worded(reword))
@@ -212,10 +210,9 @@ class Chapter(BaseModel):
     @property
     def crash_text(self) -> str:
         """Where and how a check's own code crashed; empty if none did, or if the lab failed too."""
-        errors = [c.message.partition(": ")[2] for c in self.checks if c.verdict == "error"]
-        if errors and all(error.startswith(CRASHED) for error in errors):
-            return errors[0].splitlines()[0]
-        return ""
+        errors = [check for check in self.checks if check.verdict == "error"]
+        crashes = [check.parts.crash if check.parts else "" for check in errors]
+        return crashes[0] if crashes and all(crashes) else ""
 
     @property
     def failures_first(self) -> list[Check]:

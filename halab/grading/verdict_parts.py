@@ -1,6 +1,8 @@
 """A verdict's message as fields. Pages and terminals show these, and never read the text again."""
 
-from pydantic import BaseModel
+from operator import not_
+
+from pydantic import BaseModel, Field
 
 
 class Row(BaseModel):
@@ -32,10 +34,12 @@ class Evidence(BaseModel):
 
 
 class Parts(BaseModel):
-    """The parts of a message.
+    """The fields of a verdict's message.
 
-    `right`: the nodes that answered as expected. `command` shows what was observed. `fix` is the
-    next step after an error; `hint` and `more` are those after a failure.
+    `sentence` says what is wrong. `right` names the nodes that answered as expected. `command`
+    shows what was observed. `fix` is the next step after an error of the lab. `hint` is the next
+    step after a failure, `more` is further help from the second failure on, and `read` names a
+    manual. `crash` says where and how the check's own code crashed, if it did.
     """
 
     sentence: str = ""
@@ -48,3 +52,4 @@ class Parts(BaseModel):
     more: str = ""
     read: str = ""
     evidence: list[Evidence] = []
+    crash: str = Field("", exclude_if=not_)

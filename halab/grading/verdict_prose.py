@@ -11,14 +11,9 @@ from halab.core.template import render
 from halab.grading._repetitions import condensed
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
-LABEL = re.compile(
-    r"(?m)^(expected|observed|right on|shown by|tested with|hint|do|read|  seen|  fix): "
-)
-#: Where `halab.grading.expect.describe` has joined the answers of several nodes.
-NEXT_NODE = re.compile(r"; (?=(?:\w+ of )?(?:[a-z]{3,12}\d\d(?:, | and |(?=: )))+: )")
+#: What a row can be about: one node, or several as in `pacemaker01 and pacemaker02`.
 NODE = re.compile(r"[a-z]{3,12}\d\d|every node")
 NODES = re.compile(rf"(?:{NODE.pattern})(?:(?:, | and )(?:{NODE.pattern}))*")
-OF_NODE = re.compile(rf"(?s)({NODES.pattern}): (.*)")
 #: What follows a command, but is no part of it: ", on pacemaker01".
 PLACE = re.compile(r",(?= (?:on|in) [\w ]+$)")
 CODE = re.compile(r"`([^`\n]+)`")
@@ -95,34 +90,6 @@ def as_message(parts: Parts) -> str:
     }
     lines = [parts.sentence, *(f"{label}: {text}" for label, text in labelled.items() if text)]
     return "\n".join(filter(None, [*lines, *map(str, parts.evidence)]))
-
-
-def parse(message: str, reword: Callable[[str], str] = str) -> Verdict:
-    """Take apart the message of a stored report that has no fields."""
-    first, *pieces = LABEL.split(message)
-    texts: dict[str, list[str]] = {}
-    for label, text in zip(pieces[::2], pieces[1::2], strict=True):
-        texts.setdefault(label.strip(), []).append(text.strip())
-
-    def under(*labels: str) -> str:
-        return "\n".join(text for label in labels for text in texts.get(label, ()) if text)
-
-    observed = []
-    for row in filter(None, NEXT_NODE.split(under("observed", "seen"))):
-        node = OF_NODE.fullmatch(row)
-        observed.append(Row(of=node[1], text=node[2]) if node else Row(text=row))
-    parts = Parts(
-        sentence=first.strip(),
-        expected=under("expected"),
-        observed=observed,
-        right=under("right on").replace(",", " ").split(),
-        command=under("shown by", "tested with"),
-        fix=under("fix"),
-        hint=under("hint"),
-        more=under("do"),
-        read=under("read"),
-    )
-    return worded(parts, reword)
 
 
 def _contrast(expected: str, observed: list[Row]) -> str:

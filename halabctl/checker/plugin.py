@@ -356,38 +356,63 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
     yield
     if call.when == "teardown" or (call.when == "setup" and call.excinfo is None):
         return  # what happens after a verdict does not change it
-    name, progress = id_of(item), item.config.stash[_PROGRESS]
     if call.excinfo:
         call.excinfo = deadlines.judged(settled.watched, call.excinfo)
-    word, share, message = _final_verdict(item, call)
-    if needs.met.is_set() and word != "error":
-        progress.met.add(name)
-    if word == "failed":
-        progress.causes[name] = name
+    outcome = _final_verdict(item, call)
+    _update_progress(item, outcome.verdict)
+    only = item.config.getoption("--halab-only")
+    is_asked_for = not only or id_of(item) in only  # the others run only because these need them
+    tries, failures = attempts.count(id_of(item), outcome.verdict if is_asked_for else "")
+    parts = _compose_parts(item, call.excinfo.value if call.excinfo else None, outcome, failures)
+    if outcome.verdict in ("failed", "warning"):
+        message = verdict_prose.as_message(parts)
+    else:
+        message = from_prose(outcome.message)
+    if report := item.config.stash.get(REPORT, None):
+        _enter(
+            report,
+            item,
+            outcome.verdict,
+            message,
+            parts,
+            share=outcome.share,
+            attempts=tries,
+            duration=call.duration,
+        )
+        _save(report, item.config)
+
+
+def _update_progress(item: pytest.Item, verdict: str) -> None:
+    """Note a check's verdict for the later checks, and tell whoever started this run."""
+    check_id, progress = id_of(item), item.config.stash[_PROGRESS]
+    if needs.met.is_set() and verdict != "error":
+        progress.met.add(check_id)
+    if verdict == "failed":
+        progress.causes[check_id] = check_id
         if item.config.getoption("--halab-first-failure"):  # `-x` would end at a warning, too
             item.session.shouldfail = "a check failed"
-    elif word == "skipped":
-        progress.causes[name] = _cause(item)
-    progress.verdicts[name] = word
-    _send(item, progress_events.Step("verdict", f"{SIGNS[word]} {word}: {_title(item)}"))
-    only = item.config.getoption("--halab-only")
-    asked = not only or name in only  # the others run only because these need them
-    tries, failures = attempts.count(name, word if asked else "")
-    error = call.excinfo.value if call.excinfo else None
-    parts, hint = verdict.parts(error, word, message), getattr(error, "hint", "")
-    if word in ("failed", "warning"):
+    elif verdict == "skipped":
+        progress.causes[check_id] = _cause(item)
+    progress.verdicts[check_id] = verdict
+    _send(item, progress_events.Step("verdict", f"{SIGNS[verdict]} {verdict}: {_title(item)}"))
+
+
+def _compose_parts(
+    item: pytest.Item, error: BaseException | None, outcome: verdict.Outcome, failures: int
+) -> Parts:
+    """Return a check's message as fields, with advice and evidence if it has failed."""
+    parts = verdict.parts(error, outcome.verdict, outcome.message)
+    parts.crash = outcome.crash
+    hint = getattr(error, "hint", "")
+    if outcome.verdict in ("failed", "warning"):
         parts.hint, parts.more, parts.read = verdict.help_for(mark_of(item), failures, hint)
-    if word == "failed":
-        found = _evidence(item, parts)
-        parts = opening.put_cause_first(parts, hint, found)
-        # A hidden cause is in the first sentence, or another cause has taken its place.
-        found = [piece for piece in found if not isinstance(piece, HiddenCause)]
-        parts.evidence = [*getattr(error, "further_evidence", ()), *_not_shown_yet(item, found)]
-    text = verdict_prose.as_message(parts) if word in ("failed", "warning") else from_prose(message)
-    report = item.config.stash.get(REPORT, None)
-    if report:
-        _enter(report, item, word, text, parts, share=share, attempts=tries, duration=call.duration)
-        _save(report, item.config)
+    if outcome.verdict == "failed":
+        evidence = _evidence(item, parts)
+        parts = opening.put_cause_first(parts, hint, evidence)
+        # A hidden cause is in the first sentence now, or another cause has taken its place.
+        evidence = [piece for piece in evidence if not isinstance(piece, HiddenCause)]
+        parts.evidence = [*getattr(error, "further_evidence", ()), *_not_shown_yet(item, evidence)]
+    return parts
 
 
 def _save(report: Report, config: pytest.Config) -> None:
@@ -416,21 +441,21 @@ def _not_shown_yet(item: pytest.Item, evidence: list[Evidence]) -> list[Evidence
     return new
 
 
-def _final_verdict(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
-    """What `verdict.of` returns, with the check's level and an earlier failed check considered."""
-    word, share, message = verdict.of(item, call)
+def _final_verdict(item: pytest.Item, call: pytest.CallInfo) -> verdict.Outcome:
+    """Return a check's outcome. A harmless failure is a warning, and a mere consequence a skip."""
+    outcome = verdict.of(item, call)
     error = call.excinfo.value if call.excinfo else None
-    if word != "failed" and not isinstance(error, StudentError):
-        return word, share, message
-    harmless = mark_of(item).get("level") == "warning" or getattr(error, "harmless", False)
-    if word == "failed" and harmless:
-        return "warning", share, message
+    if outcome.verdict != "failed" and not isinstance(error, StudentError):
+        return outcome
+    is_harmless = mark_of(item).get("level") == "warning" or getattr(error, "harmless", False)
+    if outcome.verdict == "failed" and is_harmless:
+        return outcome._replace(verdict="warning")
     cause = _cause(item)
     if not cause:
-        return word, share, message
+        return outcome
     title, chapter = _titles(item.session)[cause], cause.partition("/")[0]
     place = "" if chapter == _chapter(item) else f" of {chapter}"
-    return "skipped", share, f"needs “{title}”{place}, which failed"
+    return outcome._replace(verdict="skipped", message=f"needs “{title}”{place}, which failed")
 
 
 def _enter(

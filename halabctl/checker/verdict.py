@@ -5,6 +5,7 @@ never counts against the student.
 """
 
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
@@ -15,7 +16,6 @@ from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreacha
 from halab.core.plain_values import in_words
 from halab.grading.expect import Mismatch, describe
 from halab.grading.redaction import from_prose
-from halab.grading.report import CRASHED
 from halab.grading.verdict_parts import Parts, Row
 from halab.lab.lab import Lab, current
 from halabctl.code_folders import PACKAGES
@@ -28,32 +28,42 @@ class Overrun(BaseException):
     """
 
 
-def of(item: pytest.Item, call: pytest.CallInfo) -> tuple[str, float, str]:
-    """(verdict, earned share of the points from 0 to 1, message) of a check that has ended."""
+class Outcome(NamedTuple):
+    """How a check has ended."""
+
+    #: "passed", "failed", "skipped", "error" or "warning".
+    verdict: str
+    #: The share of its points that it has earned, from 0 to 1.
+    share: float
+    message: str
+    #: Where and how the check's own code crashed, if it did.
+    crash: str = ""
+
+
+def of(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
+    """Return the outcome of a check that has ended, from the exception that it raised."""
     if call.excinfo is None:
-        return "passed", 1, ""
+        return Outcome("passed", 1, "")
     error = call.excinfo.value
     if isinstance(error, pytest.skip.Exception):
-        return "skipped", 0, str(error.msg)
-    if isinstance(error, (Unreachable, HostKeyRefused)):
-        faults = _network_faults()
-        if faults:
-            return "skipped", 0, f"needs the network of chapter 01: {describe(faults)}"
+        return Outcome("skipped", 0, str(error.msg))
+    if isinstance(error, (Unreachable, HostKeyRefused)) and (faults := _network_faults()):
+        return Outcome("skipped", 0, f"needs the network of chapter 01: {describe(faults)}")
     if isinstance(error, Unobserved):
-        return "skipped", 0, f"could not be checked: {describe(error)}"
+        return Outcome("skipped", 0, f"could not be checked: {describe(error)}")
     if isinstance(error, Mismatch) and error.unobserved:
-        seen = in_words({row.of: row.text for row in error.as_rows}).removeprefix(": ")
-        return "skipped", error.share, f"could not be checked: {seen}"
+        texts = {row.of: row.text for row in error.as_rows}
+        observed = in_words(texts).removeprefix(": ")  # a single row has no subject
+        return Outcome("skipped", error.share, f"could not be checked: {observed}")
     if isinstance(error, (StudentError, pytest.fail.Exception)):
-        return "failed", getattr(error, "share", 0), str(error)
+        return Outcome("failed", getattr(error, "share", 0), str(error))
     if isinstance(error, AssertionError) and _from_check(item, call):
-        return "failed", 0, str(error)
+        return Outcome("failed", 0, str(error))
     if isinstance(error, HalabError):
-        return "error", 0, f"the lab, not you: {error}"
+        return Outcome("error", 0, f"the lab, not you: {error}")
     if isinstance(error, Overrun):
-        return "error", 0, f"the checker, not you: {error}"
-    crash = f"{type(error).__name__}: {error}"
-    return "error", 0, f"the checker, not you: {_place(item, call.excinfo)}{crash}"
+        return Outcome("error", 0, f"the checker, not you: {error}")
+    return _describe_crash(item, call.excinfo)
 
 
 def parts(error: BaseException | None, word: str, message: str) -> Parts:
@@ -66,9 +76,9 @@ def parts(error: BaseException | None, word: str, message: str) -> Parts:
             expected=_shown(error.expected),
             observed=[Row(of=_shown(row.of), text=_shown(row.text)) for row in error.as_rows],
             right=list(error.right_nodes),
-            command=_shown(error.fix),
+            command=_shown(error.fix or ""),
         )
-    found = Parts(fix=_shown(error.fix))
+    found = Parts(fix=_shown(error.fix or ""))
     if word == "error":
         found.sentence = _shown(f"the lab, not you: {error.one_line}")
     elif error.seen == "":
@@ -81,21 +91,28 @@ def parts(error: BaseException | None, word: str, message: str) -> Parts:
 
 def _shown(value: object) -> str:
     """A text without passwords, and without the bytes that JSON cannot hold."""
-    return from_prose(str(value)).encode(errors="backslashreplace").decode()
+    return from_prose(in_words(value)).encode(errors="backslashreplace").decode()
 
 
-def _place(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> str:
-    """Name the last line of a check or of its helpers that ran before a crash; else empty."""
-    line, words = "", CRASHED
+def _describe_crash(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> Outcome:
+    """Return the outcome of an unexpected exception, with the last line of the check that ran."""
+    place, is_in_halab = "", False
     for entry in error.traceback:
         path = Path(entry.path)
         if our_checks.top_of(path) in (item.path.parent, item.config.rootpath):
-            line, words = f"{path.name}, line {entry.lineno + 1}", CRASHED
-        elif any(map(path.is_relative_to, PACKAGES)):  # the lab may be at fault: try again
-            words = "halab crashed in a call from"
-    if isinstance(error.value, NoCondition):
-        words = CRASHED
-    return f"{words} {line}: " if line else ""
+            place, is_in_halab = f"{path.name}, line {entry.lineno + 1}", False
+        elif any(map(path.is_relative_to, PACKAGES)):
+            is_in_halab = True
+    text = f"{type(error.value).__name__}: {error.value}"
+    crash = ""
+    # halab raises NoCondition for a mistake in the check. After any other crash in halab, the lab
+    # may be at fault, so that a second attempt is worthwhile.
+    if place and is_in_halab and not isinstance(error.value, NoCondition):
+        text = f"halab crashed in a call from {place}: {text}"
+    elif place:
+        text = f"a check crashed in {place}: {text}"
+        crash = _shown(text).splitlines()[0]
+    return Outcome("error", 0, f"the checker, not you: {text}", crash)
 
 
 def _network_faults() -> dict[str, str]:

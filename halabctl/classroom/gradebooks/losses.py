@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass
 
 from halab.grading.report import Chapter, Check, ExerciseVerdict
+from halabctl.migrations import verdict_messages
 
 #: The message of a check that was skipped because of another one, which may be of another chapter.
 NEEDS = re.compile(r"needs “(.*)”(?: of (\S+))?, which ")
@@ -109,5 +110,5 @@ def _find_cause(check: Check, chapter: Chapter) -> Check:
 
 def _quote(check: Check) -> str:
     """Return a verdict's first sentence. The message of a held-back check is not for students."""
-    sentence = "" if check.held_back else check.as_verdict.sentence
+    sentence = "" if check.held_back else verdict_messages.add_parts(check).as_verdict.sentence
     return sentence or f"The check “{check.title}” did not pass."

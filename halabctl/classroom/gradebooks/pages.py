@@ -24,6 +24,7 @@ from halabctl.classroom.gradebooks.losses import Loss, find_consequences, find_l
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.hand_ins import copies
 from halabctl.classroom.job import Outcome
+from halabctl.migrations import verdict_messages
 
 
 @dataclass
@@ -164,4 +165,8 @@ def _outputs(cell: dict) -> list[tuple[str, str]]:
 
 def _shown(check: Check) -> Check:
     """A check as the student may see it."""
-    return check.model_copy(update={"message": "", "parts": None}) if check.held_back else check
+    return (
+        check.model_copy(update={"message": "", "parts": None})
+        if check.held_back
+        else verdict_messages.add_parts(check)
+    )

@@ -12,23 +12,31 @@ from halab.grading._repetitions import BLANK
 from halab.grading.expect import describe
 from halab.grading.report import Chapter, Check
 from halabctl.cli import verdict_table
+from halabctl.migrations import verdict_messages
 from tests.released import DATA
+
+
+def parse(message):
+    return verdict_prose.worded(verdict_messages.parse_message(message))
+
+
+def test_an_old_message_is_shown_whole_even_without_its_migration():
+    message = "expected: active\nobserved: pacemaker02: failed\nhint: start it"
+    assert message in Check(id="a", title="a", verdict="failed", message=message).as_html()
 
 
 def test_each_word_of_each_recorded_message_is_shown():
     stored = (DATA / "messages-6128ce9b.txt").read_text().replace("NODE", "pacemaker01")
     for text in stored.split("\f\n"):
-        words = set(re.findall(r"\w+", verdict_prose.LABEL.sub("", text).lower())) - set(BLANK)
-        assert words <= set(
-            re.findall(r"\w+", verdict_prose.html(verdict_prose.parse(text)).lower())
-        )
+        words = set(re.findall(r"\w+", verdict_messages.LABEL.sub("", text).lower())) - set(BLANK)
+        assert words <= set(re.findall(r"\w+", verdict_prose.html(parse(text)).lower()))
 
 
 @given(
     st.lists(st.sampled_from(["\nobserved: ", "\nhint: ", "`", "<img>", "; abc01: ", "x" * 400]))
 )
 def test_no_message_becomes_markup(pieces):
-    assert "<img" not in verdict_prose.html(verdict_prose.parse("".join(pieces)))
+    assert "<img" not in verdict_prose.html(parse("".join(pieces)))
 
 
 def test_failures_come_first_with_a_row_for_each_node_and_skipped_checks_share_a_line():
@@ -36,6 +44,7 @@ def test_failures_come_first_with_a_row_for_each_node_and_skipped_checks_share_a
     verdicts = ("passed", "skipped", "failed", "skipped")
     checks = [Check(id=one, title=one, verdict=one) for one in verdicts]
     checks[2].message = message
+    checks[2] = verdict_messages.add_parts(checks[2])
     page = fromstring(Chapter(name="01", checks=checks)._repr_html_())
     assert page.findtext(".//td") == "failed"
     assert page.xpath("//li/text()") == ["pacemaker01: a; b", "pacemaker02: c"]
@@ -44,14 +53,14 @@ def test_failures_come_first_with_a_row_for_each_node_and_skipped_checks_share_a
 
 
 def test_an_old_message_gets_its_first_sentence_from_the_evidence():
-    verdict = verdict_prose.parse("expected: active\nobserved: pacemaker02: failed\nhint: start it")
+    verdict = parse("expected: active\nobserved: pacemaker02: failed\nhint: start it")
     assert verdict.sentence == "On pacemaker02, the check expected “active”, but found “failed”."
     assert verdict.advice == ["Start it."]
 
 
 def test_the_odd_node_is_marked():
     def marks(message):
-        return [mark for mark, _ in verdict_prose.parse(message).rows]
+        return [mark for mark, _ in parse(message).rows]
 
     assert marks("observed: node02: a\nright on: node01, node03") == ["✔", "✘"]
     assert marks("observed: node01: a; node02: a; node03: b") == ["", "≠"]
@@ -63,6 +72,7 @@ def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_n
     command = "crm configure show type:location"
     message = f"It is wrong.\nobserved: \x1b]0;x\x07\nhint: {'word ' * 13}`{command}` {'so ' * 40}"
     check = Check(id="a", title="long " * 30, verdict="failed", message=message)
+    check = verdict_messages.add_parts(check)
     shown = unstyle(verdict_table.text(Chapter(name="01", checks=[check]), 80))
     assert max(map(len, shown.splitlines())) <= 80
     assert command in shown
@@ -70,18 +80,16 @@ def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_n
 
 
 def test_the_command_of_an_error_can_be_copied():
-    verdict = verdict_prose.parse("expected: a\n  seen: b\n  fix: systemctl status pacemaker")
+    verdict = parse("expected: a\n  seen: b\n  fix: systemctl status pacemaker")
     assert verdict.advice == ["Next step: systemctl status pacemaker"]
 
 
 def test_what_a_node_says_about_others_stays_in_its_row():
     observed = describe({"node01": {"node01": "a", "node02": "b"}})
-    assert verdict_prose.parse(f"observed: {observed}").rows == [
-        ("", "node01: node01 → a; node02 → b")
-    ]
+    assert parse(f"observed: {observed}").rows == [("", "node01: node01 → a; node02 → b")]
 
 
 def test_the_place_of_a_command_is_no_code():
     assert "<code>ss -ltn</code> on node03" in verdict_prose.html(
-        verdict_prose.parse("shown by: ss -ltn, on node03")
+        parse("shown by: ss -ltn, on node03")
     )

@@ -10,8 +10,9 @@ from halab.core.error_data import ErrorData
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.grading import verdict_prose
 from halab.grading._repetitions import condensed
-from halab.grading.expect import describe
+from halab.grading.expect import Mismatch, describe, require
 from halab.grading.verdict_parts import Evidence, Parts, Row
+from halabctl.checker import verdict as check_verdict
 
 PYTHON = re.compile(r"(?<![\w\]])(\(\)|\[\]|\{\}|[\[({]'|\w+\(\w+=|(None(?! of)|True|False)\b)")
 ERROR = "Failed to access httpd status page"
@@ -28,7 +29,7 @@ ERROR = "Failed to access httpd status page"
     ],
 )
 def test_only_commands_that_look_are_an_invitation(command, only_looks):
-    verdict = verdict_prose.parse(f"expected: a\nobserved: b\nshown by: {command}")
+    verdict = verdict_prose.worded(Parts(command=command))
     assert (verdict.command, verdict.label == "See for yourself") == (command, only_looks)
 
 
@@ -45,9 +46,8 @@ class State:
 @pytest.mark.parametrize("value", [(), [None], {"a": {"b": (True,)}}, Pair(None, ()), State(False)])
 def test_no_error_and_no_check_shows_a_python_value(value):
     wait, error = DeadlinePassed("it runs within 3 s", value), StudentError("a", value)
-    printed = condensed(Parts(sentence=f"It is {[None, ()]}.", expected="a")).sentence
     texts = str(wait), *wait._render_traceback_(), error.one_line, ErrorData.of(error).seen
-    assert not PYTHON.search(" ".join([*texts, describe(value), printed]))
+    assert not PYTHON.search(" ".join([*texts, describe(value)]))
 
 
 def test_a_wait_in_vain_is_one_sentence():
@@ -55,8 +55,26 @@ def test_a_wait_in_vain_is_one_sentence():
     assert said == "We waited 30 s in vain for this: Web runs on every node."
 
 
-@pytest.mark.parametrize("text", ["[::]:80 (98)", "`['a']`", "None of them", "a=True", '{"a": 1}'])
-def test_what_only_resembles_python_stays(text):
+@pytest.mark.parametrize(
+    ("value", "words"),
+    [
+        (False, "no"),
+        (None, "nothing"),
+        (["a", "b"], "a, b"),
+        ({"a": [True]}, "a: yes"),
+        ({("a", "b"): {}}, "a, b: nothing"),
+        ({"a": None}.values(), "nothing"),
+    ],
+)
+def test_require_puts_any_value_into_words(value, words):
+    with pytest.raises(Mismatch) as raised:
+        require(False, expected=True, observed=value, command="ls")
+    message = verdict_prose.as_message(check_verdict.parts(raised.value, "failed", ""))
+    assert message == str(raised.value) == f"expected: yes\nobserved: {words}\nshown by: ls"
+
+
+@pytest.mark.parametrize("text", ["[::]:80 (98)", "set stonith-enabled to True", "['a']"])
+def test_the_words_of_a_check_stay_as_they_are(text):
     assert condensed(Parts(sentence=text, expected="a")).sentence == text
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from halab.core.errors import LabError
 from halab.grading.report import Chapter, Check, Report
+from halab.grading.verdict_parts import Parts
 from halabctl.classroom.graders import grade_one, grading_lab
 from halabctl.classroom.job import Job, Outcome
 from tests.unit.halabctl.classroom.records.test_results import FACTS
@@ -266,6 +267,9 @@ def test_the_notes_say_that_the_programs_of_virtual_machines_were_not_compared(
 def end_in_errors(folder: Path, lab: Lab, *messages: str) -> None:
     lab({ONE: True}, **{f"check_{ONE}": 3})
     checks = [Check(id="x", title="x", verdict="error", message=text) for text in messages]
+    for check in checks:
+        if check.message == CRASH:
+            check.parts = Parts(crash=CRASH.partition(": ")[2])
     report = Report(schema=1, lab=FACTS, chapters=[Chapter(name=ONE, checks=checks)])
     report.save(folder / "halab" / ONE)
 
