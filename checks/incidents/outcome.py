@@ -25,6 +25,7 @@ from halab.drills import until
 from halab.grading import settled
 from halab.grading.redaction import from_line
 from halab.grading.report import Check
+from halab.lab.incident_results import Criterion
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.our_checks import is_ours
@@ -61,11 +62,23 @@ TRY_AGAIN = "check again; if the machine is busy, wait until it is less so"
 
 
 class Verdict(NamedTuple):
-    """`details` may name the cause. None: no check has looked for it yet, and `explain` does."""
+    """Whether an incident is solved, and the verdict on each criterion."""
 
     solved: bool
-    text: str
+    criteria: list[Criterion]
+    #: What the chapters' checks say, which may name the cause. None: they have not run yet.
     details: str | None
+
+
+class RepairTest(NamedTuple):
+    """What the test of a repair has found. All texts are empty if the cause is gone."""
+
+    #: What is wrong with the service, if waiting did not help.
+    outage: str = ""
+    #: What shows that the cause is still there. None: the test did not get that far.
+    remaining_cause: str | None = ""
+    #: As in `Verdict`.
+    details: str | None = ""
 
 
 def prepare(lab: Lab, after: str, active: Node) -> None:
@@ -138,25 +151,31 @@ def state(lab: Lab, after: str) -> str:
 
 
 def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
-    """Judge the cluster. `untouched`: its setup is as the fault left it, so look for a quick no.
+    """Decide whether an incident on the cluster of the chapter `after` is solved.
 
+    `untouched` says that the setup is still as the fault left it, so that we look for a quick no.
     Raises LabError if there is no verdict, because the cluster could not be observed.
     """
     settled.watched = lab
     if not _is_crashed(after):
         return _judge_by_checks(lab, after)
     progress_events.say("looking at the service, and at what protects it")
-    sacrificed = _sacrificed(lab, after)
+    sacrifices = _sacrificed(lab, after)
     # The chapters' advice is for a cluster that never had the safeguard, so a sacrifice gets none.
-    down, remains, details = ("", None, "") if sacrificed else _test(lab, after, untouched)
-    if remains != "":
-        down = down or _complaint(lab)  # as it is now: the test itself may have shown a failure
-    verdicts = {
-        "the service is back, and the cluster is healthy": down,
-        "nothing was sacrificed": sacrificed,
-        "the cause is gone: the service survives a crash of each node": remains,
-    }
-    return Verdict(remains == "", _text(verdicts), details)
+    test = RepairTest(remaining_cause=None) if sacrifices else _test(lab, after, untouched)
+    is_solved = test.remaining_cause == ""
+    outage = test.outage
+    if not is_solved and not outage:
+        outage = _complaint(lab)  # look again: the test itself may have shown a failure
+    criteria = [
+        Criterion(title="the service is back, and the cluster is healthy", problem=outage),
+        Criterion(title="nothing was sacrificed", problem=sacrifices),
+        Criterion(
+            title="the cause is gone: the service survives a crash of each node",
+            problem=test.remaining_cause,
+        ),
+    ]
+    return Verdict(is_solved, criteria, test.details)
 
 
 def explain(after: str) -> str:
@@ -178,37 +197,41 @@ def _demands(after: str) -> AfterIncident:
     return AfterIncident(**given)
 
 
-def _test(lab: Lab, after: str, untouched: bool) -> tuple[str, str | None, str | None]:
-    """Test a repair, with the quickest steps first, up to the first one that fails.
-
-    Returns the complaint that waiting did not end, what shows that the cause is still there, and
-    the details. All three are empty if the cause is gone.
-    """
-    # A teacher may have replaced a chapter's checks, and then ours say nothing.
-    way = [one.name for one in chapters.way_to(after) if is_ours(runner.module_of(one.name))]
+def _test(lab: Lab, after: str, untouched: bool) -> RepairTest:
+    """Test a repair, with the quickest steps first, up to the first one that fails."""
+    # `lasting` calls our checks, which say nothing about a chapter whose checks a teacher replaced.
+    names = [manifest.name for manifest in chapters.way_to(after)]
+    our_chapters = [name for name in names if is_ours(runner.module_of(name))]
     progress_events.say("looking for mistakes that no reboot would mend")
-    if lasting.in_setup(lab, way):
-        return "", STILL_WRONG, None
-    if down := _down(lab, untouched=untouched):
-        return down, None, None
-    if lasting.in_recovery(lab, way):
-        return "", STILL_WRONG, None
+    if lasting.in_setup(lab, our_chapters):
+        return RepairTest(remaining_cause=STILL_WRONG, details=None)
+    if outage := _down(lab, untouched=untouched):
+        return RepairTest(outage, remaining_cause=None, details=None)
+    if lasting.in_recovery(lab, our_chapters):
+        return RepairTest(remaining_cause=STILL_WRONG, details=None)
     # After a repair the other checks come last, because the reboots may complete it.
     if untouched and (details := _findings(after)):
-        return "", STILL_WRONG, details
-    with drill_progress.record_timeline(lab):
-        missing = crash_each(lab, serves)
-    if not missing and (down := _down(lab)):
-        missing = "each node took over, but the cluster did not stay healthy"
-    if missing:
-        _rule_out_load(lab, missing)
+        return RepairTest(remaining_cause=STILL_WRONG, details=details)
+    return _test_by_crashes(lab, after)
+
+
+def _test_by_crashes(lab: Lab, after: str) -> RepairTest:
+    """Crash each node in turn. If the service survives that, run the chapters' quiet checks."""
+    with drill_progress.watched(lab):
+        failure = crash_each(lab, serves)
+    outage = "" if failure else _down(lab)
+    if outage:
+        failure = "each node took over, but the cluster did not stay healthy"
+    if failure:
+        _rule_out_load(lab, failure)
         wait_for(lambda: is_all_ready(lab), "membership")  # a node that still boots would mislead
-        with suppress(LabError):  # the verdict stands without its details
-            return down, missing, explain(after)
-        return down, missing, None
+        try:
+            return RepairTest(outage, failure, explain(after))
+        except LabError:  # the verdict stands without its details
+            return RepairTest(outage, failure, details=None)
     if details := _findings(after):
-        return "", "each node took over, but something will fail another time", details
-    return "", "", ""
+        return RepairTest("", "each node took over, but something will fail another time", details)
+    return RepairTest()
 
 
 def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
@@ -224,26 +247,17 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
             checks = _own_checks(chapter)
         details = _failures(checks)
         remains = "one of them fails" if details else ""
-    verdicts = {
-        "nothing was sacrificed": sacrificed,
-        f"the cause is gone: the checks of {chapter} pass": remains,
-    }
-    return Verdict(remains == "", _text(verdicts), details)
+    criteria = [
+        Criterion(title="nothing was sacrificed", problem=sacrificed),
+        Criterion(title=f"the cause is gone: the checks of {chapter} pass", problem=remains),
+    ]
+    return Verdict(remains == "", criteria, details)
 
 
 def _own_checks(chapter: str) -> list[Check]:
     """A chapter's checks up to the first that fails, without those that a repair may fail."""
     ignored = [f"{chapter}/{name}" for name in manifests.read_all()[chapter].incident.ignored]
     return [check for check in _run([chapter], first_failure=True) if check.id not in ignored]
-
-
-def _text(verdicts: dict[str, str | None]) -> str:
-    """Each verdict is what was seen: empty if it passed, and None if it was not tried."""
-    lines = []
-    for title, seen in verdicts.items():
-        word = "not tried" if seen is None else "failed" if seen else "passed"
-        lines += [f"{word:10}{title}", *([f"{'':10}seen: {seen}"] if seen else [])]
-    return "\n".join(lines)
 
 
 # -- the service is back ---------------------------------------------------------------------------

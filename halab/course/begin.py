@@ -1,6 +1,5 @@
 """The start of a chapter in a notebook: `halab.begin`, `halab.remove_nodes` and `halab.reset`."""
 
-import json
 import os
 import subprocess
 import sys
@@ -268,7 +267,7 @@ def run_halab(*words: str, quiet: bool = False) -> int:
         try:
             for line in work.stdout:
                 if line.startswith(text_layout.MARK):
-                    display(text := text_layout.Text(json.loads(line[1:])))
+                    display(text := text_layout.Text.from_json(line[1:]))
                     for image in text.images():
                         display(image, raw=True)
                 elif quiet and not line.startswith(("halab: ", "Traceback")):

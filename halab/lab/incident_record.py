@@ -16,6 +16,7 @@ from halab.core.paths import LabPaths
 from halab.core.records import read_record, write_record
 from halab.core.settings import Settings
 from halab.host import saved_clusters
+from halab.lab.incident_results import Criterion, Debriefing
 
 #: So many changes of the page stay: a service may flap for weeks.
 MOST_CHANGES = 500
@@ -28,6 +29,8 @@ class Result(BaseModel):
     state: str
     #: They may name the cause. None: no check has looked for it yet.
     details: str | None = None
+    #: `verdicts` as fields. The records of halab 0.8 and earlier lack them.
+    criteria: list[Criterion] = []
 
 
 class Attempt(BaseModel):
@@ -50,6 +53,8 @@ class Attempt(BaseModel):
     watched: bool = True
     logged: list[str] = []
     debriefing: str = ""
+    #: `debriefing` as fields. The records of halab 0.8 and earlier lack them.
+    debriefing_parts: Debriefing | None = None
     #: A digest of the setup as the fault left it.
     broken: str = ""
     #: What the last check said, unless it ended without a verdict.

@@ -3,10 +3,13 @@
 import json
 import os
 import random
+import textwrap
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass, field
 from functools import wraps
 from itertools import groupby
+from typing import Any
 
 import click
 
@@ -17,6 +20,7 @@ from halab.desk.narration import narrated
 from halab.host import saved_clusters
 from halab.host.broker import Client, read_answer
 from halab.lab import incident_record as record
+from halab.lab.incident_results import CheckResult, Criterion
 from halab.lab.lab import Lab, current
 from halabctl import chapter_choice
 from halabctl.cli import snapshot_lab
@@ -30,6 +34,7 @@ from halabctl.cli.lab_host_entry import (
 from halabctl.run import exchange
 lazy from halab.core import manifests
 lazy from halab.course import chapters, incident_files
+lazy from halabctl.migrations import debriefings
 lazy from halabctl.run import booting, reset, snapshots
 
 ADVICE = """Find the cause, and repair it. Then run `halab incident check`.
@@ -70,7 +75,7 @@ def _resume_practice(lab: Lab) -> None:
         booting.resume(lab, printer())
 
 
-def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> str:
+def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
     """Ask the machine's side (`halabctl.run.incident_service`)."""
     talk = Client(lab.settings.paths.broker).talk("incident", action=action, name=name, seed=seed)
     with talk as link, link.makefile("rb") as answers:
@@ -84,18 +89,55 @@ def _alone(lab: Lab, who: str = "`halab incident`") -> Iterator[None]:
         yield
 
 
+def _is_for_cell() -> bool:
+    """Tell whether a notebook's cell has started this command."""
+    return text_layout.FOR_CELL in os.environ
+
+
 def _show(text: text_layout.Text) -> None:
     """Print a text, or pass it to the cell that runs this command (`halab.course.begin`)."""
-    for_cell = text_layout.FOR_CELL in os.environ
-    click.echo(text_layout.MARK + json.dumps(text.blocks) if for_cell else f"\n{text.plain()}\n")
+    click.echo(text_layout.MARK + text.as_json() if _is_for_cell() else f"\n{text.plain()}\n")
 
 
-def _tell(text: str) -> None:
-    """Print verdicts and what follows from them. A cell shows them formatted."""
-    if text_layout.FOR_CELL in os.environ:
-        _show(text_layout.verdicts(notebook_wording.with_functions(text)))
+@dataclass
+class _Message:
+    """What `halab incident check` says. The parts are shown in this order, if they are there."""
+
+    opening: str = ""
+    criteria: list[Criterion] = field(default_factory=list)
+    conclusion: str = ""
+    details: str = ""
+    next_step: str = ""
+
+    def __str__(self) -> str:
+        """Return the message for a terminal, without the next step: an error carries that."""
+        lines = [self.opening, *map(str, self.criteria)]
+        if self.conclusion:
+            lines.append(f"\n{self.conclusion}")
+        lines.append(textwrap.indent(self.details, "  "))
+        return "\n".join(filter(None, lines))
+
+    def lay_out(self) -> text_layout.Text:
+        """Return the message for a notebook, where functions take the place of commands."""
+        blocks = [
+            ("prose", self.opening),
+            *text_layout.make_verdicts(self.criteria),
+            ("prose", self.conclusion),
+            *text_layout.make_details(self.details),
+        ]
+        if self.next_step:
+            blocks.append(("prose", f"What to do: {self.next_step}"))
+        return text_layout.Text(
+            [(kind, notebook_wording.with_functions(text)) for kind, text in blocks if text]
+        )
+
+
+def _tell(message: _Message) -> None:
+    """Print a message, or pass it to the cell that runs this command."""
+    if _is_for_cell():
+        _show(message.lay_out())
     else:
-        click.echo(text)
+        click.echo(str(message))
 
 
 @incident.command(name="list")
@@ -158,9 +200,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         except BaseException:
             line("the incident has not begun; `halab incident leave` brings your own cluster back")
             raise
-    advice = (
-        notebook_wording.with_functions(ADVICE) if text_layout.FOR_CELL in os.environ else ADVICE
-    )
+    advice = notebook_wording.with_functions(ADVICE) if _is_for_cell() else ADVICE
     _show(text_layout.titled(f"{text}\n\n{advice}"))
     return 0
 
@@ -202,29 +242,66 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
     with _alone(lab):
         attempt = record.current(lab.settings.paths)
         if attempt and attempt.result and explain:
-            _tell(f"Your last check said:\n{attempt.result.verdicts}\n")
+            _repeat_last_result(attempt.result)
             progress_events.say(
                 "getting the details; nodes crash only if halab sees a change since then"
             )
         elif attempt:
             progress_events.say("checking; if all looks right, nodes crash, which takes minutes")
-        found = record.attempts(lab.settings.paths)
-        if found and found[-1].state == "solved" and clusters.in_practice(lab):
-            _tell(f"{found[-1].name} is solved already. `halab incident debrief` explains it.")
+        attempts = record.attempts(lab.settings.paths)
+        if attempts and attempts[-1].state == "solved" and clusters.in_practice(lab):
+            name = attempts[-1].name
+            _tell(_Message(f"{name} is solved already. `halab incident debrief` explains it."))
         else:
-            _tell(_verdicts(lab, explain))
+            answer = _ask(lab, "explain" if explain else "check")
+            _show_result(CheckResult.model_validate(answer))
         _leave_unless(lab, stay)
 
 
-def _verdicts(lab: Lab, explain: bool) -> str:
-    """Those of a solved incident. Others end the command, and a cell shows them formatted, too."""
-    try:
-        return _ask(lab, "explain" if explain else "check")
-    except StudentError as error:
-        if text_layout.FOR_CELL not in os.environ or error.seen:
-            raise
-        _tell(f"{notebook_wording.sentence(error.expected)}\nWhat to do: {error.fix}")
-        raise click.exceptions.Exit(error.exit_code) from None
+def _repeat_last_result(result: record.Result) -> None:
+    message = _Message("Your last check said:", result.criteria)
+    if not result.criteria:  # an earlier release has recorded only the text
+        message.details = result.verdicts
+    _tell(message)
+    if not _is_for_cell():
+        click.echo()
+
+
+def _show_result(result: CheckResult) -> None:
+    """Show the verdicts. If the incident is not solved, end the command as a StudentError does."""
+    if result.is_solved:
+        conclusion = f"{result.incident} is solved. `halab incident debrief` explains it."
+        _tell(_Message(criteria=result.criteria, conclusion=conclusion))
+        return
+    message = _Message(f"the incident {result.incident} is not solved yet", result.criteria)
+    if result.details is None:
+        message.next_step = (
+            "repair it, and check again; `halab incident hint` gives a hint, and "
+            "`halab incident check --explain` the details"
+        )
+    else:
+        message.details = result.details
+        message.conclusion = "There are no further details."
+        if result.details:
+            message.conclusion = "What the checks of the chapters say:"
+        message.next_step = (
+            "repair it, and run `halab incident check`; `halab incident hint` says more"
+        )
+    if not _is_for_cell():
+        raise StudentError(str(message), fix=message.next_step)
+    message.opening = notebook_wording.sentence(message.opening)
+    _tell(message)
+    raise click.exceptions.Exit(StudentError.exit_code)
+
+
+def _load_debriefing(lab: Lab) -> text_layout.Text | None:
+    """Return the debriefing of the last incident; None if that has none."""
+    attempts = record.attempts(lab.settings.paths)
+    if not attempts or not attempts[-1].debriefing:
+        return None
+    if parts := attempts[-1].debriefing_parts:
+        return text_layout.lay_out_debriefing(parts)
+    return debriefings.lay_out(attempts[-1].debriefing)
 
 
 @incident.command(name="give-up")
@@ -233,13 +310,14 @@ def _verdicts(lab: Lab, explain: bool) -> str:
 def give_up(lab: Lab, stay: bool) -> None:
     """End the incident, and show its debriefing."""
     with _alone(lab):
-        _show(text_layout.debriefing(_ask(lab, "give-up")))
+        answer = _ask(lab, "give-up")
+        _show(_load_debriefing(lab) or text_layout.prose(answer))  # a hand-in gets no debriefing
         _leave_unless(lab, stay)
 
 
 def _leave_unless(lab: Lab, stay: bool) -> None:
     if stay:
-        _tell("`halab incident leave` brings your own cluster back.")
+        _tell(_Message("`halab incident leave` brings your own cluster back."))
     else:
         exchange.end_practice(lab, printer())
 
@@ -247,11 +325,11 @@ def _leave_unless(lab: Lab, stay: bool) -> None:
 @incident.command()
 def debrief() -> int:
     """Show the cause, the log lines, a repair and the timeline of your last incident."""
-    found = record.attempts(current().settings.paths)
-    if not found or not found[-1].debriefing:
+    debriefing = _load_debriefing(current())
+    if not debriefing:
         fix = "solve an incident, or run `halab incident give-up`"
         raise UsageError("there is no debriefing yet", fix=fix)
-    _show(text_layout.debriefing(found[-1].debriefing))
+    _show(debriefing)
     return 0
 
 

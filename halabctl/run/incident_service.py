@@ -2,19 +2,19 @@
 
     python -m halabctl.run.incident_service ACTION NAME SEED
 
-The lab's broker starts this program, and its client reads one line: a text. The course says what
-counts as solved (`checks/incidents/outcome.py`).
+The lab's broker starts this program, and its client reads the answer as one line of JSON. The
+course says what counts as solved (`checks/incidents/outcome.py`).
 """
 
 import shlex
 import sys
-import textwrap
 import time
 from functools import partial
+from itertools import pairwise
 from types import ModuleType
 
 from halab.core import manifests, progress_events
-from halab.core.errors import LabError, StudentError, UsageError, as_lab_errors
+from halab.core.errors import LabError, UsageError, as_lab_errors
 from halab.core.locks import lock
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
@@ -24,7 +24,16 @@ from halab.drills.drill_undo import record_drill
 from halab.grading import settled
 from halab.host import saved_clusters
 from halab.lab import incident_record as record
+from halab.lab import incident_results
 from halab.lab.incident_record import Attempt, Result
+from halab.lab.incident_results import (
+    CheckResult,
+    Criterion,
+    Debriefing,
+    Event,
+    Timeline,
+    format_duration,
+)
 from halab.lab.lab import Lab, current
 from halabctl.checker import service
 
@@ -87,33 +96,42 @@ def hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     return _wrap("\n\n".join(hints[:count]))
 
 
-def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = False) -> str:
-    """Return the verdicts if all are good. Raises StudentError with them otherwise.
+def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = False) -> CheckResult:
+    """Test the repair, and close the incident if it is solved. Raises LabError without a verdict.
 
-    `explain` adds their details. If the last result still holds, it gives only the details of that.
-    Raises LabError if there is no verdict.
+    `explain` adds the details. If the last result still holds, only its details are returned.
     """
-    result, parts = attempt.result, [f"the incident {incident.name} is not solved yet"]
-    # A hand-in cannot ask again, and a repair may escape the quick look.
-    may_reuse = explain and not saved_clusters.is_grading_lab(lab.settings.paths)
-    if not (may_reuse and result and result.state == outcome().state(lab, incident.after)):
-        solved, verdicts, details = _judge(lab, incident, attempt)
-        if solved:
+    answer = CheckResult(incident=incident.name, is_solved=False)
+    result = _find_valid_result(lab, incident, attempt) if explain else None
+    if result is None:
+        answer.is_solved, answer.criteria, details = _judge(lab, incident, attempt)
+        if answer.is_solved:
             _close(lab, incident, solved=True)
-            return f"{verdicts}\n\n{incident.name} is solved. `halab incident debrief` explains it."
-        state = outcome().state(lab, incident.after)
-        result = Result(verdicts=verdicts, details=details, state=state)
+            return answer
+        result = Result(
+            verdicts="\n".join(map(str, answer.criteria)),
+            criteria=answer.criteria,
+            details=details,
+            state=outcome().state(lab, incident.after),
+        )
         _keep(lab, result)
-        parts.append(verdicts)
-    fix = "repair it, and check again; `halab incident hint` gives a hint"
-    fix += ", and `halab incident check --explain` the details"
     if explain:
-        fix = "repair it, and run `halab incident check`; `halab incident hint` says more"
-        parts.append(_details(lab, incident, result))
-    raise StudentError("\n".join(parts), fix=fix)
+        answer.details = _details(lab, incident, result)
+    return answer
 
 
-def _judge(lab: Lab, incident: Incident, attempt: Attempt) -> tuple[bool, str, str | None]:
+def _find_valid_result(lab: Lab, incident: Incident, attempt: Attempt) -> Result | None:
+    """Return the result of the last check, if the cluster has not changed since then."""
+    # Our quick look may miss a repair, and a hand-in has nobody who could ask again.
+    if not attempt.result or saved_clusters.is_grading_lab(lab.settings.paths):
+        return None
+    is_unchanged = attempt.result.state == outcome().state(lab, incident.after)
+    return attempt.result if is_unchanged else None
+
+
+def _judge(
+    lab: Lab, incident: Incident, attempt: Attempt
+) -> tuple[bool, list[Criterion], str | None]:
     """Whether it is solved, the verdicts, and their details. Only a verdict counts as a check."""
     began, logged = time.time(), attempt.logged or _logged(lab, incident, attempt)
     untouched = attempt.broken == outcome().setup(lab)
@@ -140,15 +158,14 @@ def _keep(lab: Lab, result: Result) -> None:
 
 
 def _details(lab: Lab, incident: Incident, result: Result) -> str:
-    """The details, which count as help. A quick verdict has none yet; looking crashes no node."""
-    if result.details is None:
+    """Return the details of a result, and record that the student has had this help."""
+    if result.details is None:  # a quick verdict has none yet; looking for them crashes no node
         result.details = outcome().explain(incident.after)
         _keep(lab, result)
-    if not result.details:
-        return "\nThere are no further details."
-    with record.changing(lab.settings.paths) as found:
-        found[-1].explained.append(time.time())
-    return f"\nWhat the checks of the chapters say:\n{textwrap.indent(result.details, '  ')}"
+    if result.details:
+        with record.changing(lab.settings.paths) as found:
+            found[-1].explained.append(time.time())
+    return result.details
 
 
 def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
@@ -168,43 +185,56 @@ def _logged(lab: Lab, incident: Incident, attempt: Attempt) -> list[str]:
 
 
 def _close(lab: Lab, incident: Incident, *, solved: bool) -> str:
-    """Write the debriefing while the nodes still have their logs, and return it."""
+    """End the attempt, and record and return its debriefing, while the nodes have their logs."""
     attempt = _open(lab)
     values = incident.drawn(attempt.seed, lab.settings)
-    lines = attempt.logged or _logged(lab, incident, attempt)
+    log_lines = attempt.logged or _logged(lab, incident, attempt)
     end = attempt.checks[-1] if solved else time.time()
-    parts = {
-        f"What was wrong in {incident.name}": _wrap(filled(incident.debriefing, values)),
-        "Lines in the logs that pointed to it": "\n".join(lines) or "none",
-        "One repair": filled(incident.repair, values),
-        "Timeline, in minutes and seconds": timeline(attempt, end, solved=solved),
-    }
-    text = "\n\n".join(f"{title}:\n{textwrap.indent(part, '  ')}" for title, part in parts.items())
+    debriefing = Debriefing(
+        incident=incident.name,
+        cause=_wrap(filled(incident.debriefing, values)),
+        log_lines=log_lines,
+        repair=filled(incident.repair, values),
+        timeline=timeline(attempt, end, solved=solved),
+    )
     with record.changing(lab.settings.paths) as found:
-        found[-1].state, found[-1].debriefing = "solved" if solved else "given up", text
-    return text
+        found[-1].state = "solved" if solved else "given up"
+        found[-1].debriefing = str(debriefing)
+        found[-1].debriefing_parts = debriefing
+    return str(debriefing)
 
 
-def timeline(attempt: Attempt, end: float, *, solved: bool) -> str:
-    """What a client saw from the fault until `end`, and the sums."""
-    served = [(at, node) for at, node in attempt.served if at < end]
-    events = [(attempt.started, "the fault")]
-    events += [(at, f"{node} serves the page" if node else "no page") for at, node in served]
-    events += [(at, "a check that failed") for at in attempt.checks if at < end]
-    events += [(at, "you saw the details of a check") for at in attempt.explained]
-    events.append((end, "the check that passed" if solved else "you gave up"))
-    lines = [f"{_clock(at - attempt.started):>6}  {text}" for at, text in sorted(events)]
-    ends = [at for at, _ in served[1:]] + [end]
-    gone = sum(until - at for (at, node), until in zip(served, ends, strict=False) if not node)
-    took = f"time to repair {_clock(end - attempt.started)}; " if solved else ""
-    took += f"without the page {_clock(gone)}; " if attempt.watched else ""
-    explained = f"; explanations {len(attempt.explained)}" if attempt.explained else ""
-    return "\n".join([*lines, f"{took}hints {attempt.hints}{explained}"])
+def timeline(attempt: Attempt, end: float, *, solved: bool) -> Timeline:
+    """Return what happened from the fault until `end`, and the totals."""
+    # (time, node, kind) of each event; only `SERVES_PAGE` has a node.
+    moments = [(attempt.started, "", incident_results.FAULT)]
+    for at, node in attempt.served:
+        if at < end:
+            kind = incident_results.SERVES_PAGE if node else incident_results.NO_PAGE
+            moments.append((at, node or "", kind))
+    moments += [(at, "", incident_results.FAILED_CHECK) for at in attempt.checks if at < end]
+    moments += [(at, "", incident_results.SAW_DETAILS) for at in attempt.explained]
+    moments.append((end, "", incident_results.PASSED_CHECK if solved else incident_results.GAVE_UP))
+    events = [
+        Event(seconds=round(at - attempt.started), kind=kind, node=node)
+        for at, node, kind in sorted(moments)
+    ]
+    totals = []
+    if solved:
+        totals.append(f"time to repair {format_duration(end - attempt.started)}")
+    if attempt.watched:
+        totals.append(f"without the page {format_duration(_sum_outages(attempt, end))}")
+    totals.append(f"hints {attempt.hints}")
+    if attempt.explained:
+        totals.append(f"explanations {len(attempt.explained)}")
+    return Timeline(events=events, totals="; ".join(totals))
 
 
-def _clock(length: float) -> str:
-    minutes, rest = divmod(round(length), 60)
-    return f"{minutes}:{rest:02d}"
+def _sum_outages(attempt: Attempt, end: float) -> float:
+    """Return the seconds until `end` in which no node served the page."""
+    changes = [(at, node) for at, node in attempt.served if at < end]
+    periods = pairwise([*changes, (end, None)])
+    return sum(stop - start for (start, node), (stop, _) in periods if not node)
 
 
 def _wrap(text: str) -> str:
@@ -219,8 +249,8 @@ def _open(lab: Lab) -> Attempt:
     return attempt
 
 
-def answer(action: str, name: str, seed: str) -> str:
-    """Do what the client asks for. Raises HalabError."""
+def answer(action: str, name: str, seed: str) -> str | dict:
+    """Do what the client asks for. Return a text, or a `CheckResult` as JSON. Raises HalabError."""
     lab = current()
     if action == "after":
         return find(name).after
@@ -229,10 +259,11 @@ def answer(action: str, name: str, seed: str) -> str:
             if action == "start":
                 return start(lab, find(name), int(seed))
             attempt = _open(lab)
-            return check(lab, find(attempt.name), attempt, explain=action == "explain")
+            result = check(lab, find(attempt.name), attempt, explain=action == "explain")
+            return result.model_dump(mode="json")
     attempt = _open(lab)
-    others = {"ticket": ticket, "hint": hint, "give-up": give_up}
-    return others[action](lab, find(attempt.name), attempt)
+    handlers = {"ticket": ticket, "hint": hint, "give-up": give_up}
+    return handlers[action](lab, find(attempt.name), attempt)
 
 
 if __name__ == "__main__":

@@ -20,9 +20,9 @@ from tests.debriefings import MARKUP
 CELLS = {
     "ticket": "text_layout.titled('Incident emden, level 3, seed 1\\n\\n' + find('emden').ticket)",
     "hints": "text_layout.prose('\\n\\n'.join(find('aarhus').hints))",
-    "debriefing": "text_layout.debriefing(STORED)",
+    "debriefing": "debriefings.lay_out(STORED)",
     "specification": "exam.formatted(exam.specification(Settings()))",
-    "markup": "text_layout.debriefing(WITH_MARKUP)",
+    "markup": "debriefings.lay_out(WITH_MARKUP)",
     # This proves that MathJax is at work on the page.
     "formula": "from IPython.display import HTML; HTML('$x$')",
     "slip": "halab.predict(helps=false)",
@@ -33,6 +33,7 @@ import halab
 from halab.core.settings import Settings
 from halab.course import text_layout
 from halab.course.incident_files import find
+from halabctl.migrations import debriefings
 from tests.debriefings import STORED, WITH_MARKUP
 exam = halab.tools("09")"""
 #: The words that lie on two lines. A browser may break a word at a hyphen or a slash.

@@ -117,8 +117,8 @@ class Cluster:
         return Report(schema=1, lab=FACTS, chapters=[Chapter(name=names[0], checks=checks)])
 
     def judge(self, after=BASIC, untouched=False):
-        solved, text, self.details = outcome.judge(self, after, untouched=untouched)
-        return solved, text
+        solved, criteria, self.details = outcome.judge(self, after, untouched=untouched)
+        return solved, "\n".join(map(str, criteria))
 
 
 @pytest.fixture

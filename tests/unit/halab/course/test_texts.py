@@ -13,7 +13,9 @@ from halab.core.paths import CHECKS
 from halab.core.settings import Settings
 from halab.course import begin, text_layout
 from halab.course.incident_files import catalogue, filled
+from halab.lab.incident_results import GAVE_UP, Event, Timeline
 from halabctl.cli import incident_commands as command
+from halabctl.migrations import debriefings
 from halabctl.run import incident_service as service
 from tests.damage import PROPERTY, damaged
 from tests.debriefings import MARKUP, STORED, WITH_MARKUP
@@ -33,7 +35,7 @@ def test_the_texts_of_all_incidents_fit_and_keep_their_words(width):
 
 def test_a_debriefing_of_797b6cf_fits_a_terminal(monkeypatch):
     monkeypatch.setenv("COLUMNS", "60")
-    plain = text_layout.debriefing(STORED).plain()
+    plain = debriefings.lay_out(STORED).plain()
     assert plain.split() == STORED.split()
     assert 50 < max(map(len, plain.splitlines())) <= 60
     assert "One repair:\n  crm configure delete connected\n\nTimeline" in plain
@@ -41,15 +43,15 @@ def test_a_debriefing_of_797b6cf_fits_a_terminal(monkeypatch):
 
 def test_the_commands_of_a_repair_keep_their_lines():
     repair = f"  cat > f <<END\n    {'a b ' * 30}c\n\n  END"
-    assert text_layout.debriefing(f"One repair:\n{repair}").plain(40) == f"One repair:\n{repair}"
+    assert debriefings.lay_out(f"One repair:\n{repair}").plain(40) == f"One repair:\n{repair}"
 
 
 def test_markup_stays_text():
-    text = text_layout.debriefing(WITH_MARKUP)
+    text = debriefings.lay_out(WITH_MARKUP)
     page = lxml.html.fromstring(text._repr_html_())
     assert page.text_content().count(MARKUP) == 3
     assert not page.xpath("//a | //script") and len(page.xpath("//img")) == 1  # the timeline
-    assert "\x1b" not in text_layout.debriefing("Lines:\n  \x1b[2J").plain()
+    assert "\x1b" not in debriefings.lay_out("Lines:\n  \x1b[2J").plain()
 
 
 @pytest.mark.parametrize(
@@ -62,25 +64,27 @@ def test_backticks_mark_a_command(text, code, shown):
 
 
 def test_the_picture_has_the_events_of_the_timeline():
-    assert TIMELINE.events(text_layout.debriefing(STORED).blocks[-1][1]) == [
+    events = debriefings.lay_out(STORED).timeline.events
+    assert [(event.seconds, event.node or event.kind) for event in events] == [
         (0, "the fault"),
         (6, "no page"),
-        (10, "pacemaker01 serves the page"),
+        (10, "pacemaker01"),
         (12, "the check that passed"),
     ]
 
 
-@pytest.mark.parametrize("end", ["0:00", "43200:00"])
+@pytest.mark.parametrize("end", [0, 43200 * 60])
 def test_an_incident_of_any_length_has_a_picture(end):
-    assert "<img" in TIMELINE.html(f"  0:00  the fault\n{end}  you gave up\nhints 0")
+    timeline = Timeline(events=[Event(seconds=end, kind=GAVE_UP)], totals="hints 0")
+    assert "<img" in TIMELINE.draw(timeline)._repr_html_()
 
 
 @PROPERTY
 @given(damaged(STORED))
 def test_a_damaged_debriefing_can_be_read(text):
-    found = text_layout.debriefing(text)
+    found = debriefings.lay_out(text)
     assert "\x1b" not in found.plain(40)
-    assert all(at >= 0 for _, part in found.blocks for at, _ in TIMELINE.events(part))
+    assert not found.timeline or all(event.seconds >= 0 for event in found.timeline.events)
 
 
 def test_the_specification_is_a_list_of_eleven():

@@ -84,7 +84,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
 
     def ask(lab, action, name="", seed=0):
         assert saved_clusters.practice(settings.paths).exists()
-        return action
+        return {"incident": "aarhus", "is_solved": True} if action == "check" else action
 
     engine.during = lambda chapter: None
     fence = SimpleNamespace(remove=lambda: None)

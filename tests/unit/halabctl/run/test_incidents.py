@@ -22,8 +22,10 @@ from halab.course import incident_files as files
 from halab.course.variant import Variant
 from halab.host import saved_clusters
 from halab.lab import incident_record as record
+from halab.lab.incident_results import CheckResult, Criterion
 from halabctl.cli import incident_commands as command
 from halabctl.editions import student_edition
+from halabctl.migrations import debriefings
 from halabctl.run import incident_service as service
 from tests import listing
 from tests.sweep import Sweep
@@ -198,7 +200,7 @@ def test_the_committed_solutions_are_those_of_the_default_edition(name):
 def test_the_timeline_adds_up_the_time_without_a_page():
     served = [(102, None), (160, "a01"), (170, None), (175, "a02"), (300, None)]
     attempt = record.Attempt(name="x", seed=0, started=100, served=served, checks=[150, 225])
-    assert service.timeline(attempt, 225, solved=True).splitlines() == [
+    assert str(service.timeline(attempt, 225, solved=True)).splitlines() == [
         "  0:00  the fault",
         "  0:02  no page",
         "  0:50  a check that failed",
@@ -244,11 +246,15 @@ def test_a_hand_in_that_gives_up_finds_the_repair_nowhere(opened, settings):
     assert (attempt.state, attempt.debriefing) == ("abandoned", "")
 
 
+FAILED = [Criterion(title="the verdicts", problem="it is down")]
+PASSED = [Criterion(title="all is well", problem="")]
+
+
 class Course:
     """Stands for checks/incidents/outcome.py, and notes what it was asked for."""
 
     def __init__(self):
-        self.verdict, self.now, self.asked = (False, "the verdicts", "the cause"), "broken", []
+        self.verdict, self.now, self.asked = (False, FAILED, "the cause"), "broken", []
 
     def setup(self, lab):
         return self.now
@@ -274,17 +280,40 @@ def course(opened, monkeypatch):
     return made
 
 
+def run_check(action):
+    command._show_result(CheckResult.model_validate(service.answer(action, "", "0")))
+
+
 def refusal(action):
     with pytest.raises(StudentError) as refused:
-        service.answer(action, "", "0")
+        run_check(action)
     return str(refused.value)
+
+
+def test_a_terminal_gets_each_verdict_on_a_line(course):
+    assert refusal("explain").splitlines()[:-1] == [
+        "the incident odesa is not solved yet",
+        "failed    the verdicts",
+        "          seen: it is down",
+        "",
+        "What the checks of the chapters say:",
+        "  the cause",
+    ]
+
+
+def test_a_debriefing_looks_the_same_from_its_fields_and_from_an_old_record(opened, settings):
+    with record.changing(settings.paths) as attempts:
+        attempts[-1].served = [(2, None), (5, "pacemaker02")]
+    stored_text = service.answer("give-up", "", "0")
+    text = command._load_debriefing(service.current())
+    assert text == debriefings.lay_out(stored_text) == text_layout.Text.from_json(text.as_json())
 
 
 @pytest.mark.parametrize(("solved", "state"), [(True, "solved"), (False, "open")])
 def test_only_a_good_verdict_closes_an_incident(course, settings, solved, state):
-    course.verdict = solved, "the verdicts", ""
+    course.verdict = solved, FAILED, ""
     with nullcontext() if solved else pytest.raises(StudentError, match="the verdicts"):
-        service.answer("check", "", "0")
+        run_check("check")
     (attempt,) = record.attempts(settings.paths)
     assert (attempt.state, attempt.checking, len(attempt.checks)) == (state, False, 1)
 
@@ -298,7 +327,7 @@ def test_explain_shows_the_kept_details_and_checks_nothing(course, settings):
 
 @pytest.mark.parametrize(("details", "end"), [("a cause", "0; explanations 2"), ("", "hints 0")])
 def test_the_debriefing_counts_each_explanation_that_told_something(course, details, end):
-    course.verdict = False, "the verdicts", details
+    course.verdict = False, FAILED, details
     for action in ("check", "explain", "explain"):
         refusal(action)
     debriefing = service.answer("give-up", "", "0")
@@ -306,9 +335,10 @@ def test_the_debriefing_counts_each_explanation_that_told_something(course, deta
 
 
 def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monkeypatch, capsys):
+    problems = {"one": "", "<two>": "it", "3": None}
     course.verdict = (
         False,
-        "passed    one\nfailed    <two>\n          seen: it\nnot tried 3",
+        [Criterion(title=title, problem=problem) for title, problem in problems.items()],
         "`ls`",
     )
     monkeypatch.setenv(text_layout.FOR_CELL, "1")
@@ -317,7 +347,7 @@ def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monke
     with pytest.raises(click.exceptions.Exit) as ended:
         command.check.callback.__wrapped__(service.current(), explain=True, stay=True)
     assert ended.value.exit_code == StudentError.exit_code
-    text = text_layout.Text(json.loads(capsys.readouterr().out.removeprefix(text_layout.MARK)))
+    text = text_layout.Text.from_json(capsys.readouterr().out.removeprefix(text_layout.MARK))
     assert "✔ passed: one\n✘ failed: <two>\n  seen: it\n– not tried: 3\n" in repr(text)
     page = text._repr_html_()
     assert "<code>ls</code>" in page and "<code>halab.incident.hint()</code>" in page
@@ -325,7 +355,7 @@ def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monke
 
 
 def test_a_second_check_of_a_solved_incident_succeeds(course, settings, monkeypatch, capsys):
-    course.verdict = True, "all is well", ""
+    course.verdict = True, PASSED, ""
     service.answer("check", "", "0")
     monkeypatch.setattr(command, "_alone", lambda lab: nullcontext())
     monkeypatch.setattr(command.clusters, "in_practice", lambda lab: True)
@@ -335,12 +365,16 @@ def test_a_second_check_of_a_solved_incident_succeeds(course, settings, monkeypa
 
 def test_the_next_command_can_see_that_a_check_is_at_work(course, settings):
     work = record.at_work(settings.paths)
-    course.judge = lambda *_, **__: (False, f"held: {held(work)}", "")
+    course.judge = lambda *_, **__: (
+        False,
+        [Criterion(title="a", problem=f"held: {held(work)}")],
+        "",
+    )
     assert "held: True" in refusal("check") and not held(work)
 
 
 def test_a_quick_verdict_gets_its_details_once(course):
-    course.verdict = False, "the verdicts", None
+    course.verdict = False, FAILED, None
     refusal("check")
     assert course.asked == ["judge"]
     assert "a late cause" in refusal("explain") and "a late cause" in refusal("explain")
@@ -354,12 +388,12 @@ def test_explain_without_an_earlier_check_gives_verdicts_and_details(course):
 @pytest.mark.parametrize("why", ["changed", "hand-in"])
 def test_explain_tests_a_repair_that_came_after_the_last_check(course, settings, why):
     refusal("check")
-    course.verdict = True, "all is well", ""
+    course.verdict = True, PASSED, ""
     if why == "changed":
         course.now = "repaired"
     else:
         saved_clusters.grading_lab_mark(settings.paths).touch()
-    assert "odesa is solved" in service.answer("explain", "", "0")
+    assert service.answer("explain", "", "0")["is_solved"]
 
 
 def test_the_course_learns_whether_the_setup_is_as_the_fault_left_it(course, settings):
