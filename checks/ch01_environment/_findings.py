@@ -53,10 +53,12 @@ def host_address(found: list[str], want: str) -> Finding:
             f"The host has {extra}, but its only address in this network must be {want}.",
             "remove the extra address from the host with `ip addr del`",
         )
+    hint = "run the first cell below the heading The bridge again"
+    if not found:
+        return Finding(f"The host has no address in this network, but it needs {want}.", hint)
     return Finding(
-        f"The host has {extra if found else 'no address in this network'}, but it needs {want}.",
-        ("remove that address with `ip addr del`, and " if found else "")
-        + "run the first cell below the heading The bridge again",
+        f"The host has {extra}, but it needs {want}.",
+        f"remove that address with `ip addr del`, and {hint}",
     )
 
 
@@ -175,7 +177,7 @@ def bypassed(node: Node, source: str, want: dict[str, list[str]]) -> Finding | N
     words = node.run(command).stdout.split()
     place = "/etc/hosts" if source == "files" else "the name server"
     sentence = f"On {node.name}, {place} has the right answer, but programs do not get it"
-    if words[1:] in ([], ["files", "dns"]):
+    if words[1:] in ([], ["files", "dns"]):  # the line is absent or right, so the cause is unknown
         return Finding(f"{sentence}.", command=f"getent ahostsv4 {' '.join(want)}")
     return Finding(
         f"{sentence}: /etc/nsswitch.conf has `{' '.join(words)}`.",
@@ -187,7 +189,7 @@ def bypassed(node: Node, source: str, want: dict[str, list[str]]) -> Finding | N
 def hosts(node: str, seen: dict[str, list[str]], want: dict[str, list[str]]) -> Finding:
     """Explain the first wrong entry of /etc/hosts, and name the others."""
     name, *others = [one for one in want if seen.get(one) != want[one]]
-    found, (right,) = seen.get(name, []), want[name]
+    found, right = seen.get(name, []), want[name][0]
     wrong = listed(one for one in found if one != right)
     if not found:
         fault = f"has no valid line for {name}"

@@ -168,7 +168,7 @@ def test_addresses_at_boot(lab: Lab) -> None:
 
     def at_boot(node: Node) -> bool | str:
         configured = str(_configured_by_networkd(node) or _configured_by_ifupdown(node))
-        return configured == f"{node.address}{rest}" or configured
+        return True if configured == f"{node.address}{rest}" else configured
 
     def explain(node: Node, _: object) -> Finding:
         networkd = _configured_by_networkd(node)
@@ -228,8 +228,9 @@ def _configured_by_ifupdown(node: Node) -> Configured:
     interface = f"{address}/{options.get('netmask', 'no netmask')}"
     with suppress(ValueError):  # anything that is no address is reported as it is
         interface = str(IPv4Interface(interface))
+    # A command such as `up ip route add default via …` can replace the option `gateway`.
     routes = re.findall(r"default via (\S+)", " ".join(options.values()))
-    gateway = options.get("gateway") or "".join(routes[:1]) or "no gateway"
+    gateway = options.get("gateway") or next(iter(routes), "no gateway")
     configured = Configured(interface, gateway)
     if node.run("ifquery --list | grep -qx eth0").ok:
         return configured
@@ -284,6 +285,7 @@ def test_names(lab: Lab) -> None:
     want = {node.name: [str(node.address)] for node in lab}
     want["localhost"] = ["127.0.0.1"]
     # The file must have the name, and a program that asks in the usual way must get it.
+    # For each name, `lookup` prints a line with the name and its addresses.
     ask = "getent -s files ahostsv4 $n > /dev/null && timeout 5 getent ahostsv4 $n"
     lookup = f"for n in {' '.join(want)}; do echo $n $({ask} | cut -d ' ' -f 1 | sort -u); done"
 

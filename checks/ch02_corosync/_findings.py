@@ -23,6 +23,9 @@ RESTART = "in corosync.conf on every node, then restart corosync on each"
 HOW_TO_RELOAD = "`corosync-cfgtool -R` makes all nodes read their file again, but copies nothing"
 #: What `corosync.start_problem` answers when there is no problem.
 WOULD_START = "but it would start"
+#: The least `token` that the checks accept, in ms.
+SHORTEST_TOKEN = 300
+COMMENT_OR_EMPTY_LINE = r"(?m)^\s*(#.*)?\n"
 #: The advice while the student has to find the fault of the exercise "lonely".
 SEARCH = (
     "read the end of corosync's journal on that node and on another one, and compare their files "
@@ -64,9 +67,10 @@ def service(node: Node, _: object) -> Finding:
 def _start_options(node: Node, option: str) -> str:
     """A hint that quotes the options of corosync's next start, if `option` is among them."""
     found = node.run("grep %s /etc/default/corosync", f"^COROSYNC_OPTIONS=.*{option}")
-    for line in found.stdout.splitlines():
-        return f"the next start uses `{line}` from /etc/default/corosync: remove that line"
-    return ""
+    lines = found.stdout.splitlines()
+    if not lines:
+        return ""
+    return f"the next start uses `{lines[0]}` from /etc/default/corosync: remove that line"
 
 
 def _remedy(node: Node, problem: str) -> str:
@@ -76,8 +80,10 @@ def _remedy(node: Node, problem: str) -> str:
             return "`keyfile` in corosync.conf names that file: correct or remove this option"
         return "encryption needs this key file: give every node a copy of the same key"
     options = _start_options(node, "-" if "invalid option" in problem else "-c")
-    if options or not re.search(r"(?i)pars|config|\.conf", problem):
-        return options or "correct what this error names"
+    if options:
+        return options
+    if not re.search(r"(?i)pars|config|\.conf", problem):  # the error is not about the file
+        return "correct what this error names"
     return f"correct this in {FILE}, on every node that has the mistake"
 
 
@@ -96,6 +102,7 @@ def no_next_start(lab: Lab) -> Finding | None:
 def not_in_force(node: Node, differences: dict[str, str]) -> Finding:
     """Explain the first value that the next start would change."""
     option, *others = differences
+    # Each difference reads "VALUE at the next start, VALUE now".
     after, _, now = differences[option].removesuffix(" now").partition(" at the next start, ")
     if option == "totem.key":  # a secret
         return Finding(f"On {node.name}, corosync would have another `key` after its next start.")
@@ -132,7 +139,8 @@ def lost_packets(lab: Lab, lost: dict[str, list[str]]) -> Finding | str:
     """Name the first port that misses packets, and the rule that discards them."""
     port, senders = next(iter(lost.items()))
     sentence = f"Packets from {listed(senders)} do not reach corosync at {port}."
-    flow = traffic.Flow(senders[0], port.split()[-1], "udp", int(port.split()[2]))
+    _, _, number, _, receiver = port.split()  # "UDP port NUMBER of NODE"
+    flow = traffic.Flow(senders[0], receiver, "udp", int(number))
     return traffic.filtered(lab.node(senders[0]), (flow,), sentence) or sentence
 
 
@@ -184,17 +192,18 @@ def _separated(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
                 "copy one authkey to all nodes, and restart corosync on each",
                 command=digest,
             )
-    if difference := _difference(lab, ignored=r"(?m)^\s*(#.*)?\n"):
+    if difference := _difference(lab, ignored=COMMENT_OR_EMPTY_LINE):
         difference = re.sub(r" in line \d+", "", difference)  # counted without the comments
         hint = "give all nodes the same file, and restart corosync on each"
         return Finding(f"{symptom.rstrip('.')}, and {difference}.", hint, command=f"cat {FILE}")
-    for one in (one for one in lab if views[one.name]):
+    for one in lab:
+        if not views[one.name]:
+            continue
         text = one.run("cat %s", corosync.file_read(one)).stdout
-        for line in corosync.unloaded_options(text, corosync.cmap(one)):
-            if planted_faults.unsolved(lab):
-                break
+        unloaded = list(corosync.unloaded_options(text, corosync.cmap(one)))
+        if unloaded and not planted_faults.unsolved(lab):
             return Finding(
-                f"{symptom.rstrip('.')}, and on {one.name}, {line}.",
+                f"{symptom.rstrip('.')}, and on {one.name}, {unloaded[0]}.",
                 "make the files right, then restart every corosync",
                 command=f"corosync-cmapctl totem.; cat {FILE}",
             )
@@ -221,6 +230,7 @@ def first_difference(texts: dict[str, str]) -> str:
         if pair[0].strip() == pair[1].strip():
             continue
         has, other = (from_line(line.strip()) for line in pair)
+        # If the rest is equal after a shift by one line, one file lacks just that line.
         if other and theirs[number:] == ours[number - 1 :]:
             return f"corosync.conf on {odd} lacks the line `{other}`, which {usual} has"
         if has and ours[number:] == theirs[number - 1 :]:
@@ -287,7 +297,8 @@ def odd_votes(cmap: dict[str, str], count: int) -> str:
 def majority(node: Node, rules: list[str]) -> Finding:
     """Explain a special rule of votequorum, or else the votes."""
     cmap, count = corosync.cmap(node), len(node.lab.nodes)
-    for rule in rules:
+    if rules:
+        rule = rules[0]
         hint = f"delete `{rule}` {RESTART}"
         if cmap.get(f"quorum.{rule}", "0") == "0":
             hint = (
@@ -354,8 +365,8 @@ def link_down(node: Node, number: int, link: int) -> Finding:
 def timeouts(name: str, configured: int, token: int, consensus: int, longest: float) -> Finding:
     """Explain which limit the configured token, the effective token or the consensus breaks."""
     hint = f"set `token` to about $TOKEN milliseconds {RELOAD}"
-    if configured < 300:
-        fault = f"`token` is only {configured} ms, but it must be at least 300 ms"
+    if configured < SHORTEST_TOKEN:
+        fault = f"`token` is only {configured} ms, but it must be at least {SHORTEST_TOKEN} ms"
     elif token > longest:
         fault = f"the effective token is {token} ms, but it may be at most {longest:g} ms"
     else:
@@ -388,10 +399,11 @@ def identity(
 
 def unknown(node: Node, found: list[str]) -> str:
     """Name the options and sections that corosync ignores."""
-    names = [
-        f"the section `{one.removeprefix('section ')}`"
-        if one.startswith("section ")
-        else re.sub(r"^\S+", r"the option `\g<0>`", one)
-        for one in found
-    ]
+    names = []
+    for entry in found:
+        if entry.startswith("section "):
+            names.append(f"the section `{entry.removeprefix('section ')}`")
+        else:
+            option, space, suggestion = entry.partition(" ")
+            names.append(f"the option `{option}`{space}{suggestion}")
     return f"On {node.name}, corosync does not know {listed(names)}."

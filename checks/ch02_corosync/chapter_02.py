@@ -140,9 +140,8 @@ trouble = Trouble("lonely", _not_encrypted, _another_key, _same_key)
 
 def _typos(watch: Watch) -> dict[str, Fact]:
     first = watch.lab.nodes[0]
-    value, option = (
-        not first.run("corosync -t -c /tmp/%s.conf", one).ok for one in ("value", "option")
-    )
+    value = not first.run("corosync -t -c /tmp/value.conf").ok
+    option = not first.run("corosync -t -c /tmp/option.conf").ok
     return {
         "bad_value_refused": Fact("Is the bad value refused?", value, "A token must be a number."),
         "bad_option_refused": Fact(
@@ -161,10 +160,8 @@ def _one_node(watch: Watch) -> dict[str, Fact]:
 
 
 def _two_nodes(watch: Watch) -> dict[str, Fact]:
-    quorum, why = (
-        quorum_with(watch.lab.nodes[0], 2),
-        f"They have 2 of {len(watch.lab.nodes)} votes.",
-    )
+    quorum = quorum_with(watch.lab.nodes[0], 2)
+    why = f"They have 2 of {len(watch.lab.nodes)} votes."
     return {"with_two": Fact("Is there quorum with two nodes?", quorum, why)}
 
 

@@ -22,7 +22,7 @@ WAITING = "ss -Hunap | awk '/\"corosync\"/ { sum += $2 } END { print int(sum / 5
 def complaint(node: Node) -> str:
     """What corosync complains about, unless it is only that it cannot decrypt our test packets."""
     line = node_evidence.read_corosync_error(node)
-    if "(size 5)" not in line:
+    if "(size 5)" not in line:  # each of our test packets has five bytes
         return line
     rejected = f"{node_evidence.JOURNAL} --since=-15s --grep=rejected"
     return min(node.run(rejected, "corosync", "corosync").stdout.splitlines(), default="").strip()
@@ -55,7 +55,8 @@ def _lost_once(lab: Lab) -> set[tuple[str, str]]:
         for name, other in receivers.items():
             # What goes to a loopback address comes back to its sender, and is counted there.
             local = sockets[other][0].startswith("127.")
-            if local or after[other] - before[other] + waiting[other] < COUNT / 2:
+            arrived = after[other] - before[other] + waiting[other]
+            if local or arrived < COUNT / 2:
                 found.add((f"UDP port {sockets[other][1]} of {other}", name))
     return found
 

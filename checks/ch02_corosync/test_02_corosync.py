@@ -54,19 +54,24 @@ def _naming_comments(lab: Lab) -> Iterator[None]:
     except Mismatch as mismatch:
         for node in lab:
             with suppress(HalabError):
-                text = node.run("cat %s", FILE).stdout if node.state == "running" else ""
-                for number, line in enumerate(text.split("\n"), start=1):
-                    option, mark, comment = line.strip().partition("#")
-                    if option and mark and mark + comment in str(mismatch.seen):
-                        mismatch.sentence = (
-                            f"On {node.name}, corosync takes the comment `{mark}{comment}` in line "
-                            f"{number} of {FILE} for a part of the value."
-                        )
-                        mismatch.hint = (
-                            "a comment needs its own line\nmove or remove it on every node, then "
-                            "`systemctl restart corosync` on each"
-                        )
+                _blame_comment(node, mismatch)
         raise
+
+
+def _blame_comment(node: Node, mismatch: Mismatch) -> None:
+    """Replace the mismatch's explanation if its observed value has a comment of the node's file."""
+    text = node.run("cat %s", FILE).stdout if node.state == "running" else ""
+    for number, line in enumerate(text.split("\n"), start=1):
+        option, mark, comment = line.strip().partition("#")
+        if option and mark and mark + comment in str(mismatch.seen):
+            mismatch.sentence = (
+                f"On {node.name}, corosync takes the comment `{mark}{comment}` in line {number} of "
+                f"{FILE} for a part of the value."
+            )
+            mismatch.hint = (
+                "a comment needs its own line\nmove or remove it on every node, then "
+                "`systemctl restart corosync` on each"
+            )
 
 
 @pytest.mark.check(
@@ -295,6 +300,7 @@ def test_encryption(lab: Lab) -> None:
 def test_links(lab: Lab) -> None:
     """Every node is connected to every other node by its link"""
 
+    # For each node, a function that explains its fault. It runs only if the check fails.
     why: dict[Node, Callable[[], Finding]] = {}
 
     def broken(node: Node) -> list[str]:
@@ -354,7 +360,8 @@ def test_consensus(lab: Lab) -> None:
     def wrong(node: Node) -> str:
         configured, token, consensus = times(node)
         least = 6 * token // 5  # corosync's default: 1.2 times the token, without the fraction
-        if configured >= 300 and token <= longest and least <= consensus <= 1.2 * longest:
+        is_token_right = configured >= _findings.SHORTEST_TOKEN and token <= longest
+        if is_token_right and least <= consensus <= 1.2 * longest:
             return ""
         return f"token {configured} ms, in force {token} ms, consensus {consensus} ms"
 
@@ -529,6 +536,7 @@ def test_key_in_force(lab: Lab) -> None:
     def age(node: Node) -> str:
         changed = f"stat -c %Y {shlex.quote(corosync.key_file(node))}"
         lines = node.run(f"{changed}; {started}; {reloads}").stdout.splitlines()
+        # The first time is that of the key file. The others are corosync's start and its reloads.
         times = [int(line.partition(".")[0]) for line in lines if line[:1].isdigit()]
         return "newer" if len(times) > 1 and times[0] > max(times[1:]) else "older"
 

@@ -95,7 +95,7 @@ def invalid(node: Node, errors: list[str], cib: Element) -> Finding | str:
 def options(names: list[str]) -> str:
     """Unknown names as code, each with its suggestion."""
     quoted = listed(re.sub(r"^\S+", r"`\g<0>`", name) for name in names)
-    return f"{'options' if names[1:] else 'option'} {quoted}"
+    return f"{'options' if len(names) > 1 else 'option'} {quoted}"
 
 
 def hindrance(lab: Lab, effect: str, advice: str) -> Finding:

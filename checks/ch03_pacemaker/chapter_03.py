@@ -76,7 +76,8 @@ def _elected(lab: Lab) -> None:
 
 def _election(watch: Watch) -> dict[str, Fact]:
     seen = watch.lab.each(pacemaker.status).values()
-    dcs, quorum = len({one.dc for one in seen}), all(one.quorum for one in seen)
+    dcs = len({status.dc for status in seen})
+    quorum = all(status.quorum for status in seen)
     return {
         "dcs": Fact("How many DCs do the nodes name?", dcs, "Each partition elects one."),
         "quorum": Fact("Is there quorum?", quorum, "Pacemaker takes it from corosync."),

@@ -7,6 +7,12 @@ from halab.core.shell import Shell
 
 #: The daemons that read cluster options, and describe them (Pacemaker Explained, cluster options).
 DAEMONS = ("schedulerd", "controld", "based")
+#: crmsh and pcs write this name to make pacemaker look again; it has no meaning.
+ALSO_IN_CONFIG = ("last-lrm-refresh",)
+#: Meta attributes of clones, groups and fence devices: pacemaker lists only those of primitives.
+_ALSO_IN_DEFAULTS = """
+    clone-max clone-min clone-node-max globally-unique interleave notify ordered promotable
+    promoted-max promoted-node-max collocated provides"""
 
 
 def unknown_names(node: Shell, cib: Element) -> list[str]:
@@ -36,14 +42,6 @@ def unknown_names(node: Shell, cib: Element) -> list[str]:
         known = _parameters(pacemaker.result(answer.stdout)) | set(_ALSO_IN_DEFAULTS.split())
         found += [with_closest(name, known) for name in _names(cib, "rsc_defaults") - known]
     return sorted(found)
-
-
-#: crmsh and pcs write this name to make pacemaker look again; it has no meaning.
-ALSO_IN_CONFIG = ("last-lrm-refresh",)
-#: Meta attributes of clones, groups and fence devices: pacemaker lists only those of primitives.
-_ALSO_IN_DEFAULTS = """
-    clone-max clone-min clone-node-max globally-unique interleave notify ordered promotable
-    promoted-max promoted-node-max collocated provides"""
 
 
 def _names(cib: Element, section: str) -> set[str]:

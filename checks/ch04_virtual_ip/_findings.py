@@ -25,9 +25,12 @@ def holders(lab: Lab, sights: dict[str, Sight]) -> Finding:
 
 def reported(seen: dict[str, object]) -> str:
     """A node's pacemaker names another holder than the real one."""
-    key = next(key for key in seen if key != "held by")
-    said, real = (describe(seen[one] or "no node") for one in (key, "held by"))
-    return f"`crm_mon` on {key} that ClusterIP runs on {said}, but the address is on {real}."
+    node_says = next(key for key in seen if key != "held by")
+    claimed = describe(seen[node_says] or "no node")
+    real = describe(seen["held by"] or "no node")
+    return (
+        f"`crm_mon` on {node_says} that ClusterIP runs on {claimed}, but the address is on {real}."
+    )
 
 
 def arp(lab: Lab, answering: list[str], own: list[str]) -> Finding:
@@ -120,7 +123,7 @@ def at_boot(node: Node, names: list[str]) -> Finding:
 def tied(ties: list[str]) -> Finding:
     """Location constraints are left."""
     names = listed(f"`{name}`" for name in ties)
-    kind = "constraints" if ties[1:] else "constraint"
+    kind = "constraints" if len(ties) > 1 else "constraint"
     sentence = (
         f"ClusterIP still prefers one node to another, because of the location {kind} {names}."
     )

@@ -163,7 +163,7 @@ def test_arp(lab: Lab) -> None:
         within="resource",
         expected="one hardware address, the holder's",
         command=f"arping -I {lab.settings.bridge} {lab.virtual_ip}",
-        says=lambda seen: _findings.arp(lab, *seen.values()),
+        says=lambda seen: _findings.arp(lab, seen["answering"], seen["the holder's"]),
     )
 
 

@@ -65,9 +65,8 @@ def page(lab: Lab, named: object) -> Finding:
         return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
     if listens(lab.virtual_ip, 80):
         return apache_findings.explain_wrong_page(node, sentence)
-    return traffic.filtered(node, traffic.WEB, sentence) or apache_findings.explain_not_listening(
-        node, sentence
-    )
+    blocked = traffic.filtered(node, traffic.WEB, sentence)
+    return blocked or apache_findings.explain_not_listening(node, sentence)
 
 
 def _absent(cib: Element, tag: str, sentence: str, hint: str, more: str) -> Finding | None:
@@ -90,14 +89,15 @@ def colocation(cib: Element) -> Finding | None:
     rules = {(one.get("rsc"), one.get("with-rsc")): one for one in cib.iter("rsc_colocation")}
     right, reverse = rules.get(("WebSite", "ClusterIP")), rules.get(BOTH)
     if reverse is not None:
-        return Finding(
+        sentence = (
             f"The colocation `{reverse.get('id')}` places ClusterIP with WebSite, so the address "
-            "depends on Apache.",
-            "swap the two: the resource that you name first depends on the second"
-            if right is None
-            else f"delete it, and keep `{right.get('id')}`",
-            COLOCATE if right is None else f"`crm configure delete {reverse.get('id')}`",
+            "depends on Apache."
         )
+        if right is None:
+            hint = "swap the two: the resource that you name first depends on the second"
+            return Finding(sentence, hint, COLOCATE)
+        hint = f"delete it, and keep `{right.get('id')}`"
+        return Finding(sentence, hint, f"`crm configure delete {reverse.get('id')}`")
     if right is not None and pacemaker.parse_score(right.get("score")) != float("inf"):
         return Finding(
             f"The colocation `{right.get('id')}` has the score {right.get('score', '0')}, so "

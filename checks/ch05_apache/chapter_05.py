@@ -52,6 +52,7 @@ def _running(lab: Lab) -> tuple[Node, ...]:
 
 def _only(line: str) -> str:
     """A command that puts this line in place of all that listen at port 80."""
+    # Replace the first such line, marked with `#` so that it survives the deletion of the others.
     return f"sed -i -E '0,/{LISTENS}/s//{line}#/; /{LISTENS}/d; s/^({line})#/\\1/' {PORTS}"
 
 
@@ -83,7 +84,8 @@ def _overlap(places: list[str]) -> bool:
         return False
     if distinct & {"80", "*:80", "[::]:80"}:
         return len(places) > 1
-    return "0.0.0.0:80" in places and sum(not place.startswith("[") for place in places) > 1
+    ipv4_places = [place for place in places if not place.startswith("[")]
+    return "0.0.0.0:80" in places and len(ipv4_places) > 1
 
 
 def _part_overlapping(lab: Lab) -> bool:

@@ -20,6 +20,9 @@ from ..common.experiments import (
     serve_on,
 )
 
+#: A stickiness that may tie with a move. Pacemaker's INFINITY is 1000000.
+HUGE_SCORE = re.compile(r"(?i)\+?(infinity|\d{6,})")
+
 
 def _page(watch: Watch, why: str) -> Fact:
     return Fact("Is there a page?", bool(ask(f"http://{watch.lab.virtual_ip}/", 5)), why)
@@ -52,7 +55,7 @@ def _loosen(lab: Lab) -> None:
     first = lab.nodes[0]
     configuration = cib_edits.read(first)
     pairs = configuration.iterfind(".//nvpair[@name='resource-stickiness']")
-    huge = [one for one in pairs if re.fullmatch(r"(?i)\+?(infinity|\d{6,})", one.get("value", ""))]
+    huge = [one for one in pairs if HUGE_SCORE.fullmatch(one.get("value", ""))]
     if not huge:
         return
     with record_cell(lab, "05-apache", "stickiness"):  # so it comes back afterwards

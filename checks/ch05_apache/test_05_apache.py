@@ -51,6 +51,8 @@ DEFINE = (
 )
 #: The agents with which the cluster lets systemd run Apache.
 THROUGH_SYSTEMD = re.compile(r"(systemd|service|lsb):apache2(\.service)?")
+#: The limits for the default timeout of operations, in ms: 240 seconds and one hour.
+SHORTEST_TIMEOUT, LONGEST_TIMEOUT = 240_000, 3_600_000
 #: These checks change nothing, so they share their facts (`halabctl.checker.plugin`).
 READ_ONLY = True
 #: Check -> the checks of earlier chapters that explain its failure (`halabctl.checker.plugin`).
@@ -212,7 +214,10 @@ def test_colocation(lab: Lab, cib: Element) -> None:
         changed = what_if.change(scheduler.unplaced(cib))
         after = scheduler.simulate(lab.nodes[0], changed).after(now)
         address, apache = after.get("ClusterIP"), after.get("WebSite")
-        return (ANYWHERE if address and what_if.want[0] == ANYWHERE else address), apache
+        wanted_address, _ = what_if.want
+        if address and wanted_address == ANYWHERE:
+            address = ANYWHERE
+        return address, apache
 
     what_ifs = _what_ifs([node.name for node in lab], now.get("ClusterIP"))
     with ThreadPoolExecutor() as pool:
@@ -317,7 +322,7 @@ def test_operation_defaults(lab: Lab) -> None:
     def timeout(node: Node) -> bool | str:
         plain = effective.resources(node, pacemaker.cib(node), node.name)[effective.PLAIN]
         timeouts = [plain.timeout, *(monitor.timeout for monitor in plain.monitors)]
-        wrong = [one for one in timeouts if not 240_000 <= one <= 3_600_000]
+        wrong = [one for one in timeouts if not SHORTEST_TIMEOUT <= one <= LONGEST_TIMEOUT]
         return f"{wrong[0] / 1000:g} s" if wrong else True
 
     require_on_every_node(
@@ -413,12 +418,14 @@ def test_tidy(lab: Lab) -> None:
         failed_starts = [failure for failure in status.failures if "_start_" in failure]
         stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
         # crm_mon follows the order of the CIB, which says nothing to the reader.
-        ordered = sorted(status.resources.items(), key=lambda one: (one[0] not in want, one[0]))
-        seen = {
-            name: "runs" if where and (name in roles or name not in want) else stopped
-            for name, where in ordered
-            if name not in status.devices and name not in later
-        }
+        ordered = sorted(status.resources, key=lambda name: (name not in want, name))
+        seen = {}
+        for name in ordered:
+            if name in status.devices or name in later:
+                continue
+            # Our two resources also need a role, because one that fails or stops has a place, too.
+            is_running = status.resources[name] and (name in roles or name not in want)
+            seen[name] = "runs" if is_running else stopped
         if seen == want:
             places[node.name] = status.resources["WebSite"][0]
         return seen | {name: "is still starting" for name in seen if roles.get(name) == "Starting"}
