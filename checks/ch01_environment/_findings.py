@@ -1,4 +1,4 @@
-"""What the checks of chapter 01 say after a failure."""
+"""Findings for the checks of chapter 01: each function explains one kind of failure."""
 
 import re
 from contextlib import suppress
@@ -29,7 +29,7 @@ class Configured(NamedTuple):
         return f"{values}, but {self.obstacle}" if self.obstacle else values
 
 
-def link(faults: dict[str, str], bridge: str) -> Finding | str:
+def explain_link(faults: dict[str, str], bridge: str) -> Finding | str:
     """Explain the first fault of the bridge or of a cable."""
     name, fault = next(iter(faults.items()))
     if name == bridge and fault == "switched off":
@@ -45,16 +45,16 @@ def link(faults: dict[str, str], bridge: str) -> Finding | str:
     return f"On the host, the cable of {name} is {fault}."
 
 
-def host_address(found: list[str], want: str) -> Finding:
+def explain_host_address(addresses: list[str], want: str) -> Finding:
     """Explain the host's addresses in the nodes' network."""
-    extra = listed(one for one in found if one != want)
-    if want in found:
+    extra = listed(address for address in addresses if address != want)
+    if want in addresses:
         return Finding(
             f"The host has {extra}, but its only address in this network must be {want}.",
             "remove the extra address from the host with `ip addr del`",
         )
     hint = "run the first cell below the heading The bridge again"
-    if not found:
+    if not addresses:
         return Finding(f"The host has no address in this network, but it needs {want}.", hint)
     return Finding(
         f"The host has {extra}, but it needs {want}.",
@@ -62,8 +62,8 @@ def host_address(found: list[str], want: str) -> Finding:
     )
 
 
-def not_running(name: str, state: str) -> Finding:
-    """Explain a node's state."""
+def explain_not_running(name: str, state: str) -> Finding:
+    """Explain a node that is absent, paused or switched off."""
     if state == "absent":
         return Finding(
             f"{name} does not exist yet.",
@@ -73,34 +73,37 @@ def not_running(name: str, state: str) -> Finding:
     return Finding(f"{name} is {state}.", f'run `lab.node("{name}").{method}()` in a cell')
 
 
-def address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
-    """Explain the first node's addresses. Without its own, SSH cannot read its files."""
-    name, seen = next(iter(wrong.items()))
-    own = f"{lab.node(name).address}/{lab.settings.subnet.prefixlen}"
-    want = f"{own} on eth0"
+def explain_address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
+    """Explain the addresses of the first node in `wrong`, which maps a name to its addresses.
+
+    Without the node's own address, SSH cannot read its files, so the advice uses the console.
+    """
+    name, addresses = next(iter(wrong.items()))
+    own_address = f"{lab.node(name).address}/{lab.settings.subnet.prefixlen}"
+    want = f"{own_address} on eth0"
     console = f"in a `%%console {name}` cell"
-    if not seen:
+    if not addresses:
         return Finding(
             f"{name} has no address in the lab's network, but it needs {want}.",
             f"read {INTERFACES} {console}: a boot gives eth0 its address only with `auto eth0`, "
-            f"`iface eth0 inet static` and `address {own}`; reboot the node after a correction",
+            f"`iface eth0 inet static` and `address {own_address}`; reboot the node after a correction",
             f"`journalctl -b -u networking --no-pager` {console} shows what the boot refused",
             f"cat {INTERFACES}; ip -4 addr",
         )
-    if f"{want}, which is down" in seen:
+    if f"{want}, which is down" in addresses:
         return Finding(
             f"On {name}, eth0 has the right address, but it is down.",
             f"switch eth0 on {console}, or reboot the node, which also restores its default route",
             f"`ip addr flush dev eth0; ifdown eth0; ifup eth0` {console}",
         )
-    if want not in seen:
+    if want not in addresses:
         return Finding(
-            f"{name} has {listed(seen)}, but it needs {want}.",
-            f"make sure that {INTERFACES} gives eth0 exactly {own}, and reboot the node",
+            f"{name} has {listed(addresses)}, but it needs {want}.",
+            f"make sure that {INTERFACES} gives eth0 exactly {own_address}, and reboot the node",
         )
-    extra = next(one for one in seen if one != want)
-    sentence = f"{name} has {extra} besides its own address, {own}."
-    if resource := _resource_with(lab.node(name), extra.partition("/")[0]):
+    extra = next(interface for interface in addresses if interface != want)
+    sentence = f"{name} has {extra} besides its own address, {own_address}."
+    if resource := _find_resource_with_ip(lab.node(name), extra.partition("/")[0]):
         return Finding(
             because(sentence, f"the resource {resource} adds it"),
             f"set its parameter `ip` to the virtual IP, {lab.virtual_ip}",
@@ -111,7 +114,8 @@ def address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
     )
 
 
-def _resource_with(node: Node, ip: str) -> str:
+def _find_resource_with_ip(node: Node, ip: str) -> str:
+    """Return the id of the resource whose parameter `ip` is this address; empty without one."""
     with suppress(HalabError):
         for resource in pacemaker.cib(node).iter("primitive"):
             if resource.find(f".//nvpair[@name='ip'][@value='{ip}']") is not None:
@@ -119,10 +123,10 @@ def _resource_with(node: Node, ip: str) -> str:
     return ""
 
 
-def at_boot(
-    name: str, configured: Configured, own: str, gateway: str, *, networkd: bool
+def explain_boot_configuration(
+    name: str, configured: Configured, own_address: str, gateway: str, *, networkd: bool
 ) -> Finding:
-    """Explain what a node's files give eth0."""
+    """Explain why a node's files do not give eth0 this address and gateway at boot."""
     file, command = INTERFACES, f"cat {INTERFACES}; ifquery eth0"
     if networkd:
         file, command = "the file in /etc/systemd/network", "cat /etc/systemd/network/*.network"
@@ -130,10 +134,10 @@ def at_boot(
     written = interface.partition("/")[0]
     if written == "no address":
         fault = "gives eth0 no static address that `ifquery` can read"
-        hint = f"give eth0 the method `static`, and the option `address` with {own}"
-    elif interface != own:
-        fault = f"gives eth0 `{interface}`, but the node needs {own}"
-        hint = f"write {own} as the address"
+        hint = f"give eth0 the method `static`, and the option `explain_address` with {own_address}"
+    elif interface != own_address:
+        fault = f"gives eth0 `{interface}`, but the node needs {own_address}"
+        hint = f"write {own_address} as the address"
         try:
             IPv4Interface(written)
         except ValueError:
@@ -150,14 +154,14 @@ def at_boot(
     return Finding(f"On {name}, {file} {fault}.", f"{hint}, and reboot the node", command=command)
 
 
-def own_names(node: Node) -> list[str]:
-    """The kernel's name, then the words of /etc/hostname, which may have comments (hostname(5))."""
+def read_host_names(node: Node) -> list[str]:
+    """Return the kernel's host name, then the words of /etc/hostname without its comments."""
     return re.sub(r"(?m)^\s*#.*", "", node.check_output("uname -n; cat /etc/hostname")).split()
 
 
-def hostname(node: Node, _: object) -> Finding | None:
+def explain_hostname(node: Node, _: object) -> Finding | None:
     """Explain a wrong name in /etc/hostname."""
-    in_file = own_names(node)[1:]
+    in_file = read_host_names(node)[1:]
     if in_file == [node.name]:
         return None
     has = f"`{' '.join(in_file)}`" if in_file else "nothing"
@@ -167,8 +171,11 @@ def hostname(node: Node, _: object) -> Finding | None:
     )
 
 
-def bypassed(node: Node, source: str, want: dict[str, list[str]]) -> Finding | None:
-    """Explain names that this source of nsswitch.conf(5) has right, though programs miss them."""
+def explain_bypassed_source(node: Node, source: str, want: dict[str, list[str]]) -> Finding | None:
+    """Explain names that programs cannot resolve, although this source has them right.
+
+    `source` is `files` or `dns` (nsswitch.conf(5)). Return None if the source is wrong, too.
+    """
     for name, addresses in want.items():
         lines = node.run("timeout 2 getent -s %s ahostsv4 %s", source, name).stdout.splitlines()
         if {line.split()[0] for line in lines} != set(addresses):
@@ -186,27 +193,29 @@ def bypassed(node: Node, source: str, want: dict[str, list[str]]) -> Finding | N
     )
 
 
-def hosts(node: str, seen: dict[str, list[str]], want: dict[str, list[str]]) -> Finding:
+def explain_hosts_file(
+    node: str, resolved: dict[str, list[str]], want: dict[str, list[str]]
+) -> Finding:
     """Explain the first wrong entry of /etc/hosts, and name the others."""
-    name, *others = [one for one in want if seen.get(one) != want[one]]
-    found, right = seen.get(name, []), want[name][0]
-    wrong = listed(one for one in found if one != right)
-    if not found:
+    name, *others = [host for host in want if resolved.get(host) != want[host]]
+    addresses, right = resolved.get(name, []), want[name][0]
+    wrong = listed(address for address in addresses if address != right)
+    if not addresses:
         fault = f"has no valid line for {name}"
         hint = f"add a line with its address, {right}, first and its name second"
-    elif right in found:
+    elif right in addresses:
         fault = f"gives {name} the address {wrong} as well as the right one, {right}"
         hint = f"delete the entry that gives it {wrong}"
     else:
         fault = f"gives {name} the address {wrong}, but it has {right}"
         hint = "correct the address in that line"
     if others:
-        also = listed(f"{one} ({want[one][0]})" for one in others)
+        also = listed(f"{host} ({want[host][0]})" for host in others)
         hint += f"; the file is also wrong about {also}"
     return Finding(f"On {node}, /etc/hosts {fault}.", hint, command="cat /etc/hosts")
 
 
-def no_ping(node: Node, silent: list[str]) -> Finding:
+def explain_no_ping(node: Node, silent: list[str]) -> Finding:
     """Explain why these nodes do not answer a node's ping."""
     sentence = f"{node.name} gets no answer when it pings {listed(silent)}."
     other, option = node.lab.node(silent[0]), "net.ipv4.icmp_echo_ignore_all"
@@ -215,70 +224,75 @@ def no_ping(node: Node, silent: list[str]) -> Finding:
         if other.run("sysctl -n %s", option).stdout.strip() == "1":
             sentence = because(sentence, f"`{option}` is 1 on {other.name}")
             hint = "set it to 0 with `sysctl`, so that this node answers pings"
-        elif found := traffic.filtered(node, traffic.PING, sentence):
-            return found
+        elif finding := traffic.filtered(node, traffic.PING, sentence):
+            return finding
     return Finding(sentence, hint, command=f"ping -c 1 {other.name}")
 
 
-def _lines(text: str, words: str) -> list[str]:
+def _grep_words(text: str, words: str) -> list[str]:
+    """Return the stripped lines that have one of these words, which `|` separates."""
     return [line.strip() for line in text.splitlines() if re.search(rf"\b({words})\b", line)]
 
 
-def no_way_out(node: Node, answer: str) -> Finding:
-    """Follow a request: the node's route, the host's uplink, and its NAT rules."""
+def explain_no_way_out(node: Node, answer: str) -> Finding:
+    """Explain a failed request to the outside: by the node's route, a filter, or NAT."""
     lab, gateway = node.lab, str(node.lab.settings.host_address)
-    lost = f"{node.name} gets no answer from outside"
+    symptom = f"{node.name} gets no answer from outside"
     if answer != "no answer":
-        lost = f"{node.name} gets the wrong answer from outside"
+        symptom = f"{node.name} gets the wrong answer from outside"
     route = node.run("ip -4 route show default").stdout.split()
     if gateway not in route:
         has = f"the route `{' '.join(route)}`" if route else "no default route"
         return Finding(
-            f"{lost}, because it has {has}.",
+            f"{symptom}, because it has {has}.",
             f"make the host, {gateway}, its default gateway",
             f"`ip route replace default via {gateway}` on {node.name} lasts until the next boot",
             "ip route",
         )
-    if found := traffic.filtered(node, traffic.WAY_OUT, lost):
-        return found
-    rules = _lines(lab.host.run("nft list ruleset").stdout, "masquerade|snat")
+    if finding := traffic.filtered(node, traffic.WAY_OUT, symptom):
+        return finding
+    rules = _grep_words(lab.host.run("nft list ruleset").stdout, "masquerade|snat")
     if not rules:
         return Finding(
-            f"{lost}, because the host has no NAT rule.",
+            f"{symptom}, because the host has no NAT rule.",
             "on the host, add a rule to the chain `postrouting` that translates the source address "
             "of packets that leave through eth0",
             "`nft add rule ip halab postrouting oifname eth0 masquerade` on the host",
             "nft list ruleset",
         )
     quoted = listed(f"`{rule}`" for rule in rules)
-    return Finding(f"{lost}; the host's rules say {quoted}.", command="nft list ruleset")
+    return Finding(f"{symptom}; the host's rules say {quoted}.", command="nft list ruleset")
 
 
-def translated(lab: Lab, found: dict[str, str]) -> str:
+def explain_translation(lab: Lab, sources: dict[str, str]) -> str:
     """Say which source address the packets between the nodes get."""
-    name, source = next(iter(found.items()))
-    rules = _lines(lab.host.run("nft list ruleset").stdout, "masquerade|snat")
+    name, source = next(iter(sources.items()))
+    rules = _grep_words(lab.host.run("nft list ruleset").stdout, "masquerade|snat")
     rule = f"rule `{rules[0]}`" if len(rules) == 1 else "NAT"
     return f"The host's {rule} gives packets from {name} to other nodes the source {source}."
 
 
-def resolver(node: Node, want: str) -> Finding:
+def explain_resolver(node: Node, want: str) -> Finding:
     """Explain a failed lookup from /etc/resolv.conf or /etc/nsswitch.conf."""
     command = "cat /etc/resolv.conf"
     text = node.run(command).stdout
     servers = re.findall(r"(?m)^nameserver[ \t]+(\S+)", text)
     # Behind a silent server, a lookup is sometimes just quick enough, which would prove nothing.
-    if servers[:1] == [want] and (found := bypassed(node, "dns", {"www.example.org": [want]})):
-        return found
+    if servers[:1] == [want] and (
+        finding := explain_bypassed_source(node, "dns", {"www.example.org": [want]})
+    ):
+        return finding
     where = f"On {node.name}, /etc/resolv.conf"
     hint = f"make {want} the only name server in that file"
     if set(servers) == {want}:
         fails = f"{where} names the right server, {want}, but the lookup of www.example.org fails."
         return traffic.filtered(node, traffic.DNS, fails) or Finding(fails)
     if want in servers:
-        fault = f"names {listed(one for one in servers if one != want)} besides the server {want}"
+        fault = f"names {listed(server for server in servers if server != want)} besides the server {want}"
     elif servers:
-        fault = f"names {listed(f'`{one}`' for one in servers)}, but the name server is {want}"
+        fault = (
+            f"names {listed(f'`{server}`' for server in servers)}, but the name server is {want}"
+        )
     else:
         lines = re.findall(r"(?m)^[^#;\n].*", text)
         fault = "has no valid `nameserver` line" + (f"; it says `{lines[0]}`" if lines else "")
@@ -286,7 +300,7 @@ def resolver(node: Node, want: str) -> Finding:
     return Finding(f"{where} {fault}.", hint, command=command)
 
 
-def repository(node: Node, _: object) -> Finding | None:
+def explain_repository(node: Node, _: object) -> Finding | None:
     """Explain sources of apt that lack the lab's repository."""
     host = node.lab.settings.host_address
     sources = "grep -rhsv '^#' /etc/apt/sources.list /etc/apt/sources.list.d"

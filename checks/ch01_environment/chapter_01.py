@@ -1,4 +1,4 @@
-"""What chapter 01 does behind its cells."""
+"""The code behind the cells of chapter 01: its reset, its experiments and its `tools`."""
 
 from halab.core.errors import StudentError
 from halab.course.begin import remove_nodes
@@ -10,16 +10,17 @@ from halab.lab.lab import Lab
 
 from ..common.experiments import Look
 
+#: Prints how many packets the kernel has forwarded.
 FORWARDED = "nstat -asz IpForwDatagrams | awk '/Forw/ { print $2 }'"
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """The nodes that do not answer."""
-    found: dict[str, object] = {}
-    for name, seen in lab.each(lambda node: attempt(node, lambda one: one.answers)).items():
-        if seen is not True:
-            found[name] = seen.seen if isinstance(seen, StudentError) else "does not answer SSH"
-    return found
+    """Return node -> what is wrong, for each node that does not answer."""
+    lacks: dict[str, object] = {}
+    for name, answer in lab.each(lambda node: attempt(node, lambda target: target.answers)).items():
+        if answer is not True:
+            lacks[name] = answer.seen if isinstance(answer, StudentError) else "does not answer SSH"
+    return lacks
 
 
 def start_over(lab: Lab) -> None:
@@ -35,18 +36,21 @@ def allow_ssh(lab: Lab) -> None:
     mutual_ssh.allow(lab)
 
 
-def _forwarded(lab: Lab) -> int:
+def _count_forwarded(lab: Lab) -> int:
     return int(lab.host.check_output(FORWARDED))
 
 
-def _request(watch: Watch) -> dict[str, Fact]:
-    passed_on = _forwarded(watch.lab) != watch.prepared
-    counter = "The kernel counts what it forwards, and nstat shows that counter."
-    why = "The server has no route to a private address." if passed_on else "Nothing has left."
+def _observe_request(watch: Watch) -> dict[str, Fact]:
+    """Return the answers to the prediction about a node's request to the outside."""
+    was_forwarded = _count_forwarded(watch.lab) != watch.prepared
+    how_we_know = "The kernel counts what it forwards, and nstat shows that counter."
+    why = "The server has no route to a private address." if was_forwarded else "Nothing has left."
     return {
-        "passed_on": Fact("Does the host forward the request?", passed_on, counter),
+        "passed_on": Fact("Does the host forward the request?", was_forwarded, how_we_know),
         "answered": Fact("Does a reply come back?", "curl: (" not in watch.output, why),
     }
 
 
-EXPERIMENTS = dict.fromkeys(("no way back", "no forwarding"), Look(_forwarded, facts=_request))
+EXPERIMENTS = dict.fromkeys(
+    ("no way back", "no forwarding"), Look(_count_forwarded, facts=_observe_request)
+)

@@ -16,7 +16,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common.node_evidence import explain_invisible_character
-from . import _findings, bridged
+from . import _findings, nat_probe
 from ._findings import Configured
 
 #: A failed check shows the errors and files of these services.
@@ -24,6 +24,7 @@ LOOK_AT = "network"
 #: Prints the page at an address. Every node has Python; curl may have been removed.
 FETCH = """import sys, urllib.request
 print(urllib.request.urlopen(sys.argv[1], timeout=4).read().decode())"""
+#: Two hints, one on each line, for a NAT rule that also matches packets between the nodes.
 TOO_WIDE = (
     "a NAT rule on the host also matches packets that cross the bridge, so in chapter 02 the nodes "
     "could reject each other; match the outgoing interface\n`nft flush chain ip halab postrouting; "
@@ -47,20 +48,20 @@ def test_bridge(lab: Lab) -> None:
         expected=f"{settings.bridge} is a bridge, and up",
         observed=faults,
         command=f"ip -d link show dev {settings.bridge}",
-        says=lambda: _findings.link(faults, settings.bridge),
+        says=lambda: _findings.explain_link(faults, settings.bridge),
     )
     want = f"{settings.host_address}/{settings.subnet.prefixlen} on {settings.bridge}"
-    found = [
+    addresses = [
         f"{address}{place}"
         for address, place in lab.network.addresses.items()
         if IPv4Address(address) in settings.subnet
     ]
     require(
-        found == [want],
+        addresses == [want],
         expected=f"the host has {want}, and no other address in this network",
-        observed=found,
+        observed=addresses,
         command="ip -4 addr",
-        says=lambda: _findings.host_address(found, want),
+        says=lambda: _findings.explain_host_address(addresses, want),
     )
 
 
@@ -80,7 +81,7 @@ def test_running(lab: Lab) -> None:
         expected="every node is running",
         observed=wrong,
         command="virsh list --all",
-        says=lambda: _findings.not_running(*min(wrong.items())),
+        says=lambda: _findings.explain_not_running(*min(wrong.items())),
     )
 
 
@@ -103,7 +104,7 @@ def test_plugged(lab: Lab) -> None:
         lambda faults: not faults,
         expected=f"every node plugged into {lab.settings.bridge}",
         command="ovs-vsctl show" if openvswitch else "bridge link",
-        says=lambda faults: _findings.link(faults, lab.settings.bridge),
+        says=lambda faults: _findings.explain_link(faults, lab.settings.bridge),
     )
 
 
@@ -121,33 +122,35 @@ def test_addresses(lab: Lab) -> None:
     """Every node has its own address and no other address in this network, except the virtual IP"""
     prefix = lab.settings.subnet.prefixlen
 
-    def in_this_network(address: str) -> bool:
+    def is_in_this_network(address: str) -> bool:
         return IPv4Address(address) in lab.settings.subnet and address != str(lab.virtual_ip)
 
-    def addresses(node: Node) -> list[str]:
-        seen = node.seen_addresses
-        if seen is None:
+    def read_addresses(node: Node) -> list[str]:
+        places = node.seen_addresses
+        if places is None:
             raise LabError(f"the addresses of {node.name} cannot be seen", fix="halab status")
-        return sorted(f"{a}{place}" for a, place in seen.items() if in_this_network(a))
+        return sorted(
+            f"{address}{place}" for address, place in places.items() if is_in_this_network(address)
+        )
 
-    def wrong() -> dict[str, list[str]]:
-        found = {node: addresses(node) for node in lab}
+    def find_wrong_addresses() -> dict[str, list[str]]:
+        by_node = {node: read_addresses(node) for node in lab}
         return {
-            node.name: seen
-            for node, seen in found.items()
-            if seen != [f"{node.address}/{prefix} on eth0"]
+            node.name: addresses
+            for node, addresses in by_node.items()
+            if addresses != [f"{node.address}/{prefix} on eth0"]
         }
 
     require_soon(
-        wrong,
-        lambda found: not found,
+        find_wrong_addresses,
+        lambda wrong: not wrong,
         within="boot",
         expected=(
             f"each node has its own address with /{prefix} on eth0, and no other address in this "
             "network"
         ),
         command="ip -4 addr",
-        says=lambda found: _findings.address(lab, found),
+        says=lambda wrong: _findings.explain_address(lab, wrong),
     )
 
 
@@ -164,17 +167,18 @@ def test_addresses(lab: Lab) -> None:
 )
 def test_addresses_at_boot(lab: Lab) -> None:
     """Every node gets its address and gateway from its configuration file at boot"""
-    rest = f"/{lab.settings.subnet.prefixlen} via {lab.settings.host_address}"
+    prefix_and_gateway = f"/{lab.settings.subnet.prefixlen} via {lab.settings.host_address}"
 
-    def at_boot(node: Node) -> bool | str:
-        configured = str(_configured_by_networkd(node) or _configured_by_ifupdown(node))
-        return True if configured == f"{node.address}{rest}" else configured
+    def judge(node: Node) -> bool | str:
+        """Return True if the node's files are right; otherwise what they configure."""
+        configured = str(_read_networkd_configuration(node) or _read_ifupdown_configuration(node))
+        return True if configured == f"{node.address}{prefix_and_gateway}" else configured
 
     def explain(node: Node, _: object) -> Finding:
-        networkd = _configured_by_networkd(node)
-        return _findings.at_boot(
+        networkd = _read_networkd_configuration(node)
+        return _findings.explain_boot_configuration(
             node.name,
-            networkd or _configured_by_ifupdown(node),
+            networkd or _read_ifupdown_configuration(node),
             f"{node.address}/{lab.settings.subnet.prefixlen}",
             str(lab.settings.host_address),
             networkd=bool(networkd),
@@ -183,19 +187,18 @@ def test_addresses_at_boot(lab: Lab) -> None:
     with hinted(lambda: explain_invisible_character(lab, "/etc/network/interfaces")):
         require_on_every_node(
             lab,
-            at_boot,
+            judge,
             True,
-            expected=f"eth0 comes up with the node's own address{rest}",
+            expected=f"eth0 comes up with the node's own address{prefix_and_gateway}",
             command="ifquery --list; ifquery eth0",
             says=explain,
         )
 
 
-def _configured_by_networkd(node: Node) -> Configured | None:
-    """The address and gateway of eth0 in systemd-networkd's files; None if it has none of them,
-    or does not run.
+def _read_networkd_configuration(node: Node) -> Configured | None:
+    """Return eth0's address and gateway in systemd-networkd's files; None if it sets none.
 
-    Its answer also has addresses that others have set, as `foreign` (networkctl(1), --json).
+    networkctl also lists addresses that others have set, as `foreign` (networkctl(1), --json).
     """
     # Without the second condition, networkctl would start systemd-networkd through D-Bus.
     answer = node.run(
@@ -206,22 +209,22 @@ def _configured_by_networkd(node: Node) -> Configured | None:
     addresses, gateways = [], []
     for address in link.get("Addresses", ()):
         if address["Family"] == AF_INET and address["ConfigSource"] != "foreign":
-            addresses.append(f"{_dotted(address['Address'])}/{address['PrefixLength']}")
+            addresses.append(f"{_format_ipv4(address['Address'])}/{address['PrefixLength']}")
     for route in link.get("Routes", ()):
         is_default = route["Family"] == AF_INET and route["DestinationPrefixLength"] == 0
         if is_default and route["ConfigSource"] != "foreign":
-            gateways.append(_dotted(route.get("Gateway", ())))
+            gateways.append(_format_ipv4(route.get("Gateway", ())))
     if not addresses:
         return None
     return Configured(" ".join(addresses), " ".join(gateways) or "no gateway")
 
 
-def _dotted(address: Iterable[int]) -> str:
+def _format_ipv4(address: Iterable[int]) -> str:
     return ".".join(map(str, address))
 
 
-def _configured_by_ifupdown(node: Node) -> Configured:
-    """The address and gateway of eth0 in /etc/network/interfaces, and whether a boot sets them."""
+def _read_ifupdown_configuration(node: Node) -> Configured:
+    """Return eth0's address and gateway in /etc/network/interfaces, and any obstacle at boot."""
     lines = node.run("ifquery eth0").stdout.splitlines()
     options = dict(line.split(": ", 1) for line in lines if ": " in line)
     address = options.get("address", "no address").partition("/")[0]
@@ -253,19 +256,19 @@ def _configured_by_ifupdown(node: Node) -> Configured:
 def test_hostnames(lab: Lab) -> None:
     """Every node has its own hostname, now and after a reboot"""
 
-    def wrong(node: Node) -> str:
-        now, *in_file = _findings.own_names(node)
+    def describe_wrong_name(node: Node) -> str:
+        now, *in_file = _findings.read_host_names(node)
         if now == node.name and in_file == [node.name]:
             return ""
         return f"uname -n prints {now}, /etc/hostname has {' '.join(in_file) or 'nothing'}"
 
     require_on_every_node(
         lab,
-        wrong,
+        describe_wrong_name,
         "",
         expected="uname -n and /etc/hostname are the node's name",
         command="uname -n; cat /etc/hostname",
-        says=_findings.hostname,
+        says=_findings.explain_hostname,
     )
 
 
@@ -289,22 +292,23 @@ def test_names(lab: Lab) -> None:
     ask = "getent -s files ahostsv4 $n > /dev/null && timeout 5 getent ahostsv4 $n"
     lookup = f"for n in {' '.join(want)}; do echo $n $({ask} | cut -d ' ' -f 1 | sort -u); done"
 
-    def resolved(node: Node) -> dict[str, list[str]]:
+    def resolve_names(node: Node) -> dict[str, list[str]]:
         lines = [line.split() for line in node.run(lookup).stdout.splitlines()]
         return {name: addresses for name, *addresses in lines}
 
     with hinted(lambda: explain_invisible_character(lab, "/etc/hosts")):
         require_on_every_node(
             lab,
-            resolved,
+            resolve_names,
             want,
             expected=(
                 f"the names of {len(lab.nodes)} nodes and localhost in /etc/hosts, with one "
                 "address each"
             ),
             command="getent -s files ahostsv4 NAME",
-            says=lambda node, seen: (
-                _findings.bypassed(node, "files", want) or _findings.hosts(node.name, seen, want)
+            says=lambda node, resolved: (
+                _findings.explain_bypassed_source(node, "files", want)
+                or _findings.explain_hosts_file(node.name, resolved, want)
             ),
         )
 
@@ -329,7 +333,7 @@ def test_each_reaches_each(lab: Lab) -> None:
         [],
         expected="every name answers",
         command="ping -c 1 NAME",
-        says=_findings.no_ping,
+        says=_findings.explain_no_ping,
     )
 
 
@@ -366,7 +370,7 @@ def test_forwarding(lab: Lab) -> None:
 )
 def test_way_out(lab: Lab) -> None:
     """Every node reaches the outside world through NAT, and the other nodes without it"""
-    _outside_server_answers(lab, 80)
+    _require_outside_server(lab, 80)
     url = f"http://{lab.settings.outside_address}/"
     want = f"hello {lab.settings.uplink_address}"
     require_on_every_node(
@@ -376,16 +380,16 @@ def test_way_out(lab: Lab) -> None:
         within="http",
         expected=f"the server outside answers {want!r}",
         command=f"curl {url}",
-        says=_findings.no_way_out,
+        says=_findings.explain_no_way_out,
     )
-    translated = bridged.translated(lab)
+    translated = nat_probe.find_wrong_sources(lab)
     with hinted(lambda: TOO_WIDE):
         require(
             not translated,
             expected="packets between the nodes keep their source address",
             observed={name: f"its packets get {address}" for name, address in translated.items()},
             command="nft list ruleset",
-            says=lambda: _findings.translated(lab, translated),
+            says=lambda: _findings.explain_translation(lab, translated),
         )
 
 
@@ -401,23 +405,23 @@ def test_way_out(lab: Lab) -> None:
 )
 def test_resolver(lab: Lab) -> None:
     """Every node resolves an outside name through its name server, within two seconds"""
-    _outside_server_answers(lab, 53)
+    _require_outside_server(lab, 53)
     want = str(lab.settings.outside_address)
     lookup = "timeout 2 getent -s dns ahostsv4 www.example.org"
     usual = "timeout 2 getent ahostsv4 www.example.org"
 
-    def resolved(node: Node) -> str:
+    def resolve(node: Node) -> str:
         words = node.run(f"{lookup} > /dev/null && {usual}").stdout.split()
         return words[0] if words else "no answer within 2 s"
 
     with hinted(lambda: explain_invisible_character(lab, "/etc/resolv.conf")):
         require_on_every_node(
             lab,
-            resolved,
+            resolve,
             want,
             expected=f"a name server resolves www.example.org to {want}",
             command=lookup,
-            says=lambda node, _: _findings.resolver(node, want),
+            says=lambda node, _: _findings.explain_resolver(node, want),
         )
 
 
@@ -433,7 +437,7 @@ def test_resolver(lab: Lab) -> None:
 )
 def test_packages(lab: Lab) -> None:
     """apt-get update works on every node"""
-    _server_answers("127.0.0.1", 80)  # the package server: no student can cut this connection
+    _require_server("127.0.0.1", 80)  # the package server: no student can cut this connection
     options = "-o Acquire::http::Timeout=5 -o Acquire::Retries=0 -o APT::Update::Error-Mode=any"
     update = f"apt-get {options} update >/dev/null 2>&1 && apt-cache policy corosync | grep -q %s"
     require_on_every_node(
@@ -442,22 +446,22 @@ def test_packages(lab: Lab) -> None:
         True,
         expected="apt-get update reaches the lab's repository",
         command="apt-get update && apt-cache policy corosync",
-        says=_findings.repository,
+        says=_findings.explain_repository,
     )
 
 
-def _outside_server_answers(lab: Lab, port: int) -> None:
+def _require_outside_server(lab: Lab, port: int) -> None:
     """Raise LabError unless the server outside answers the host on this port.
 
     A host whose uplink is down cannot ask: that is the student's doing, and the check finds it.
     """
     uplink = lab.network.links.get("eth0")
     if uplink and uplink.up:
-        _server_answers(lab.settings.outside_address, port)
+        _require_server(lab.settings.outside_address, port)
 
 
-def _server_answers(address: object, port: int) -> None:
-    """Raise LabError unless the lab's own server answers: else a node's failure proves nothing."""
+def _require_server(address: object, port: int) -> None:
+    """Raise LabError unless the lab's server answers, so that no node gets the blame."""
     if not listens(address, port):
         raise LabError(
             f"the lab's server at {address}, port {port}, does not answer", fix="halab up"

@@ -1,4 +1,4 @@
-"""What the checks of chapter 02 say after a failure."""
+"""Findings for the checks of chapter 02: each function explains one kind of failure."""
 
 import re
 from itertools import zip_longest
@@ -27,22 +27,23 @@ WOULD_START = "but it would start"
 SHORTEST_TOKEN = 300
 COMMENT_OR_EMPTY_LINE = r"(?m)^\s*(#.*)?\n"
 #: The advice while the student has to find the fault of the exercise "lonely".
-SEARCH = (
+HOW_TO_SEARCH = (
     "read the end of corosync's journal on that node and on another one, and compare their files "
     "in /etc/corosync"
 )
 
 
-def _diagnosing(lab: Lab) -> bool:
+def _is_diagnosis_running(lab: Lab) -> bool:
     return lab.nodes[0].run("test -e %s", trouble.mark_path).ok
 
 
-def _names(lab: Lab, ids: list[int]) -> str:
+def _name_nodes(lab: Lab, ids: list[int]) -> str:
+    """Return the names of the nodes with these ids, as words for a sentence."""
     names = {node.number: node.name for node in lab}
     return listed(names.get(number, f"node {number}") for number in ids)
 
 
-def service(node: Node, _: object) -> Finding:
+def explain_service(node: Node, _: object) -> Finding:
     """Explain a corosync that does not run."""
     problem = corosync.start_problem(node)
     if problem == WOULD_START:
@@ -60,46 +61,46 @@ def service(node: Node, _: object) -> Finding:
         )
     return Finding(
         f"On {node.name}, corosync cannot start: `{problem}`.",
-        f"{_remedy(node, problem)}; then restart corosync",
+        f"{_suggest_remedy(node, problem)}; then restart corosync",
     )
 
 
-def _start_options(node: Node, option: str) -> str:
-    """A hint that quotes the options of corosync's next start, if `option` is among them."""
-    found = node.run("grep %s /etc/default/corosync", f"^COROSYNC_OPTIONS=.*{option}")
-    lines = found.stdout.splitlines()
+def _hint_at_start_options(node: Node, option: str) -> str:
+    """Return a hint that quotes the options of corosync's next start, if they have `option`."""
+    result = node.run("grep %s /etc/default/corosync", f"^COROSYNC_OPTIONS=.*{option}")
+    lines = result.stdout.splitlines()
     if not lines:
         return ""
     return f"the next start uses `{lines[0]}` from /etc/default/corosync: remove that line"
 
 
-def _remedy(node: Node, problem: str) -> str:
-    """What to change about an error that ends corosync."""
+def _suggest_remedy(node: Node, problem: str) -> str:
+    """Return what to change about an error that ends corosync."""
     if missing := re.match(r"Could not open (\S+): No such file", problem):
         if dict(read_section(node, "totem")).get("keyfile") == missing[1]:
             return "`keyfile` in corosync.conf names that file: correct or remove this option"
         return "encryption needs this key file: give every node a copy of the same key"
-    options = _start_options(node, "-" if "invalid option" in problem else "-c")
-    if options:
-        return options
+    options_hint = _hint_at_start_options(node, "-" if "invalid option" in problem else "-c")
+    if options_hint:
+        return options_hint
     if not re.search(r"(?i)pars|config|\.conf", problem):  # the error is not about the file
         return "correct what this error names"
     return f"correct this in {FILE}, on every node that has the mistake"
 
 
-def no_next_start(lab: Lab) -> Finding | None:
+def explain_next_start(lab: Lab) -> Finding | None:
     """Explain a running corosync that would not start again."""
     for name, problem in lab.each(corosync.start_problem).items():
         if problem != WOULD_START:
             return Finding(
                 f"On {name}, corosync runs, but its next start would fail: `{problem}`.",
-                _remedy(lab.node(name), problem),
+                _suggest_remedy(lab.node(name), problem),
                 command="corosync -t; cat /etc/default/corosync",
             )
     return None
 
 
-def not_in_force(node: Node, differences: dict[str, str]) -> Finding:
+def explain_not_effective(node: Node, differences: dict[str, str]) -> Finding:
     """Explain the first value that the next start would change."""
     option, *others = differences
     # Each difference reads "VALUE at the next start, VALUE now".
@@ -125,17 +126,17 @@ def not_in_force(node: Node, differences: dict[str, str]) -> Finding:
     elif after == "nothing" and re.search("provider|crypto|secauth", option):
         hint = "the cluster needs this option, so put it back into corosync.conf on every node"
     if others:
-        hint += f"; the next start also changes {listed(f'`{one}`' for one in others[:3])}"
+        hint += f"; the next start also changes {listed(f'`{other}`' for other in others[:3])}"
     after, now = ("unset" if value == "nothing" else f"`{value}`" for value in (after, now))
     return Finding(
         f"On {node.name}, `{option}` is {now} in the running corosync, but would be {after} after "
         "its next start.",
-        _start_options(node, "-c") or hint,
+        _hint_at_start_options(node, "-c") or hint,
         command=command,
     )
 
 
-def lost_packets(lab: Lab, lost: dict[str, list[str]]) -> Finding | str:
+def explain_lost_packets(lab: Lab, lost: dict[str, list[str]]) -> Finding | str:
     """Name the first port that misses packets, and the rule that discards them."""
     port, senders = next(iter(lost.items()))
     sentence = f"Packets from {listed(senders)} do not reach corosync at {port}."
@@ -144,32 +145,32 @@ def lost_packets(lab: Lab, lost: dict[str, list[str]]) -> Finding | str:
     return traffic.filtered(lab.node(senders[0]), (flow,), sentence) or sentence
 
 
-def members(lab: Lab) -> Finding:
+def explain_membership(lab: Lab) -> Finding:
     """Say who sees whom, with the cause that the journals or the files show."""
     views = lab.each(corosync.joined)
-    node = min(lab.nodes, key=lambda one: len(views[one.name]))
-    seen, want = views[node.name], [one.number for one in lab]
+    node = min(lab.nodes, key=lambda member: len(views[member.name]))
+    joined, want = views[node.name], [member.number for member in lab]
     if all(len(ids) == 1 for ids in views.values()):
         sentence = "Each node sees only itself."
-    elif len(seen) == 1:
+    elif len(joined) == 1:
         sentence = f"{node.name} sees only itself as a member."
-    elif not seen:
+    elif not joined:
         sentence = f"On {node.name}, corosync runs, but reports no members."
-    elif seen == want:
+    elif joined == want:
         sentence = "The nodes see each other now, but their membership is not stable."
-    elif set(seen) < set(want):
-        sentence = f"{node.name} sees only {_names(lab, seen)} as members."
+    elif set(joined) < set(want):
+        sentence = f"{node.name} sees only {_name_nodes(lab, joined)} as members."
     else:
         return Finding(
-            f"The members have the IDs {listed(seen)}, but the nodes' numbers are {listed(want)}.",
+            f"The members have the IDs {listed(joined)}, but the nodes' numbers are {listed(want)}.",
             f"give each node its number as `nodeid` {RESTART}",
         )
-    return _separated(lab, sentence, views)
+    return _explain_separation(lab, sentence, views)
 
 
-def _separated(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
+def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
     """Add the cause to the symptom of nodes that form no common membership."""
-    complaints = lab.each(packets.complaint)
+    complaints = lab.each(packets.read_complaint)
     errors = " ".join(complaints.values())
     journal = "journalctl -u corosync -n 20"
     for address in (lab.settings.host_address, lab.settings.uplink_address):
@@ -183,27 +184,27 @@ def _separated(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
             )
     undecrypted = re.search("decrypt|Digest does not match", errors)
     digest = "sha256sum /etc/corosync/authkey"
-    if len(set(lab.each(lambda one: one.run(digest).stdout).values())) > 1:
-        if _diagnosing(lab):
-            return Finding(symptom, SEARCH, command=journal)
+    if len(set(lab.each(lambda node: node.run(digest).stdout).values())) > 1:
+        if _is_diagnosis_running(lab):
+            return Finding(symptom, HOW_TO_SEARCH, command=journal)
         if undecrypted:
             return Finding(
                 because(symptom, "nodes with different keys cannot decrypt each other's packets"),
                 "copy one authkey to all nodes, and restart corosync on each",
                 command=digest,
             )
-    if difference := _difference(lab, ignored=COMMENT_OR_EMPTY_LINE):
+    if difference := _compare_files(lab, ignored=COMMENT_OR_EMPTY_LINE):
         difference = re.sub(r" in line \d+", "", difference)  # counted without the comments
         hint = "give all nodes the same file, and restart corosync on each"
         return Finding(f"{symptom.rstrip('.')}, and {difference}.", hint, command=f"cat {FILE}")
-    for one in lab:
-        if not views[one.name]:
+    for node in lab:
+        if not views[node.name]:
             continue
-        text = one.run("cat %s", corosync.file_read(one)).stdout
-        unloaded = list(corosync.unloaded_options(text, corosync.cmap(one)))
+        text = node.run("cat %s", corosync.file_read(node)).stdout
+        unloaded = list(corosync.unloaded_options(text, corosync.cmap(node)))
         if unloaded and not planted_faults.unsolved(lab):
             return Finding(
-                f"{symptom.rstrip('.')}, and on {one.name}, {unloaded[0]}.",
+                f"{symptom.rstrip('.')}, and on {node.name}, {unloaded[0]}.",
                 "make the files right, then restart every corosync",
                 command=f"corosync-cmapctl totem.; cat {FILE}",
             )
@@ -217,48 +218,57 @@ def _separated(lab: Lab, symptom: str, views: dict[str, list[int]]) -> Finding:
     return Finding(symptom)
 
 
-def _difference(lab: Lab, ignored: str = "") -> str:
-    texts = lab.each(lambda one: one.run("cat %s", corosync.file_read(one)).stdout)
-    return first_difference({name: re.sub(ignored, "", text) for name, text in texts.items()})
+def _compare_files(lab: Lab, ignored: str = "") -> str:
+    """Describe how the nodes' corosync.conf differ, apart from text that matches `ignored`."""
+    texts = lab.each(lambda node: node.run("cat %s", corosync.file_read(node)).stdout)
+    return describe_first_difference(
+        {name: re.sub(ignored, "", text) for name, text in texts.items()}
+    )
 
 
-def first_difference(texts: dict[str, str]) -> str:
-    """Where one node's corosync.conf departs from that of the others; empty if none does."""
+def describe_first_difference(texts: dict[str, str]) -> str:
+    """Say where one node's corosync.conf departs from the others'; empty if none does."""
     odd, usual = find_odd_node(texts)
-    ours, theirs = texts[odd].splitlines(), texts[usual].splitlines()
-    for number, pair in enumerate(zip_longest(ours, theirs, fillvalue=""), start=1):
+    odd_lines, usual_lines = texts[odd].splitlines(), texts[usual].splitlines()
+    for number, pair in enumerate(zip_longest(odd_lines, usual_lines, fillvalue=""), start=1):
         if pair[0].strip() == pair[1].strip():
             continue
-        has, other = (from_line(line.strip()) for line in pair)
+        odd_line, usual_line = (from_line(line.strip()) for line in pair)
         # If the rest is equal after a shift by one line, one file lacks just that line.
-        if other and theirs[number:] == ours[number - 1 :]:
-            return f"corosync.conf on {odd} lacks the line `{other}`, which {usual} has"
-        if has and ours[number:] == theirs[number - 1 :]:
-            return f"corosync.conf on {odd} has the line `{has}`, which {usual} lacks"
-        has, other = (f"`{line}`" if line else "nothing" for line in (has, other))
-        return f"corosync.conf has {has} in line {number} on {odd}, but {other} on {usual}"
+        if usual_line and usual_lines[number:] == odd_lines[number - 1 :]:
+            return f"corosync.conf on {odd} lacks the line `{usual_line}`, which {usual} has"
+        if odd_line and odd_lines[number:] == usual_lines[number - 1 :]:
+            return f"corosync.conf on {odd} has the line `{odd_line}`, which {usual} lacks"
+        odd_line, usual_line = (
+            f"`{line}`" if line else "nothing" for line in (odd_line, usual_line)
+        )
+        return (
+            f"corosync.conf has {odd_line} in line {number} on {odd}, but {usual_line} on {usual}"
+        )
     return ""
 
 
-def other_file(lab: Lab, digests: dict[str, str]) -> str:
+def explain_other_file(lab: Lab, digests: dict[str, str]) -> str:
     """Say how the nodes' corosync.conf differ."""
     odd, usual = find_odd_node(digests)
     spacing = f"corosync.conf on {odd} differs from that on {usual} in its white space"
-    return f"The file {_difference(lab) or spacing}."
+    return f"The file {_compare_files(lab) or spacing}."
 
 
-def other_key(lab: Lab, digests: dict[str, str]) -> Finding | str:
+def explain_other_key(lab: Lab, digests: dict[str, str]) -> Finding | str:
     """Say which node has another key."""
     odd, usual = find_odd_node(digests)
-    if _diagnosing(lab):
-        return Finding(f"A file that corosync needs differs between {odd} and {usual}.", SEARCH)
+    if _is_diagnosis_running(lab):
+        return Finding(
+            f"A file that corosync needs differs between {odd} and {usual}.", HOW_TO_SEARCH
+        )
     if len(set(digests.values())) == len(digests):
         return "Each node has a different key, but all nodes need the same one."
     return f"The key on {odd} differs from the key on {usual}."
 
 
-def key_mode(node: Node, answer: object) -> Finding | str:
-    """Explain a key that is missing, or its `MODE OWNER`."""
+def explain_key_mode(node: Node, answer: object) -> Finding | str:
+    """Explain a key that is missing, or that others can read. `answer` is then `MODE OWNER`."""
     path = corosync.key_file(node)
     if answer == "no such file":
         return f"On {node.name}, the key {path} does not exist."
@@ -270,20 +280,20 @@ def key_mode(node: Node, answer: object) -> Finding | str:
     )
 
 
-def quorum(node: Node, _: object) -> Finding | str:
+def explain_no_quorum(node: Node, _: object) -> Finding | str:
     """Explain why a full membership has no quorum."""
     cmap, count = corosync.cmap(node), len(node.lab.nodes)
     if "runtime.votequorum.this_node_id" not in cmap:
         return f"On {node.name}, corosync runs without a quorum provider, so it counts no votes."
     sentence = f"{node.name} sees all {count} members, but has no quorum"
-    if cause := odd_votes(cmap, count):
+    if cause := find_wrong_votes(cmap, count):
         return Finding(because(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
     needed = corosync.needed(node)
     return Finding(f"{sentence}, which needs {needed} votes." if needed else f"{sentence}.")
 
 
-def odd_votes(cmap: dict[str, str], count: int) -> str:
-    """The setting for which `count` nodes do not expect one vote each; empty without one."""
+def find_wrong_votes(cmap: dict[str, str], count: int) -> str:
+    """Return the setting that departs from one vote for each of `count` nodes; else ""."""
     expected = cmap.get("quorum.expected_votes", str(count))
     if expected != str(count):
         return f"`expected_votes: {expected}` does not fit {count} nodes"
@@ -294,8 +304,8 @@ def odd_votes(cmap: dict[str, str], count: int) -> str:
     return ""
 
 
-def majority(node: Node, rules: list[str]) -> Finding:
-    """Explain a special rule of votequorum, or else the votes."""
+def explain_majority(node: Node, rules: list[str]) -> Finding:
+    """Explain why quorum is not a plain majority: the first special rule, or else the votes."""
     cmap, count = corosync.cmap(node), len(node.lab.nodes)
     if rules:
         rule = rules[0]
@@ -309,12 +319,12 @@ def majority(node: Node, rules: list[str]) -> Finding:
             f"On {node.name}, the rule `{rule}` is on, which lets less than a majority act.", hint
         )
     sentence = f"On {node.name}, corosync is not set up for {count} votes, one for each node."
-    if cause := odd_votes(cmap, count):
+    if cause := find_wrong_votes(cmap, count):
         return Finding(because(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
     return Finding(sentence)
 
 
-def no_cipher(node: Node, _: object) -> Finding | str | None:
+def explain_no_cipher(node: Node, _: object) -> Finding | str | None:
     """Explain why the running corosync does not encrypt."""
     cmap = corosync.cmap(node)
     start = f"On {node.name}, corosync does not encrypt, because"
@@ -335,14 +345,14 @@ def no_cipher(node: Node, _: object) -> Finding | str | None:
     return f"{start} the section `totem` has no `crypto_cipher`."
 
 
-def slow_link(node: Node, seen: str) -> Finding:
+def explain_slow_link(node: Node, observed: str) -> Finding:
     """Explain a link that takes too long to connect."""
     timers = [
         f"`{option}: {value}`"
         for option, value in read_section(node, "totem.interface")
         if option.startswith(("knet_ping", "knet_pong"))
     ]
-    sentence = f"On {node.name}, {seen} after an interruption, which is too long."
+    sentence = f"On {node.name}, {observed} after an interruption, which is too long."
     hint = f"shorten `token` {RELOAD}"
     if timers:
         sentence = because(sentence, f"corosync.conf has {listed(timers)}")
@@ -350,19 +360,21 @@ def slow_link(node: Node, seen: str) -> Finding:
     return Finding(sentence, hint, HOW_TO_RELOAD, "corosync-cmapctl | grep knet_p")
 
 
-def link_down(node: Node, number: int, link: int) -> Finding:
+def explain_link_down(node: Node, number: int, link: int) -> Finding:
     """Explain a link to the node with this id that is not connected."""
     cmap, option, address = corosync.cmap(node), f"ring{link}_addr", "its address"
     for key, value in cmap.items():
         if key.startswith("nodelist.") and key.endswith(".nodeid") and value == str(number):
             address = cmap.get(key.removesuffix("nodeid") + option, address)
     return Finding(
-        f"{node.name} cannot reach {_names(node.lab, [number])} at {address}, over link {link}.",
+        f"{node.name} cannot reach {_name_nodes(node.lab, [number])} at {address}, over link {link}.",
         f"make that address reachable, or correct or remove `{option}` {RESTART}",
     )
 
 
-def timeouts(name: str, configured: int, token: int, consensus: int, longest: float) -> Finding:
+def explain_timeouts(
+    name: str, configured: int, token: int, consensus: int, longest: float
+) -> Finding:
     """Explain which limit the configured token, the effective token or the consensus breaks."""
     hint = f"set `token` to about $TOKEN milliseconds {RELOAD}"
     if configured < SHORTEST_TOKEN:
@@ -378,12 +390,17 @@ def timeouts(name: str, configured: int, token: int, consensus: int, longest: fl
     return Finding(f"On {name}, {fault}.", hint, HOW_TO_RELOAD)
 
 
-def identity(
-    node: str, seen: dict[int, tuple[str, str]], want: dict[int, tuple[str, str]]
+def explain_identity(
+    node: str, observed: dict[int, tuple[str, str]], want: dict[int, tuple[str, str]]
 ) -> Finding:
-    """Explain the first wrong entry of the nodelist, and name the others."""
-    number, *others = sorted(one for one in seen | want if seen.get(one) != want.get(one))
-    name, address = seen.get(number, ("", ""))
+    """Explain the first wrong entry of the nodelist, and name the others.
+
+    `observed` and `want` map a node's id to its name and its address.
+    """
+    number, *others = sorted(
+        node_id for node_id in observed | want if observed.get(node_id) != want.get(node_id)
+    )
+    name, address = observed.get(number, ("", ""))
     if number not in want:
         fault, hint = f"has a node {number}, but the lab has no such node", "delete that entry"
     elif name != want[number][0]:
@@ -393,14 +410,14 @@ def identity(
     else:
         fault = f"gives {name} the address `{address}`, but it has {want[number][1]}"
         hint = "correct its `ring0_addr`"
-    also = f"; the same goes for {listed(f'node {one}' for one in others)}" if others else ""
+    also = f"; the same goes for {listed(f'node {other}' for other in others)}" if others else ""
     return Finding(f"On {node}, the nodelist {fault}.", f"{hint} {RESTART}{also}")
 
 
-def unknown(node: Node, found: list[str]) -> str:
+def explain_unknown_options(node: Node, entries: list[str]) -> str:
     """Name the options and sections that corosync ignores."""
     names = []
-    for entry in found:
+    for entry in entries:
         if entry.startswith("section "):
             names.append(f"the section `{entry.removeprefix('section ')}`")
         else:

@@ -1,4 +1,4 @@
-"""What chapter 02 does behind its cells."""
+"""The code behind the cells of chapter 02: its reset, its diagnosis and its experiments."""
 
 import re
 from contextlib import suppress
@@ -26,22 +26,22 @@ HAS_WORK = (
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """The nodes that do not see all members."""
+    """Return node -> what it sees, for each node that does not see all members."""
     everyone = [node.number for node in lab]
-    found: dict[str, object] = {}
-    for name, seen in lab.each(lambda node: attempt(node, corosync.joined)).items():
-        if seen != everyone:
-            found[name] = f"sees members {describe(seen)}"
-    return found
+    lacks: dict[str, object] = {}
+    for name, joined in lab.each(lambda node: attempt(node, corosync.joined)).items():
+        if joined != everyone:
+            lacks[name] = f"sees members {describe(joined)}"
+    return lacks
 
 
 def restored(lab: Lab) -> None:
-    """A snapshot has booted, and started pacemaker. This chapter ends without it."""
+    """End pacemaker after a snapshot has booted, because this chapter ends without it."""
     lab.each(lambda node: node.check_output(END_PACEMAKER))
 
 
 def resumed(lab: Lab) -> None:
-    """The same after a stop in the middle of this chapter, unless pacemaker has work to do."""
+    """End pacemaker after the lab has restarted in this chapter, unless it has resources."""
     if not lab.nodes[0].run(IN_CIB + "'<primitive'").ok:
         restored(lab)
 
@@ -55,9 +55,13 @@ def start_over(lab: Lab) -> None:
 
 
 def before_try(lab: Lab, exercise: str) -> None:
-    """End what an earlier try has left in the running daemons, and a reload would not cure."""
+    """Clear what an earlier try has left in the running daemons, where a reload would not."""
     first = lab.nodes[0]
-    if exercise == "config" and _runs(first, "corosync") and not _runs(first, "pacemaker"):
+    if (
+        exercise == "config"
+        and _is_active(first, "corosync")
+        and not _is_active(first, "pacemaker")
+    ):
         # Members that restart in turn would pass the old file's expected votes on to each other.
         lab.each(lambda node: node.run("systemctl stop corosync"))
         print('Stopped corosync on every node. Run the cell of the exercise "members" again.')
@@ -73,45 +77,47 @@ def before_try(lab: Lab, exercise: str) -> None:
             eventually(lambda: not missing(lab), within="fact")
 
 
-def _runs(node: Node, unit: str) -> bool:
+def _is_active(node: Node, unit: str) -> bool:
     return node.run("systemctl is-active --quiet %s", unit).ok
 
 
-def quorum_with(node: Node, votes: int) -> bool:
+def has_quorum_with(node: Node, votes: int) -> bool:
     """Wait until the node counts so many votes, and return whether it has quorum then."""
     require_started("corosync", node)
 
-    def settled(seen: Result) -> bool:
+    def has_settled(status: Result) -> bool:
         # The votes and their flag change a moment before the verdict in the exit status does.
-        flagged = re.search(r"Flags:.*Quorate", seen.stdout) is not None
-        return bool(re.search(rf"Total votes: +{votes}\b", seen.stdout)) and flagged == seen.ok
+        flagged = re.search(r"Flags:.*Quorate", status.stdout) is not None
+        return bool(re.search(rf"Total votes: +{votes}\b", status.stdout)) and flagged == status.ok
 
     return eventually(
         lambda: node.run("corosync-quorumtool -s"),
-        settled,
+        has_settled,
         within="membership",
         what=f"{node.name} counts {votes} votes",
     ).ok
 
 
-def votes_needed(node: Node) -> int | None:
-    """How many votes quorum needs."""
+def read_votes_needed(node: Node) -> int | None:
+    """Return how many votes quorum needs."""
     return corosync.needed(node)
 
 
-def all_members(lab: Lab) -> None:
+def wait_for_all_members(lab: Lab) -> None:
     """Wait until every node sees all nodes as members."""
     require_started("corosync", *lab)
     for node in lab:
         until.members(node, *(other.number for other in lab))
 
 
-def _not_encrypted(lab: Lab) -> dict[str, object]:
+def _find_lacks_for_diagnosis(lab: Lab) -> dict[str, object]:
+    """Return what the diagnosis lacks: it needs encryption, and a full membership."""
     encrypts = corosync.encrypts(corosync.cmap(lab.nodes[0]))
     return missing(lab) if encrypts else {"encryption": "off"}
 
 
-def _another_key(lab: Lab) -> None:
+def _plant_other_key(lab: Lab) -> None:
+    """Give the second node a key of its own, and wait until it has left the membership."""
     first, second = lab.nodes[:2]
     key = corosync.key_file(second)
     second.check_output("corosync-keygen -k %s && systemctl restart corosync", key)
@@ -121,7 +127,8 @@ def _another_key(lab: Lab) -> None:
         eventually(lambda: first.run(log).ok, within="fact")
 
 
-def _same_key(lab: Lab) -> bool:
+def _restore_key(lab: Lab) -> bool:
+    """Give the second node the first one's key, and return whether the fault was still there."""
     first, second = lab.nodes[:2]
     with suppress(DeadlinePassed):  # a node that the student has just restarted needs a moment
         eventually(lambda: not missing(lab), within=3)
@@ -131,44 +138,49 @@ def _same_key(lab: Lab) -> bool:
     if broken:
         second.put(key, path, 0o400)
         second.check_output("systemctl restart corosync")
-    all_members(lab)
+    wait_for_all_members(lab)
     return broken
 
 
-trouble = Trouble("lonely", _not_encrypted, _another_key, _same_key)
+trouble = Trouble("lonely", _find_lacks_for_diagnosis, _plant_other_key, _restore_key)
 
 
-def _typos(watch: Watch) -> dict[str, Fact]:
+def _observe_typos(watch: Watch) -> dict[str, Fact]:
     first = watch.lab.nodes[0]
-    value = not first.run("corosync -t -c /tmp/value.conf").ok
-    option = not first.run("corosync -t -c /tmp/option.conf").ok
+    is_value_refused = not first.run("corosync -t -c /tmp/value.conf").ok
+    is_option_refused = not first.run("corosync -t -c /tmp/option.conf").ok
     return {
-        "bad_value_refused": Fact("Is the bad value refused?", value, "A token must be a number."),
+        "bad_value_refused": Fact(
+            "Is the bad value refused?", is_value_refused, "A token must be a number."
+        ),
         "bad_option_refused": Fact(
-            "Is the bad option refused?", option, "Corosync keeps any name that it does not know."
+            "Is the bad option refused?",
+            is_option_refused,
+            "Corosync keeps any name that it does not know.",
         ),
     }
 
 
-def _one_node(watch: Watch) -> dict[str, Fact]:
+def _observe_one_node(watch: Watch) -> dict[str, Fact]:
     first = watch.lab.nodes[0]
-    quorum, why = quorum_with(first, 1), "That is more than half of the expected votes."
+    quorum, why = has_quorum_with(first, 1), "That is more than half of the expected votes."
     return {
-        "needed": Fact("How many votes does it need?", votes_needed(first), why),
+        "needed": Fact("How many votes does it need?", read_votes_needed(first), why),
         "with_one": Fact("Is there quorum with one node?", quorum, "Each node has one vote."),
     }
 
 
-def _two_nodes(watch: Watch) -> dict[str, Fact]:
-    quorum = quorum_with(watch.lab.nodes[0], 2)
+def _observe_two_nodes(watch: Watch) -> dict[str, Fact]:
+    quorum = has_quorum_with(watch.lab.nodes[0], 2)
     why = f"They have 2 of {len(watch.lab.nodes)} votes."
     return {"with_two": Fact("Is there quorum with two nodes?", quorum, why)}
 
 
+#: The label of a cell with `--watch` -> its wait, and the true answers to its prediction.
 EXPERIMENTS = {
-    "typos": Look(facts=_typos),
-    "links": Look(all_members),
-    "one node": Look(facts=_one_node),
-    "two nodes": Look(facts=_two_nodes, continues=True),
+    "typos": Look(facts=_observe_typos),
+    "links": Look(wait_for_all_members),
+    "one node": Look(facts=_observe_one_node),
+    "two nodes": Look(facts=_observe_two_nodes, continues=True),
     "all nodes": Look(over=lambda watch: not missing(watch.lab), continues=True),
 }

@@ -47,8 +47,8 @@ RESTS_ON = {"service": ("01-environment/running",)}
 
 
 @contextmanager
-def _naming_comments(lab: Lab) -> Iterator[None]:
-    """Explain a finding that shows a comment of the file as a part of a value."""
+def _blame_comments(lab: Lab) -> Iterator[None]:
+    """Explain a mismatch in this block whose observed value has a comment of corosync.conf."""
     try:
         yield
     except Mismatch as mismatch:
@@ -86,23 +86,25 @@ def _blame_comment(node: Node, mismatch: Mismatch) -> None:
 def test_service(lab: Lab) -> None:
     """corosync runs as a service on every node"""
 
-    def state(node: Node) -> str:
-        found = read_service_state(node, "corosync")
-        if found == "active":
-            return found
+    def describe_state(node: Node) -> str:
+        service_state = read_service_state(node, "corosync")
+        if service_state == "active":
+            return service_state
         # A trial start has no neighbours, so it cannot promise that the real one succeeds.
-        return f"{found}, {corosync.start_problem(node)}".removesuffix(f", {_findings.WOULD_START}")
+        return f"{service_state}, {corosync.start_problem(node)}".removesuffix(
+            f", {_findings.WOULD_START}"
+        )
 
-    with hinted(lambda: explain_invisible_character(lab, FILE)), _naming_comments(lab):
+    with hinted(lambda: explain_invisible_character(lab, FILE)), _blame_comments(lab):
         require_on_every_node(
             lab,
-            state,
+            describe_state,
             "active",
             within="daemon",
             expected="the service is active",
             command="systemctl is-active corosync; corosync -t",
             must_answer=True,
-            says=_findings.service,
+            says=_findings.explain_service,
         )
 
 
@@ -121,15 +123,15 @@ def test_packets(lab: Lab) -> None:
     everybody = [node.number for node in lab]
     if all(members == everybody for members in lab.each(corosync.joined).values()):
         return  # they could only agree because their packets arrive
-    lost = packets.lost(lab)
+    lost = packets.find_lost(lab)
     observed = {f"{port} gets nothing from": senders for port, senders in lost.items()}
-    with hinted(lambda: packets.cause(lab)):
+    with hinted(lambda: packets.explain_loopback_address(lab)):
         require(
             not lost,
             expected="each node gets the packets of all others",
             observed=observed,
             command="nft list ruleset; iptables-save",
-            says=lambda: _findings.lost_packets(lab, lost),
+            says=lambda: _findings.explain_lost_packets(lab, lost),
         )
 
 
@@ -154,14 +156,14 @@ def test_members(lab: Lab) -> None:
         within="membership",
         expected=f"members {describe(want)}",
         command="corosync-cmapctl runtime.members.",
-        says=lambda *_: _findings.members(lab),
+        says=lambda *_: _findings.explain_membership(lab),
     )
     require_steady(
         lambda: lab.each(corosync.joined),
-        lambda seen: all(ids == want for ids in seen.values()),
+        lambda views: all(ids == want for ids in views.values()),
         expected=f"members {describe(want)}, all the time",
         command="corosync-cmapctl runtime.members.",
-        says=lambda *_: _findings.members(lab),
+        says=lambda *_: _findings.explain_membership(lab),
     )
 
 
@@ -188,7 +190,7 @@ def test_quorum(lab: Lab) -> None:
         within="membership",
         expected="quorate",
         command="corosync-quorumtool -s",
-        says=_findings.quorum,
+        says=_findings.explain_no_quorum,
     )
 
 
@@ -212,33 +214,33 @@ def test_majority(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        _voting,
+        _read_voting,
         want,
         expected=describe(want),
         command="corosync-quorumtool -s; corosync-cmapctl | grep quorum",
-        says=lambda node, _: _findings.majority(node, _special(node)),
+        says=lambda node, _: _findings.explain_majority(node, _list_special_rules(node)),
     )
 
 
 #: Options of votequorum(5) that let less than a majority act.
-SPECIAL = ("two_node", "last_man_standing", "auto_tie_breaker", "allow_downscale")
+SPECIAL_RULES = ("two_node", "last_man_standing", "auto_tie_breaker", "allow_downscale")
 
 
-def _voting(node: Node) -> dict[str, object]:
-    """The votes of all nodes, how many votes quorum needs, and the special rules in force."""
+def _read_voting(node: Node) -> dict[str, object]:
+    """Return the votes of all nodes, the votes that quorum needs, and the special rules."""
     cmap = corosync.cmap(node)
     ids = sorted(key for key in cmap if re.fullmatch(r"nodelist\.node\.\d+\.nodeid", key))
     votes = [int(cmap.get(key.replace(".nodeid", ".quorum_votes"), "1")) for key in ids]
-    rules = _special(node)
+    rules = _list_special_rules(node)
     expected_votes = cmap.get("quorum.expected_votes", str(len(ids)))
     if expected_votes != str(len(ids)):
         rules.append(f"expected_votes: {expected_votes}")
     return {"votes": votes, "needed": corosync.needed(node), "special rules": rules}
 
 
-def _special(node: Node) -> list[str]:
-    """The options in `SPECIAL` that are in force on the node."""
-    return [rule for rule in corosync.rules(node) if rule in SPECIAL]
+def _list_special_rules(node: Node) -> list[str]:
+    """Return the options in `SPECIAL_RULES` that are effective on the node."""
+    return [rule for rule in corosync.rules(node) if rule in SPECIAL_RULES]
 
 
 @pytest.mark.check(
@@ -257,7 +259,8 @@ def _special(node: Node) -> list[str]:
 def test_encryption(lab: Lab) -> None:
     """The members encrypt their messages to each other"""
 
-    def encrypts(node: Node) -> bool | str:
+    def judge_encryption(node: Node) -> bool | str:
+        """Return True if the node's corosync has a cipher; otherwise why it cannot encrypt."""
         cmap = corosync.cmap(node)
         transport = corosync.transport(cmap)
         reason = "no cipher" if transport == "knet" else f"transport {transport} cannot encrypt"
@@ -265,11 +268,11 @@ def test_encryption(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        encrypts,
+        judge_encryption,
         True,
         expected="a cipher is set",
         command="corosync-cmapctl totem.",
-        says=_findings.no_cipher,
+        says=_findings.explain_no_cipher,
     )
     before = lab.each(corosync.encrypted)
     # With a long token the members send few packets, so this wait is longer than others.
@@ -301,10 +304,10 @@ def test_links(lab: Lab) -> None:
     """Every node is connected to every other node by its link"""
 
     # For each node, a function that explains its fault. It runs only if the check fails.
-    why: dict[Node, Callable[[], Finding]] = {}
+    explainers: dict[Node, Callable[[], Finding]] = {}
 
-    def broken(node: Node) -> list[str]:
-        why.pop(node, None)
+    def list_faults(node: Node) -> list[str]:
+        explainers.pop(node, None)
         cmap = corosync.cmap(node)
         if corosync.transport(cmap) != "knet":
             return []  # only knet has links of its own: the membership says enough
@@ -312,26 +315,28 @@ def test_links(lab: Lab) -> None:
         others = {other.number for other in lab if other is not node}
         missing = others - {number for number, _ in links}
         down = [(number, link) for (number, link), up in links.items() if not up]
-        found = [f"node {number}: no link" for number in missing]
+        faults = [f"node {number}: no link" for number in missing]
         for number, link in down:
             if number in others:
-                found.append(f"node {number} link {link}")
-                why.setdefault(node, partial(_findings.link_down, node, number, link))
+                faults.append(f"node {number} link {link}")
+                explainers.setdefault(
+                    node, partial(_findings.explain_link_down, node, number, link)
+                )
         for link in sorted({link for number, link in links if number in others}):  # not loopback
             delay = corosync.connecting(cmap, link)
             if delay > SLOWEST_LINK:
-                found.append(f"link {link} takes {delay / 1000:g} s to connect")
-                why[node] = partial(_findings.slow_link, node, found[-1])
-        return found
+                faults.append(f"link {link} takes {delay / 1000:g} s to connect")
+                explainers[node] = partial(_findings.explain_slow_link, node, faults[-1])
+        return faults
 
     require_on_every_node(
         lab,
-        broken,
+        list_faults,
         [],
         within="membership",
         expected="no broken link",
         command="corosync-cfgtool -s",
-        says=lambda node, _: why[node]() if node in why else None,
+        says=lambda node, _: explainers[node]() if node in explainers else None,
     )
 
 
@@ -352,13 +357,14 @@ def test_consensus(lab: Lab) -> None:
     """On every node the token is 0.3 to 30 s, and consensus follows it: 1.2 times, not fixed"""
     longest = 30_000 * max(seconds(1), 1)  # a lab that is declared slow may have a longer token
 
-    def times(node: Node) -> tuple[int, int, int]:
+    def read_timeouts(node: Node) -> tuple[int, int, int]:
+        """Return the configured token, the effective token and the consensus, in ms."""
         cmap = corosync.cmap(node)
         token, consensus = corosync.timeouts(cmap)
         return int(cmap.get("totem.token", token)), token, consensus
 
-    def wrong(node: Node) -> str:
-        configured, token, consensus = times(node)
+    def describe_wrong_timeouts(node: Node) -> str:
+        configured, token, consensus = read_timeouts(node)
         least = 6 * token // 5  # corosync's default: 1.2 times the token, without the fraction
         is_token_right = configured >= _findings.SHORTEST_TOKEN and token <= longest
         if is_token_right and least <= consensus <= 1.2 * longest:
@@ -367,17 +373,17 @@ def test_consensus(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        wrong,
+        describe_wrong_timeouts,
         "",
         expected=(
             f"token of 300 ms or more, in force {longest:g} ms or less; consensus at least 1.2 "
             f"times that, and {1.2 * longest:g} ms or less"
         ),
         command="corosync-cmapctl totem.token; corosync-cmapctl runtime.config.totem.",
-        says=lambda node, _: _findings.timeouts(node.name, *times(node), longest),
+        says=lambda node, _: _findings.explain_timeouts(node.name, *read_timeouts(node), longest),
     )
 
-    def fixed(node: Node) -> str:
+    def describe_fixed_consensus(node: Node) -> str:
         cmap = corosync.cmap(node)
         grows = cmap.get("totem.token_coefficient") != "0"
         return "consensus is a fixed number" if grows and "totem.consensus" in cmap else ""
@@ -385,7 +391,7 @@ def test_consensus(lab: Lab) -> None:
     with hinted(lambda: FIXED_CONSENSUS):
         require_on_every_node(
             lab,
-            fixed,
+            describe_fixed_consensus,
             "",
             expected="a consensus that stays right when the cluster grows",
             command="corosync-cmapctl totem.consensus",
@@ -408,14 +414,14 @@ def test_consensus(lab: Lab) -> None:
 def test_identities(lab: Lab) -> None:
     """Every member's ID, name and address belong to the same machine"""
     want = {node.number: (node.name, str(node.address)) for node in lab}
-    with _naming_comments(lab):
+    with _blame_comments(lab):
         require_on_every_node(
             lab,
             lambda node: corosync.identities(corosync.cmap(node)),
             want,
             expected=describe(want),
             command="corosync-cmapctl nodelist.node.; corosync-cmapctl runtime.members.",
-            says=lambda node, seen: _findings.identity(node.name, seen, want),
+            says=lambda node, identities: _findings.explain_identity(node.name, identities, want),
         )
 
 
@@ -435,7 +441,7 @@ def test_identities(lab: Lab) -> None:
 def test_known_options(lab: Lab) -> None:
     """corosync knows every option and section in its configuration"""
 
-    def unknown(node: Node) -> list[str]:
+    def list_unknown(node: Node) -> list[str]:
         options = corosync.unknown_options(corosync.cmap(node))
         file = node.run("cat %s", corosync.file_read(node))
         sections = corosync.unknown_sections(file.stdout)
@@ -444,11 +450,11 @@ def test_known_options(lab: Lab) -> None:
     with hinted(lambda: explain_invisible_character(lab, FILE)):
         require_on_every_node(
             lab,
-            unknown,
+            list_unknown,
             [],
             expected="no unknown option, no unknown section",
             command="corosync-cmapctl; cat /etc/corosync/corosync.conf",
-            says=_findings.unknown,
+            says=_findings.explain_unknown_options,
         )
 
 
@@ -461,7 +467,7 @@ def test_known_options(lab: Lab) -> None:
 )
 def test_same_configuration(lab: Lab) -> None:
     """Every node has the same configuration on disk"""
-    _require_same_file(lab, corosync.file_read, _findings.other_file)
+    _require_same_file(lab, corosync.file_read, _findings.explain_other_file)
 
 
 @pytest.mark.check(
@@ -478,8 +484,8 @@ def test_in_force(lab: Lab) -> None:
     """Every node runs with the configuration that corosync would have after its next start"""
     with (
         hinted(lambda: explain_invisible_character(lab, FILE)),
-        _naming_comments(lab),
-        hinted(lambda: _findings.no_next_start(lab)),
+        _blame_comments(lab),
+        hinted(lambda: _findings.explain_next_start(lab)),
     ):
         require_on_every_node(
             lab,
@@ -487,7 +493,7 @@ def test_in_force(lab: Lab) -> None:
             {},
             expected="corosync would start with the values that are in force",
             command="corosync -t; corosync-cmapctl",
-            says=_findings.not_in_force,
+            says=_findings.explain_not_effective,
         )
 
 
@@ -511,9 +517,9 @@ def test_key(lab: Lab) -> None:
         True,
         expected="mode 400, owner root",
         command="ls -l /etc/corosync/authkey",
-        says=_findings.key_mode,
+        says=_findings.explain_key_mode,
     )
-    _require_same_file(lab, corosync.key_file, _findings.other_key)
+    _require_same_file(lab, corosync.key_file, _findings.explain_other_key)
 
 
 @pytest.mark.check(
@@ -533,7 +539,7 @@ def test_key_in_force(lab: Lab) -> None:
     started = "systemctl show --timestamp=unix -P ExecMainStartTimestamp corosync | tr -d @"
     reloads = "journalctl -u corosync -o short-unix -g 'Config reload requested'"
 
-    def age(node: Node) -> str:
+    def compare_key_age(node: Node) -> str:
         changed = f"stat -c %Y {shlex.quote(corosync.key_file(node))}"
         lines = node.run(f"{changed}; {started}; {reloads}").stdout.splitlines()
         # The first time is that of the key file. The others are corosync's start and its reloads.
@@ -542,7 +548,7 @@ def test_key_in_force(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        age,
+        compare_key_age,
         "older",
         expected="the key on disk is older than corosync's last start or reload",
         command="stat -c %y /etc/corosync/authkey; systemctl status corosync",
@@ -553,6 +559,7 @@ def test_key_in_force(lab: Lab) -> None:
 def _require_same_file(
     lab: Lab, path: Callable[[Node], str], differs: Callable[[Lab, dict[str, str]], Finding | str]
 ) -> None:
+    """Raise Mismatch unless this file is the same on all nodes. `differs` explains if not."""
     missing = "cannot be read"
 
     def explain(digests: dict[str, str]) -> Finding | str:

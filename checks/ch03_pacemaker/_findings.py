@@ -1,4 +1,4 @@
-"""What the checks of chapter 03 say after a failure."""
+"""Findings for the checks of chapter 03: each function explains one kind of failure."""
 
 import re
 
@@ -19,7 +19,7 @@ from .chapter_03 import trouble
 COROSYNC_FIRST = 'repair corosync first: `halab.check("02-corosync")` says how'
 
 
-def service(node: Node, state: str) -> Finding:
+def explain_service(node: Node, state: str) -> Finding:
     """Explain why pacemaker does not run."""
     start = f"On {node.name}, the service pacemaker is {state}"
     if read_service_state(node, "corosync") != "active":
@@ -43,11 +43,11 @@ def service(node: Node, state: str) -> Finding:
     return Finding(f"{start}.", command="journalctl -u pacemaker -n 30")
 
 
-def not_ready(node: Node, status: Status | None) -> Finding | None:
+def explain_not_ready(node: Node, status: Status | None) -> Finding | None:
     """Explain why a node does not see exactly the lab's nodes ready."""
     if status is None:
         return None
-    names = [one.name for one in node.lab]
+    names = [member.name for member in node.lab]
     for name in status.known:
         if name not in names:
             return Finding(
@@ -57,54 +57,54 @@ def not_ready(node: Node, status: Status | None) -> Finding | None:
             )
     if status.standby or status.maintenance:
         return symptoms.explain_not_ready(node, status, names)
-    offline = [one for one in node.lab if one.name not in status.online]
+    offline = [member for member in node.lab if member.name not in status.online]
     if not offline:
         return None
-    start = f"{node.name} does not see {listed(one.name for one in offline)} online"
+    start = f"{node.name} does not see {listed(member.name for member in offline)} online"
     if offline[0].number not in corosync.joined(node):
         return Finding(f"{start}, because corosync's membership is incomplete.", COROSYNC_FIRST)
     return Finding(f"{start}.")
 
 
-def dc(seen: dict[str, str]) -> Finding | str:
+def explain_dc(answers: dict[str, str]) -> Finding | str:
     """Say which DC each node reports."""
-    for answer in seen.values():
+    for answer in answers.values():
         if isinstance(answer, Problem):
             return answer.finding
-    if waiting := [name for name, answer in seen.items() if answer == "no DC"]:
+    if waiting := [name for name, answer in answers.items() if answer == "no DC"]:
         return f"Pacemaker reports no DC on {listed(waiting)}."
-    odd, usual = symptoms.find_odd_node(seen)
+    odd, usual = symptoms.find_odd_node(answers)
     return Finding(
-        f"On {odd}, `crm_mon` names `{seen[odd]}` as the DC, but on {usual} `{seen[usual]}`.",
+        f"On {odd}, `crm_mon` names `{answers[odd]}` as the DC, but on {usual} `{answers[usual]}`.",
         f"if that lasts, restart pacemaker on {odd}",
     )
 
 
-def invalid(node: Node, errors: list[str], cib: Element) -> Finding | str:
+def explain_invalid(node: Node, errors: list[str], cib: Element) -> Finding | str:
     """Explain the errors of crm_verify."""
     if not any("Resource start-up disabled" in error for error in errors):
         return f"On {node.name}, `crm_verify` rejects the configuration: `{errors[0]}`."
     hint = "switch fencing off with the property `stonith-enabled`, until there is a device"
     sentence = "Fencing is on, but the cluster has no fence device, so it would start no resource."
-    if names := option_names.unknown_names(node, cib):
-        sentence = f"Pacemaker ignores the unknown {options(names)}. {sentence}"
+    if names := option_names.list_unknown(node, cib):
+        sentence = f"Pacemaker ignores the unknown {quote_options(names)}. {sentence}"
         hint = f"delete what is unknown, and {hint}"
     return Finding(sentence, hint, "`crm configure property stonith-enabled=false`")
 
 
-def options(names: list[str]) -> str:
-    """Unknown names as code, each with its suggestion."""
+def quote_options(names: list[str]) -> str:
+    """Return "option `NAME`" or "options …", each name with the suggestion that follows it."""
     quoted = listed(re.sub(r"^\S+", r"`\g<0>`", name) for name in names)
     return f"{'options' if len(names) > 1 else 'option'} {quoted}"
 
 
-def hindrance(lab: Lab, effect: str, advice: str) -> Finding:
+def explain_hindrance(lab: Lab, effect: str, advice: str) -> Finding:
     """Name the effect, and its cause unless that would solve the diagnosis "forgotten"."""
-    planted = (
+    may_be_planted = (
         "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble.mark_path).ok
     )
-    # No cell removes this mark. A cluster with resources has left the chapter behind.
-    if planted and not pacemaker.status(lab.nodes[0]).resources:
+    # The mark of the diagnosis stays for good, so resources tell us that the chapter is over.
+    if may_be_planted and not pacemaker.status(lab.nodes[0]).resources:
         advice = (
             "your colleague's change is still there, and it affects the whole cluster: read all of "
             "`crm_mon -1`, and find the property that is new in `crm configure show`"
@@ -112,13 +112,15 @@ def hindrance(lab: Lab, effect: str, advice: str) -> Finding:
     return blame_settings(f"With the cluster's current settings, {effect}.", advice)
 
 
-def other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
+def explain_other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
     """Explain a CIB that differs between nodes, or from the one on a node's disk."""
     running = {node.name: digests[node.name] for node in lab}
     if len(set(running.values())) > 1:
         odd, usual = symptoms.find_odd_node(running)
         return f"On {odd}, `cibadmin` shows a configuration that differs from that on {usual}."
-    node = next(one for one in lab if digests[f"{one.name}'s disk"] != running[one.name])
+    node = next(
+        member for member in lab if digests[f"{member.name}'s disk"] != running[member.name]
+    )
     folder = pacemaker.SAVED.rpartition("/")[0]
     sentence = f"{node.name} does not save the current configuration on its disk."
     owner = node.run("stat -c %%U:%%G %s", folder).stdout.strip()

@@ -1,4 +1,4 @@
-"""What chapter 03 does behind its cells."""
+"""The code behind the cells of chapter 03: its reset, its diagnosis and its experiments."""
 
 from halab.cluster import pacemaker
 from halab.core.errors import StudentError
@@ -24,16 +24,16 @@ HAS_WORK = IN_CIB + "-e dc-deadtime -e stonith-enabled -e '<primitive'"
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """The nodes that do not see all nodes ready."""
+    """Return node -> what it sees, for each node that does not see all nodes ready."""
     everyone = tuple(node.name for node in lab)
-    found: dict[str, object] = {}
-    views = lab.each(lambda node: attempt(node, lambda one: pacemaker.status(one).ready))
-    for name, seen in views.items():
-        if isinstance(seen, StudentError):
-            found[name] = seen
-        elif seen != everyone:
-            found[name] = f"sees ready {describe(seen)}"
-    return found
+    lacks: dict[str, object] = {}
+    views = lab.each(lambda node: attempt(node, lambda member: pacemaker.status(member).ready))
+    for name, ready in views.items():
+        if isinstance(ready, StudentError):
+            lacks[name] = ready
+        elif ready != everyone:
+            lacks[name] = f"sees ready {describe(ready)}"
+    return lacks
 
 
 def start_over(lab: Lab) -> None:
@@ -69,29 +69,32 @@ def _end_maintenance(lab: Lab) -> bool:
 trouble = Trouble("forgotten", missing, _begin_maintenance, _end_maintenance)
 
 
-def _elected(lab: Lab) -> None:
+def _wait_for_election(lab: Lab) -> None:
     require_started("pacemaker", *lab)
     until.all_ready(lab)
 
 
-def _election(watch: Watch) -> dict[str, Fact]:
-    seen = watch.lab.each(pacemaker.status).values()
-    dcs = len({status.dc for status in seen})
-    quorum = all(status.quorum for status in seen)
+def _observe_election(watch: Watch) -> dict[str, Fact]:
+    statuses = watch.lab.each(pacemaker.status).values()
+    dcs = len({status.dc for status in statuses})
+    quorum = all(status.quorum for status in statuses)
     return {
         "dcs": Fact("How many DCs do the nodes name?", dcs, "Each partition elects one."),
         "quorum": Fact("Is there quorum?", quorum, "Pacemaker takes it from corosync."),
     }
 
 
-def _monitor(watch: Watch) -> dict[str, Fact]:
-    seen, names = pacemaker.status(watch.lab.nodes[0]), tuple(node.name for node in watch.lab)
+def _observe_status(watch: Watch) -> dict[str, Fact]:
+    status, names = pacemaker.status(watch.lab.nodes[0]), tuple(node.name for node in watch.lab)
     return {
-        "online": Fact("Is every node online?", seen.online == names, "No daemon has stopped."),
-        "quorum": Fact("Is there quorum?", seen.quorum, "No vote is missing."),
-        "ready": Fact("Is every node ready?", seen.ready == names, "The change marks no node."),
+        "online": Fact("Is every node online?", status.online == names, "No daemon has stopped."),
+        "quorum": Fact("Is there quorum?", status.quorum, "No vote is missing."),
+        "ready": Fact("Is every node ready?", status.ready == names, "The change marks no node."),
     }
 
 
 #: The label of a cell with `--watch` -> its wait, and the true answers to its prediction.
-EXPERIMENTS = {"election": Look(_elected, facts=_election), "monitor": Look(facts=_monitor)}
+EXPERIMENTS = {
+    "election": Look(_wait_for_election, facts=_observe_election),
+    "monitor": Look(facts=_observe_status),
+}

@@ -1,4 +1,4 @@
-"""Which options pacemaker knows. It stores a misspelt one, and ignores it."""
+"""Find options that pacemaker does not know. It stores a misspelt one, and ignores it."""
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
@@ -15,8 +15,8 @@ _ALSO_IN_DEFAULTS = """
     promoted-max promoted-node-max collocated provides"""
 
 
-def unknown_names(node: Shell, cib: Element) -> list[str]:
-    """Names in crm_config and rsc_defaults that this pacemaker does not know, and so ignores.
+def list_unknown(node: Shell, cib: Element) -> list[str]:
+    """Return the names in crm_config and rsc_defaults that this pacemaker does not know.
 
     If pacemaker knows a similar name, that name follows the unknown one. Raises StudentError when
     the daemons do not describe their options.
@@ -24,32 +24,32 @@ def unknown_names(node: Shell, cib: Element) -> list[str]:
     known = set(ALSO_IN_CONFIG)
     for daemon in DAEMONS:
         description = node.check_output("/usr/lib/pacemaker/pacemaker-%s metadata" % daemon)
-        known |= _parameters(pacemaker.parse(description, "resource-agent"))
-    found = []
-    further = set()
+        known |= _list_parameters(pacemaker.parse(description, "resource-agent"))
+    unknown = []
+    in_further_sets = set()
     for values in cib.iterfind("./configuration/crm_config/*[@id]"):
         if values.get("id") != "cib-bootstrap-options":
-            further |= {pair.get("name") for pair in values}
-    for name in _names(cib, "crm_config") - known:
+            in_further_sets |= {pair.get("name") for pair in values}
+    for name in _list_names(cib, "crm_config") - known:
         described = with_closest(name, known)
         # Agents and tools keep values of their own in further sets, such as `mysql_replication`.
-        if name not in further or described != name:
-            found.append(described)
+        if name not in in_further_sets or described != name:
+            unknown.append(described)
 
     # Pacemaker 2.1.5 has no such list.
     answer = node.run("crm_resource --list-options=primitive --all --output-as=xml")
     if answer.ok:
-        known = _parameters(pacemaker.result(answer.stdout)) | set(_ALSO_IN_DEFAULTS.split())
-        found += [with_closest(name, known) for name in _names(cib, "rsc_defaults") - known]
-    return sorted(found)
+        known = _list_parameters(pacemaker.result(answer.stdout)) | set(_ALSO_IN_DEFAULTS.split())
+        unknown += [with_closest(name, known) for name in _list_names(cib, "rsc_defaults") - known]
+    return sorted(unknown)
 
 
-def _names(cib: Element, section: str) -> set[str]:
-    """The names of all values in a section of the configuration."""
+def _list_names(cib: Element, section: str) -> set[str]:
+    """Return the names of all values in a section of the configuration."""
     pairs = cib.iterfind(f"./configuration/{section}//nvpair[@name]")
     return {pair.get("name", "") for pair in pairs}
 
 
-def _parameters(description: Element) -> set[str]:
-    """The names of the parameters that a description in the format of resource agents has."""
+def _list_parameters(description: Element) -> set[str]:
+    """Return the names of the parameters in metadata that has the format of resource agents."""
     return {parameter.get("name", "") for parameter in description.iter("parameter")}

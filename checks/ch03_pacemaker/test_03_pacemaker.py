@@ -36,16 +36,17 @@ RESTS_ON = {
 }
 
 
-def _status(node: Node) -> pacemaker.Status | None:
+def _read_status(node: Node) -> pacemaker.Status | None:
+    """Return the node's view of the cluster; None if its pacemaker does not answer."""
     try:
         return pacemaker.status(node)
     except StudentError:
         return None
 
 
-def _dc(node: Node) -> str:
-    """The name of the DC if it has quorum; otherwise what is missing."""
-    status = _status(node)
+def _describe_dc(node: Node) -> str:
+    """Return the name of the DC if it has quorum; otherwise what is missing."""
+    status = _read_status(node)
     if status is None or status.dc is None:
         return "no DC"
     if status.quorum:
@@ -74,7 +75,7 @@ def test_service(lab: Lab) -> None:
         expected="the service is active",
         command="systemctl is-active pacemaker",
         must_answer=True,
-        says=_findings.service,
+        says=_findings.explain_service,
     )
 
 
@@ -89,8 +90,8 @@ def test_online(lab: Lab) -> None:
     """Every node sees all nodes online and ready to run resources"""
     want = tuple(node.name for node in lab)
 
-    def online(node: Node) -> tuple[str, ...]:
-        status = _status(node)
+    def list_ready(node: Node) -> tuple[str, ...]:
+        status = _read_status(node)
         if status is None:
             return ()
         strangers = [f"{name} (no member)" for name in status.known if name not in want]
@@ -98,12 +99,12 @@ def test_online(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        online,
+        list_ready,
         want,
         within="election",
         expected=f"online, no standby, no maintenance: {', '.join(want)}",
         command="crm_mon -1",
-        says=lambda node, _: _findings.not_ready(node, _status(node)),
+        says=lambda node, _: _findings.explain_not_ready(node, _read_status(node)),
     )
 
 
@@ -124,12 +125,12 @@ def test_dc(lab: Lab) -> None:
     """All nodes agree on one DC, and it has quorum"""
     names = {node.name for node in lab}
     require_soon(
-        lambda: lab.each(_dc),
-        lambda seen: all_equal(seen) and set(seen.values()) <= names,
+        lambda: lab.each(_describe_dc),
+        lambda answers: all_equal(answers) and set(answers.values()) <= names,
         within="election",
         expected="every node names the same DC, with quorum",
         command="crm_mon -1 --output-as=xml",
-        says=_findings.dc,
+        says=_findings.explain_dc,
     )
 
 
@@ -143,33 +144,35 @@ def test_dc(lab: Lab) -> None:
 def test_verified(lab: Lab, cib: Element) -> None:
     """The configuration is valid"""
 
-    def errors(node: Node) -> list[str]:
-        """What crm_verify calls an error. It also ends with 78 for a warning, such as one about a
-        deprecated attribute that still works.
+    def list_errors(node: Node) -> list[str]:
+        """Return the errors of crm_verify.
+
+        Its exit status is not enough: it is also 78 for a warning, such as one about a deprecated
+        attribute that still works.
         """
         answer = node.run("crm_verify -L -V")
         lines = answer.stderr.splitlines()
-        found = [line.split("error: ")[-1].strip() for line in lines if "error: " in line]
-        if answer.ok or found or any("warning: " in line for line in lines):
-            return found
+        messages = [line.split("error: ")[-1].strip() for line in lines if "error: " in line]
+        if answer.ok or messages or any("warning: " in line for line in lines):
+            return messages
         return [f"crm_verify ended with {answer.status}"]
 
     require_on_every_node(
         lab,
-        errors,
+        list_errors,
         [],
         expected="crm_verify finds no error",
         command="crm_verify -L -V",
-        says=lambda node, found: _findings.invalid(node, found, cib),
+        says=lambda node, errors: _findings.explain_invalid(node, errors, cib),
     )
-    unknown = option_names.unknown_names(lab.nodes[0], cib)
+    unknown = option_names.list_unknown(lab.nodes[0], cib)
     require(
         not unknown,
         expected="pacemaker knows every cluster option and every default",
         observed=unknown,
         command="crm configure show type:property type:rsc_defaults",
         says=lambda: Finding(
-            f"Pacemaker ignores the unknown {_findings.options(unknown)}.",
+            f"Pacemaker ignores the unknown {_findings.quote_options(unknown)}.",
             "correct or delete it with `crm configure edit` in a node's terminal",
         ),
     )
@@ -192,18 +195,18 @@ def test_no_quorum_policy(lab: Lab, cib: Element) -> None:
     others = (*status.devices, *status.orphans)
     running = {name: where for name, where in status.places.items() if name not in others}
 
-    def kept(cib: Element) -> list[str]:
+    def list_kept(cib: Element) -> list[str]:
         return trial_resources.list_kept_without_quorum(node, cib, running)
 
-    seen = kept(cib)
+    kept = list_kept(cib)
     require(
-        not seen,
+        not kept,
         expected="without quorum, pacemaker's scheduler stops every resource",
-        observed=f"it would not stop {', '.join(seen)}",
+        observed=f"it would not stop {', '.join(kept)}",
         command="crm configure show; crm_simulate --live-check --run --quorum false",
         says=lambda: blame_settings(
-            f"A partition without quorum would not stop {listed(seen)}.",
-            causes.advice(cib, lambda other: not kept(other)),
+            f"A partition without quorum would not stop {listed(kept)}.",
+            causes.advice(cib, lambda other: not list_kept(other)),
         ),
     )
 
@@ -222,24 +225,24 @@ def test_unhindered(lab: Lab, cib: Element) -> None:
     """No option keeps the cluster from managing its resources"""
     node, names = lab.nodes[0], [node.name for node in lab]
 
-    def hindrances(cib: Element) -> list[str]:
-        found = trial_resources.list_hindrances(node, cib, names)
+    def list_hindrances(cib: Element) -> list[str]:
+        problems = trial_resources.list_hindrances(node, cib, names)
         delay = effective.options(node, cib).get("transition-delay", "0")
         if pacemaker.milliseconds(delay) > LONGEST_DELAY:
-            found.append(f"the cluster waits {delay} before it does anything")
-        return found
+            problems.append(f"the cluster waits {delay} before it does anything")
+        return problems
 
-    seen = hindrances(cib)
+    hindrances = list_hindrances(cib)
 
-    def better(cib: Element) -> bool:
-        return seen[0] not in hindrances(cib)
+    def is_cured(cib: Element) -> bool:
+        return hindrances[0] not in list_hindrances(cib)
 
     require(
-        not seen,
+        not hindrances,
         expected="the cluster starts a new resource on any node, and stops a deleted one",
-        observed=seen,
+        observed=hindrances,
         command="crm configure show type:property type:rsc_defaults type:node; crm_mon -1A",
-        says=lambda: _findings.hindrance(lab, seen[0], causes.advice(cib, better)),
+        says=lambda: _findings.explain_hindrance(lab, hindrances[0], causes.advice(cib, is_cured)),
     )
 
 
@@ -259,18 +262,18 @@ def test_unhindered(lab: Lab, cib: Element) -> None:
 def test_same_cib(lab: Lab) -> None:
     """Every node has the same configuration"""
 
-    def digests() -> dict[str, str]:
-        found = lab.each(pacemaker.digest)
+    def read_digests() -> dict[str, str]:
+        running = lab.each(pacemaker.digest)
         saved = lab.each(lambda node: pacemaker.digest(node, saved=True))
-        return found | {f"{name}'s disk": digest for name, digest in saved.items()}
+        return running | {f"{name}'s disk": digest for name, digest in saved.items()}
 
     require_soon(
-        digests,
+        read_digests,
         all_equal,
         within="membership",
         expected="the same configuration on every node",
         command="cibadmin --query --scope configuration | sha256sum",
-        says=lambda found: _findings.other_cib(lab, found),
+        says=lambda digests: _findings.explain_other_cib(lab, digests),
     )
 
 

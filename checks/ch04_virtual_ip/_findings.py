@@ -1,4 +1,4 @@
-"""What the verdicts of chapter 04 say."""
+"""Findings for the checks of chapter 04: each function explains one kind of failure."""
 
 import re
 
@@ -15,28 +15,31 @@ from ..common import symptoms
 STICKINESS = "resource-stickiness"
 
 
-def holders(lab: Lab, sights: dict[str, Sight]) -> Finding:
-    """No node holds the address, or several do."""
+def explain_holders(lab: Lab, sights: dict[str, Sight]) -> Finding:
+    """Explain a virtual IP that no node holds, or several do."""
     held = [name for name, sight in sights.items() if sight is Sight.HELD]
     if not held:
         return symptoms.explain_no_holder(lab)
     return symptoms.explain_several_holders(lab, str(lab.virtual_ip), held)
 
 
-def reported(seen: dict[str, object]) -> str:
-    """A node's pacemaker names another holder than the real one."""
-    node_says = next(key for key in seen if key != "held by")
-    claimed = describe(seen[node_says] or "no node")
-    real = describe(seen["held by"] or "no node")
+def explain_reported_holder(views: dict[str, object]) -> str:
+    """Explain a node whose pacemaker names another holder than the real one.
+
+    `views` maps "held by" to the real holders, and "NODE says" to those that this node names.
+    """
+    node_says = next(key for key in views if key != "held by")
+    claimed = describe(views[node_says] or "no node")
+    real = describe(views["held by"] or "no node")
     return (
         f"`crm_mon` on {node_says} that ClusterIP runs on {claimed}, but the address is on {real}."
     )
 
 
-def arp(lab: Lab, answering: list[str], own: list[str]) -> Finding:
-    """No card answers for the address, or another than the holder's does."""
+def explain_arp(lab: Lab, answering: list[str], of_holder: list[str]) -> Finding:
+    """Explain why the network cards that answer for the address are not just the holder's."""
     names = {node.mac: node.name for node in lab}
-    others = [card for card in answering if card not in own]
+    others = [card for card in answering if card not in of_holder]
     if not answering:
         return Finding(f"No machine answers ARP requests for {lab.virtual_ip}.")
     if not others:
@@ -49,27 +52,27 @@ def arp(lab: Lab, answering: list[str], own: list[str]) -> Finding:
     )
 
 
-def placed(address: object, seen: str, prefix: int, more: str) -> Finding:
-    """The holder has the address twice, on another interface, or with another prefix."""
-    if seen == "nowhere":
+def explain_placement(address: object, place: str, prefix: int, more: str) -> Finding:
+    """Explain an address that is there twice, on another interface, or with a wrong prefix."""
+    if place == "nowhere":
         return Finding(f"No node holds {address} any more.", "`crm_mon -1rf` says why")
-    if " and " in seen:
+    if " and " in place:
         return Finding(
-            f"The holder has {address} more than once: as {seen}.",
+            f"The holder has {address} more than once: as {place}.",
             f"keep only /{prefix} on eth0, and remove the other with `ip addr del`",
         )
-    sentence = f"The holder has {address}{seen}, but needs it as /{prefix} on eth0."
-    if not seen.startswith(f"/{prefix} "):
+    sentence = f"The holder has {address}{place}, but needs it as /{prefix} on eth0."
+    if not place.startswith(f"/{prefix} "):
         return Finding(sentence, "set ClusterIP's `cidr_netmask` to the network's prefix", more)
     return Finding(sentence)
 
 
-def not_sticky(node: Node, cib: Element) -> Finding:
-    """A score of 50 would move the address."""
+def explain_not_sticky(node: Node, cib: Element) -> Finding:
+    """Explain why a location score of 50 would move the address."""
     if not pacemaker.status(node).resources.get("ClusterIP"):
         sentence = "ClusterIP does not run, so it has no node to stay on."
         return Finding(sentence, "let it start first", command="crm_mon -1rf")
-    return stickiness(cib, effective.meta(node, "ClusterIP", STICKINESS))
+    return explain_stickiness(cib, effective.meta(node, "ClusterIP", STICKINESS))
 
 
 def _concerns_address(option: IgnoredOption) -> bool:
@@ -78,7 +81,7 @@ def _concerns_address(option: IgnoredOption) -> bool:
     return option.meant == STICKINESS and resource in ("", "ClusterIP")
 
 
-def stickiness(cib: Element, value: str) -> Finding:
+def explain_stickiness(cib: Element, value: str) -> Finding:
     """Say where the effective stickiness, `value`, comes from."""
     has = f"a stickiness of {value}" if value else "no stickiness"
     effect = "a score of 50 for another node would move it"
@@ -106,8 +109,8 @@ def stickiness(cib: Element, value: str) -> Finding:
     return Finding(sentence, hint, more, "crm configure show")
 
 
-def at_boot(node: Node, names: list[str]) -> Finding:
-    """Something on this node adds the address at boot."""
+def explain_added_at_boot(node: Node, names: list[str]) -> Finding:
+    """Explain the first of these units, scripts or interfaces that add the address at boot."""
     name = names[0]
     hint = f"remove the address from {name}, or from the script that it calls"
     if name.startswith("interface "):
@@ -120,8 +123,8 @@ def at_boot(node: Node, names: list[str]) -> Finding:
     )
 
 
-def tied(ties: list[str]) -> Finding:
-    """Location constraints are left."""
+def explain_locations(ties: list[str]) -> Finding:
+    """Explain the location constraints with these ids, which tie the address to a node."""
     names = listed(f"`{name}`" for name in ties)
     kind = "constraints" if len(ties) > 1 else "constraint"
     sentence = (

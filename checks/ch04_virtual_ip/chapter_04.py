@@ -1,4 +1,4 @@
-"""What chapter 04 does behind its cells."""
+"""The code behind the cells of chapter 04: its reset and its diagnosis."""
 
 from halab.access.addresses import Sight
 from halab.cluster import cib_edits, pacemaker
@@ -14,15 +14,15 @@ from .experiments import EXPERIMENTS as EXPERIMENTS
 
 RESOURCE = "crm_resource --resource ClusterIP"
 #: No node has this interface.
-WRONG = "eth1"
+WRONG_INTERFACE = "eth1"
 #: Succeeds on a node whose disk has work of this chapter.
 HAS_WORK = IN_CIB + "ClusterIP"
 
 
 def missing(lab: Lab) -> dict[str, Sight]:
-    """Who holds the virtual IP, unless that is exactly one node."""
-    seen = lab.holders()
-    return {} if list(seen.values()).count(Sight.HELD) == 1 else seen
+    """Return node -> whether it holds the virtual IP; empty if exactly one node does."""
+    sights = lab.holders()
+    return {} if list(sights.values()).count(Sight.HELD) == 1 else sights
 
 
 def start_over(lab: Lab) -> None:
@@ -32,33 +32,35 @@ def start_over(lab: Lab) -> None:
     first = lab.nodes[0]
     # Each tool has its own name for a set of defaults.
     defaults = pacemaker.cib(first).iterfind("configuration/rsc_defaults/*/nvpair")
-    cib_edits.forget(first, "ClusterIP", *(one.get("id", "") for one in defaults))
+    cib_edits.forget(first, "ClusterIP", *(pair.get("id", "") for pair in defaults))
     until.gone(first, "ClusterIP")
 
 
 def before_try(lab: Lab, exercise: str) -> None:
-    """An answer to `rejoin` in Python returns before pacemaker runs on that node."""
+    """Wait for all nodes before `stickiness`: an answer to `rejoin` may return too early."""
     if exercise == "stickiness":
         await_running(lab)
 
 
-def _wrong_interface(lab: Lab) -> None:
+def _plant_wrong_interface(lab: Lab) -> None:
+    """Tie ClusterIP to an interface that no node has, and wait until its start has failed."""
     first = lab.nodes[0]
-    first.check_output(f"{RESOURCE} --set-parameter nic --parameter-value {WRONG}")
+    first.check_output(f"{RESOURCE} --set-parameter nic --parameter-value {WRONG_INTERFACE}")
     eventually(lambda: pacemaker.status(first).failures, within="resource", what="the fault shows")
     until.idle(first)
 
 
-def _any_interface(lab: Lab) -> bool:
+def _remove_wrong_interface(lab: Lab) -> bool:
+    """Remove our parameter `nic`, and return whether it was still there."""
     first = lab.nodes[0]
-    wrong = first.run(f"{RESOURCE} --get-parameter nic").stdout.strip() == WRONG
-    if wrong:
+    was_planted = first.run(f"{RESOURCE} --get-parameter nic").stdout.strip() == WRONG_INTERFACE
+    if was_planted:
         first.check_output(f"{RESOURCE} --delete-parameter nic")
-    if wrong or pacemaker.status(first).failures:
+    if was_planted or pacemaker.status(first).failures:
         first.check_output(f"{RESOURCE} --cleanup")
     until.held(lab)
     until.idle(first)
-    return wrong
+    return was_planted
 
 
-trouble = Trouble("nowhere", missing, _wrong_interface, _any_interface)
+trouble = Trouble("nowhere", missing, _plant_wrong_interface, _remove_wrong_interface)

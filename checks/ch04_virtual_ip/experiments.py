@@ -1,4 +1,4 @@
-"""The experiments of chapter 04."""
+"""The experiments of chapter 04: a power cut and a standby of the address's holder."""
 
 from halab.cluster import corosync
 from halab.core.errors import StudentError
@@ -16,7 +16,7 @@ from ..common.experiments import (
 )
 
 
-def _on_the_favourite(lab: Lab) -> None:
+def _move_to_favourite(lab: Lab) -> None:
     """Bring the address to the first node, which the chapter's constraint `likes` prefers.
 
     Switching a node on is the exercise `rejoin`, so halab must not do it.
@@ -29,25 +29,25 @@ def _on_the_favourite(lab: Lab) -> None:
     bring_service_to(lab.nodes[0])
 
 
-def _before_the_cut(lab: Lab) -> None:
-    """The node is off if this cell has run before, and the cell switches it off again."""
+def _prepare_power_cut(lab: Lab) -> None:
+    """Move the address to the first node. Switch that on if this cell has switched it off."""
     if lab.nodes[0].state == "shut off":
         lab.nodes[0].start()
         announce(f"switched {lab.nodes[0].name} on again")
-    _on_the_favourite(lab)
+    _move_to_favourite(lab)
 
 
-def _after_the_cut(watch: Watch) -> dict[str, Fact]:
+def _observe_power_cut(watch: Watch) -> dict[str, Fact]:
     holder = watch.server or "nobody"
     # The predictions that count as right. `watch.home` held the address before the cut.
-    right = {holder, "another node"} if watch.server not in (None, watch.home) else {holder}
+    accepted = {holder, "another node"} if watch.server not in (None, watch.home) else {holder}
     return {
         "seconds": describe_outage_after_loss(watch),
         "holder": Fact(
             "Who holds the address?",
             holder,
             "Among nodes with the same score, pacemaker may take any.",
-            accepts=lambda said: str(said).lower() in right,
+            accepts=lambda prediction: str(prediction).lower() in accepted,
         ),
         "quorum": Fact(
             "Do the others have quorum?",
@@ -57,13 +57,13 @@ def _after_the_cut(watch: Watch) -> dict[str, Fact]:
     }
 
 
-def _comes_back(watch: Watch) -> dict[str, Fact]:
-    back = watch.lab.holder() == watch.lab.nodes[0].name
-    why = f"The favourite's 50 points {'are' if back else 'are no longer'} the highest score."
-    return {"comes_back": Fact("Does the address return?", back, why)} if is_whole(watch) else {}
+def _observe_return(watch: Watch) -> dict[str, Fact]:
+    is_back = watch.lab.holder() == watch.lab.nodes[0].name
+    why = f"The favourite's 50 points {'are' if is_back else 'are no longer'} the highest score."
+    return {"comes_back": Fact("Does the address return?", is_back, why)} if is_whole(watch) else {}
 
 
-def _after_the_standby(watch: Watch) -> dict[str, Fact]:
+def _observe_standby(watch: Watch) -> dict[str, Fact]:
     why = "Nobody has to notice a failure: one node removes the address, and another adds it."
     why += " That can even fit between two of the client's tries."
     return {"seconds": describe_outage(watch, why)}
@@ -71,18 +71,22 @@ def _after_the_standby(watch: Watch) -> dict[str, Fact]:
 
 EXPERIMENTS = {
     "power cut": Experiment(
-        _before_the_cut, client=AddressProbe, over=has_moved, facts=_after_the_cut, noted=False
+        _prepare_power_cut,
+        client=AddressProbe,
+        over=has_moved,
+        facts=_observe_power_cut,
+        noted=False,
     ),
     "power on": Experiment(
-        client=AddressProbe, over=is_whole, facts=_comes_back, continues=True, noted=False
+        client=AddressProbe, over=is_whole, facts=_observe_return, continues=True, noted=False
     ),
     "standby": Experiment(
-        _on_the_favourite, client=AddressProbe, over=has_moved, facts=_after_the_standby
+        _move_to_favourite, client=AddressProbe, over=has_moved, facts=_observe_standby
     ),
     "online": Experiment(
         client=AddressProbe,
         over=is_whole,
-        facts=_comes_back,
+        facts=_observe_return,
         continues=True,
         noted=False,
         draws=False,

@@ -46,7 +46,7 @@ ADDS_ADDRESS = (
     r"\bip\s+(-f(amily)?\s+\S+\s+|-\S+\s+)*a(d|dd|ddr|ddress)?\s+(a|add|r|replace|c|change)\s"
     r"|\bifconfig\s|\bvirtual_ipaddress\b"
 )
-#: The same in an interface as ifquery(8) prints it, and in a file of systemd.network(5).
+#: What precedes an address in an interface as ifquery(8) prints it, or in systemd.network(5).
 HAS_ADDRESS = r"^address:\s*|^Address\s*=\s*"
 #: These checks change nothing, so they share their facts (`halabctl.checker.plugin`).
 READ_ONLY = True
@@ -83,25 +83,25 @@ def test_one_holder(lab: Lab) -> None:
     """Exactly one node holds the virtual IP, now and a moment later, as seen from outside"""
     command = f"ip -4 addr | grep {lab.virtual_ip}, on every node"
 
-    def one_holds(sights: dict[str, Sight]) -> bool:
+    def has_one_holder(sights: dict[str, Sight]) -> bool:
         others = [Sight.NOT_HELD] * (len(sights) - 1)
         return sorted(sights.values()) == [Sight.HELD, *others]
 
     with hinted(lambda: hint_at_second_resource(lab)):
         require_soon(
             lambda: holders(lab),
-            one_holds,
+            has_one_holder,
             within="resource",
             expected=f"one node holds {lab.virtual_ip}",
             command=command,
-            says=lambda sights: _findings.holders(lab, sights),
+            says=lambda sights: _findings.explain_holders(lab, sights),
         )
         require_steady(
             lambda: holders(lab),
-            one_holds,
+            has_one_holder,
             expected=f"one node holds {lab.virtual_ip}, all the time",
             command=command,
-            says=lambda sights: _findings.holders(lab, sights),
+            says=lambda sights: _findings.explain_holders(lab, sights),
         )
 
 
@@ -121,19 +121,19 @@ def test_one_holder(lab: Lab) -> None:
 def test_holder_is_the_clusters(lab: Lab) -> None:
     """Every node's pacemaker reports the address on the node that really holds it"""
 
-    def disagreement() -> dict[str, object]:
+    def find_disagreement() -> dict[str, object]:
         held = tuple(holder_names(lab))
         reported = lab.each(lambda node: pacemaker.status(node).resources.get("ClusterIP", ()))
         differing = {f"{name} says": where for name, where in reported.items() if where != held}
         return {"held by": held, **differing} if differing else {}
 
     require_soon(
-        disagreement,
-        lambda found: not found,
+        find_disagreement,
+        lambda disagreement: not disagreement,
         within="resource",
         expected="every node names the holder",
         command="crm_mon -1 and ip -4 addr",
-        says=_findings.reported,
+        says=_findings.explain_reported_holder,
     )
 
 
@@ -150,7 +150,7 @@ def test_holder_is_the_clusters(lab: Lab) -> None:
 def test_arp(lab: Lab) -> None:
     """Exactly one machine on the bridge answers for the address: its holder"""
 
-    def cards() -> dict[str, list[str]]:
+    def list_cards() -> dict[str, list[str]]:
         held = holder_names(lab)
         return {
             "answering": sorted(lab.arp()),
@@ -158,12 +158,12 @@ def test_arp(lab: Lab) -> None:
         }
 
     require_soon(
-        cards,
-        lambda seen: len(seen["answering"]) == 1 and seen["answering"] == seen["the holder's"],
+        list_cards,
+        lambda cards: len(cards["answering"]) == 1 and cards["answering"] == cards["the holder's"],
         within="resource",
         expected="one hardware address, the holder's",
         command=f"arping -I {lab.settings.bridge} {lab.virtual_ip}",
-        says=lambda seen: _findings.arp(lab, seen["answering"], seen["the holder's"]),
+        says=lambda cards: _findings.explain_arp(lab, cards["answering"], cards["the holder's"]),
     )
 
 
@@ -178,7 +178,7 @@ def test_well_placed(lab: Lab) -> None:
     """The holder has the address on eth0, with the network's prefix"""
     prefix = lab.settings.subnet.prefixlen
 
-    def place() -> str:
+    def read_place() -> str:
         held = holder_names(lab)
         if not held:
             return "nowhere"
@@ -186,12 +186,12 @@ def test_well_placed(lab: Lab) -> None:
         return str(addresses.get(str(lab.virtual_ip), "nowhere"))
 
     require_soon(
-        place,
-        lambda seen: seen == f"/{prefix} on eth0",
+        read_place,
+        lambda place: place == f"/{prefix} on eth0",
         within="resource",
         expected=f"{lab.virtual_ip}/{prefix} on eth0",
         command=f"ip -4 addr | grep {lab.virtual_ip}",
-        says=lambda seen: _findings.placed(lab.virtual_ip, seen, prefix, _REDEFINE),
+        says=lambda place: _findings.explain_placement(lab.virtual_ip, place, prefix, _REDEFINE),
     )
 
 
@@ -209,8 +209,8 @@ def test_stickiness(lab: Lab, cib: Element) -> None:
     """A resource prefers to stay where it is"""
     node = lab.nodes[0]
 
-    def moves(cib: Element) -> str:
-        """Where the address would go for a location score of 50; empty if it stays."""
+    def simulate_move(cib: Element) -> str:
+        """Return where the address would go for a location score of 50; empty if it stays."""
         alone = scheduler.unplaced(cib)
         for primitive in alone.iter("primitive"):
             if primitive.get("id") != "ClusterIP":  # no other resource may hold it back
@@ -222,13 +222,13 @@ def test_stickiness(lab: Lab, cib: Element) -> None:
                     return operation.node
         return ""
 
-    seen = moves(cib)
+    destination = simulate_move(cib)
     require(
-        not seen,
+        not destination,
         expected="ClusterIP stays, even if a location score of 50 prefers another node",
-        observed=f"pacemaker's scheduler would move it to {seen}",
+        observed=f"pacemaker's scheduler would move it to {destination}",
         command="crm configure show type:rsc_defaults; crm configure show ClusterIP",
-        says=lambda: _findings.not_sticky(node, cib),
+        says=lambda: _findings.explain_not_sticky(node, cib),
     )
 
 
@@ -248,7 +248,7 @@ def test_not_at_boot(lab: Lab) -> None:
         [],
         expected=f"nothing that starts at boot adds {lab.virtual_ip}",
         command=f"grep -rF {lab.virtual_ip} /etc /usr/local /root",
-        says=_findings.at_boot,
+        says=_findings.explain_added_at_boot,
     )
 
 
@@ -273,13 +273,17 @@ def test_recovers(lab: Lab, cib: Element) -> None:
 
 
 def _require_one_instance(lab: Lab, cib: Element) -> None:
-    """The cluster would start the address only once, whatever holds a second one back today."""
+    """Raise Mismatch if the cluster could start the address twice without its locations."""
     node = lab.nodes[0]
-    known = effective.resources(node, cib, node.name)
-    names = [name for name, one in known.items() if one.params.get("ip") == str(lab.virtual_ip)]
+    resources = effective.resources(node, cib, node.name)
+    names = [
+        name
+        for name, resource in resources.items()
+        if resource.params.get("ip") == str(lab.virtual_ip)
+    ]
     fresh = scheduler.simulate(node, scheduler.all_restarted(scheduler.unplaced(cib)))
     starts = [op.resource for op in fresh.operations if op.task == "start"]
-    starts = [one for one in starts if resource_tree.primitive_of(one) in names]
+    starts = [instance for instance in starts if resource_tree.primitive_of(instance) in names]
     with hinted(lambda: hint_at_second_resource(lab)):
         require(
             len(starts) <= 1,
@@ -293,28 +297,28 @@ def _require_one_instance(lab: Lab, cib: Element) -> None:
 
 
 def _require_clean_stop(lab: Lab, cib: Element) -> None:
-    """The agent's stop removes the address. Otherwise the next failover leaves two holders."""
+    """Raise Mismatch if the agent's stop leaves the address, so a failover makes two holders."""
 
-    def left(node: Node) -> list[str]:
+    def list_leftovers(node: Node) -> list[str]:
         parameters = effective.resources(node, cib, node.name)["ClusterIP"].params
         return [
             f"it stays on {device}" for device in agents.list_devices_after_stop(node, parameters)
         ]
 
-    def explain(node: Node, seen: list[str]) -> Finding:
-        sentence = (
-            f"When {node.name} stops the address, {seen[0]}, so a failover would leave two holders."
-        )
-        note = f"/run/resource-agents/{lab.virtual_ip}"
+    def explain(node: Node, leftovers: list[str]) -> Finding:
+        sentence = f"When {node.name} stops the address, {leftovers[0]}, so a failover would leave two holders."
+        state_file = f"/run/resource-agents/{lab.virtual_ip}"
         if "lvs_support" in effective.resources(node, cib, node.name)["ClusterIP"].params:
-            hint = f"with `lvs_support`, the agent restores what {note} notes: remove that file"
-            more = f"run `rm {note}` on {node.name}"
-            return Finding(sentence, hint, more, f"cat {note}, on {node.name}")
+            hint = (
+                f"with `lvs_support`, the agent restores what {state_file} notes: remove that file"
+            )
+            more = f"run `rm {state_file}` on {node.name}"
+            return Finding(sentence, hint, more, f"cat {state_file}, on {node.name}")
         return Finding(sentence, "compare the agent IPaddr2 there with that of another node")
 
     require_on_every_node(
         lab,
-        left,
+        list_leftovers,
         [],
         within="now",
         expected="after a trial start and stop of ClusterIP, the address is gone",
@@ -335,12 +339,16 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
     opt_in.require_every_node(lab, cib, "ClusterIP")
     ties = effective.locations(lab.nodes[0], cib, "ClusterIP")
     # In a group, Apache's preferences count for the address too. Chapter 05 judges them.
-    of_apache = [one["id"] for one in pacemaker.constraints(cib) if one.get("rsc") == "WebSite"]
+    of_apache = [
+        constraint["id"]
+        for constraint in pacemaker.constraints(cib)
+        if constraint.get("rsc") == "WebSite"
+    ]
     ties = [name for name in ties if name not in of_apache]
     require(
         not ties,
         expected="no location constraint on ClusterIP",
         observed=ties,
         command="crm configure show type:location",
-        says=lambda: _findings.tied(ties),
+        says=lambda: _findings.explain_locations(ties),
     )

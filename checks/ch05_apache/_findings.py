@@ -1,4 +1,4 @@
-"""What the verdicts of chapter 05 say."""
+"""Findings for the checks of chapter 05: each function explains one kind of failure."""
 
 from contextlib import suppress
 
@@ -23,8 +23,8 @@ ORDER = f"{REPLACE}`crm configure order apache-after-ip Mandatory: ClusterIP Web
 BOTH = ("ClusterIP", "WebSite")
 
 
-def rival(node: Node, _: object) -> Finding:
-    """Something else than the cluster starts Apache, or Apache is missing."""
+def explain_other_starter(node: Node, _: object) -> Finding:
+    """Explain an Apache that is missing, or that something besides the cluster starts."""
     if not node.run("command -v apache2").ok:
         return Finding(f"Apache is not installed on {node.name}.")
     more = "`systemctl disable --now apache2` on every node"
@@ -40,16 +40,16 @@ def rival(node: Node, _: object) -> Finding:
             command = quote("grep -n apache %s", name)
         return Finding(sentence, f"remove the line that starts Apache from {name}", "", command)
     if node.run("systemctl is-enabled apache2").stdout.strip() == "disabled":
-        wanting = node.run("systemctl show -P WantedBy,RequiredBy apache2").stdout.split()
-        who = wanting[0] if wanting else "another unit"
+        dependents = node.run("systemctl show -P WantedBy,RequiredBy apache2").stdout.split()
+        dependent = dependents[0] if dependents else "another unit"
         symptom = f"On {node.name}, the disabled {name} still starts at boot."
         hint = "remove that dependency, so that only the cluster starts Apache"
-        return Finding(because(symptom, f"{who} pulls it in"), hint)
+        return Finding(because(symptom, f"{dependent} pulls it in"), hint)
     return Finding(sentence, "disable the service: a stop lasts only until the next boot", more)
 
 
-def page(lab: Lab, named: object) -> Finding:
-    """A client does not get the holder's page."""
+def explain_page(lab: Lab, named: object) -> Finding:
+    """Explain why a client does not get the holder's page. `named` is the node in the page."""
     held, address = holder_names(lab), str(lab.virtual_ip)
     if not held:
         return symptoms.explain_no_holder(lab)
@@ -59,7 +59,7 @@ def page(lab: Lab, named: object) -> Finding:
         return symptoms.explain_several_holders(lab, address, held)
     node = lab.node(held[0])
     sentence = f"Apache runs on {node.name}, but a client does not get its page at {address}."
-    if named in [one.name for one in lab]:
+    if named in [member.name for member in lab]:
         sentence = f"The page at {address} names {named}, but {node.name} holds the address."
     if is_diagnosis_running(lab):
         return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
@@ -69,10 +69,15 @@ def page(lab: Lab, named: object) -> Finding:
     return blocked or apache_findings.explain_not_listening(node, sentence)
 
 
-def _absent(cib: Element, tag: str, sentence: str, hint: str, more: str) -> Finding | None:
-    """A group has the two resources the wrong way round, or no rule of this kind exists."""
+def _explain_group_or_absence(
+    cib: Element, tag: str, sentence: str, hint: str, more: str
+) -> Finding | None:
+    """Explain a group with the wrong order, or the lack of any constraint with this XML tag.
+
+    `sentence`, `hint` and `more` are for that lack. Return None if neither is the case.
+    """
     for group in cib.iter("group"):
-        members = [one.get("id") for one in group if one.get("id") in BOTH]
+        members = [member.get("id") for member in group if member.get("id") in BOTH]
         if members == ["WebSite", "ClusterIP"]:
             return Finding(
                 f"The group `{group.get('id')}` has WebSite first, so the address depends on it.",
@@ -84,9 +89,9 @@ def _absent(cib: Element, tag: str, sentence: str, hint: str, more: str) -> Find
     return Finding(sentence, hint, more)
 
 
-def colocation(cib: Element) -> Finding | None:
-    """A mistake that the colocations show by themselves."""
-    rules = {(one.get("rsc"), one.get("with-rsc")): one for one in cib.iter("rsc_colocation")}
+def explain_colocation(cib: Element) -> Finding | None:
+    """Explain a mistake that the colocations show without a simulation; else return None."""
+    rules = {(rule.get("rsc"), rule.get("with-rsc")): rule for rule in cib.iter("rsc_colocation")}
     right, reverse = rules.get(("WebSite", "ClusterIP")), rules.get(BOTH)
     if reverse is not None:
         sentence = (
@@ -107,11 +112,11 @@ def colocation(cib: Element) -> Finding | None:
         )
     sentence = "No colocation ties WebSite to ClusterIP, so Apache may run without the address."
     hint = "add a colocation that places WebSite with ClusterIP, with the score that means must"
-    return _absent(cib, "rsc_colocation", sentence, hint, COLOCATE)
+    return _explain_group_or_absence(cib, "rsc_colocation", sentence, hint, COLOCATE)
 
 
-def order(cib: Element) -> Finding | None:
-    """A mistake that the orders show by themselves."""
+def explain_order(cib: Element) -> Finding | None:
+    """Explain a mistake that the orders show without a simulation; else return None."""
     for rule in cib.iter("rsc_order"):
         first, then, name = rule.get("first"), rule.get("then"), rule.get("id")
         action = rule.get("first-action", "start")
@@ -126,18 +131,18 @@ def order(cib: Element) -> Finding | None:
             )
     sentence = "No order makes WebSite wait for ClusterIP, so Apache may run without its address."
     hint = "add an order that starts the address first, of the kind that allows no exception"
-    return _absent(cib, "rsc_order", sentence, hint, ORDER)
+    return _explain_group_or_absence(cib, "rsc_order", sentence, hint, ORDER)
 
 
-def timeout(cib: Element, seen: object) -> Finding:
-    """The default timeout is missing, too short or too long."""
+def explain_timeout(cib: Element, effective: object) -> Finding:
+    """Explain a default timeout that is missing, too short or too long."""
     written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
-    symptom = f"The task asks for a default timeout of 240 s, but operations get {seen}."
+    symptom = f"The task asks for a default timeout of 240 s, but operations get {effective}."
     if written is None:
-        sentence = because(symptom, "`op_defaults` has no `timeout`")
+        sentence = because(symptom, "`op_defaults` has no `explain_timeout`")
         hint = "set it there, not for one resource or operation"
     elif cib.findall(".//op_defaults/*[rule]/nvpair[@name='timeout']"):
-        sentence = f"A rule limits `timeout` in `op_defaults`, so the default is {seen}, not 240 s."
+        sentence = f"A rule limits `explain_timeout` in `op_defaults`, so the default is {effective}, not 240 s."
         hint = "remove the rule, so that the value always counts"
     else:
         sentence = because(symptom, f"`op_defaults` has `timeout={written}`")
@@ -145,15 +150,15 @@ def timeout(cib: Element, seen: object) -> Finding:
     return Finding(sentence, hint, "`crm configure op_defaults timeout=240s`")
 
 
-def untidy(node: Node, seen: dict[str, str]) -> Finding:
-    """One of the two resources does not run, or there is a third."""
+def explain_untidy(node: Node, states: dict[str, str]) -> Finding:
+    """Explain one of the two resources that does not run, or else a third resource."""
     for name in BOTH:
-        if seen.get(name) != "runs":
+        if states.get(name) != "runs":
             with suppress(HalabError):
-                if found := symptoms.explain_not_running(node, name):
-                    return found
-            return Finding(f"{node.name} reports that {name} {seen.get(name, 'is missing')}.")
-    extra = next(name for name in seen if name not in BOTH)
+                if finding := symptoms.explain_not_running(node, name):
+                    return finding
+            return Finding(f"{node.name} reports that {name} {states.get(name, 'is missing')}.")
+    extra = next(name for name in states if name not in BOTH)
     return Finding(
         f"The cluster has a resource {extra}, which is no part of this chapter.",
         f"stop {extra}, and then delete it",

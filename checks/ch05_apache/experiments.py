@@ -1,4 +1,4 @@
-"""The experiments of chapter 05."""
+"""The experiments of chapter 05: where the site runs after moves, power cuts and mistakes."""
 
 import re
 
@@ -24,38 +24,41 @@ from ..common.experiments import (
 HUGE_SCORE = re.compile(r"(?i)\+?(infinity|\d{6,})")
 
 
-def _page(watch: Watch, why: str) -> Fact:
+def _observe_page(watch: Watch, why: str) -> Fact:
     return Fact("Is there a page?", bool(ask(f"http://{watch.lab.virtual_ip}/", 5)), why)
 
 
-def _started(lab: Lab) -> None:
+def _wait_for_website(lab: Lab) -> None:
     if pacemaker.cib(lab.nodes[0]).find(".//*[@id='WebSite']") is None:
         raise StudentError("this cell needs the resource WebSite", fix=FINISH_EXERCISES)
     until.runs(lab, "WebSite")
     until.idle(lab.nodes[0])
 
 
-def _apart(watch: Watch) -> dict[str, Fact]:
+def _observe_placement(watch: Watch) -> dict[str, Fact]:
     together = watch.lab.where("WebSite") == watch.lab.holder()
     why = "Without a rule, pacemaker spreads resources over the nodes."
     return {
         "same_node": Fact("Do both run on one node?", together, why),
-        "page": _page(watch, "A client reaches only the node that holds the address."),
+        "page": _observe_page(watch, "A client reaches only the node that holds the address."),
     }
 
 
-def _moves(lab: Lab) -> list[str]:
-    """The constraints that `move` and `ban` have left."""
-    ids = [one.get("id", "") for one in pacemaker.constraints(pacemaker.cib(lab.nodes[0]))]
+def _list_move_constraints(lab: Lab) -> list[str]:
+    """Return the ids of the constraints that `move` and `ban` have left."""
+    ids = [
+        constraint.get("id", "")
+        for constraint in pacemaker.constraints(pacemaker.cib(lab.nodes[0]))
+    ]
     return [name for name in ids if name.startswith("cli-")]
 
 
-def _loosen(lab: Lab) -> None:
-    """Lower a stickiness that ties with a move. Both resources' values add up to INFINITY."""
+def _lower_stickiness(lab: Lab) -> None:
+    """Lower a stickiness that could tie with a move: both resources' values add up."""
     first = lab.nodes[0]
     configuration = cib_edits.read(first)
     pairs = configuration.iterfind(".//nvpair[@name='resource-stickiness']")
-    huge = [one for one in pairs if HUGE_SCORE.fullmatch(one.get("value", ""))]
+    huge = [pair for pair in pairs if HUGE_SCORE.fullmatch(pair.get("value", ""))]
     if not huge:
         return
     with record_cell(lab, "05-apache", "stickiness"):  # so it comes back afterwards
@@ -65,68 +68,78 @@ def _loosen(lab: Lab) -> None:
     announce("lowered your stickiness to 1000 for this experiment, or it could tie with a move")
 
 
-def _before_your_move(lab: Lab) -> None:
+def _prepare_students_move(lab: Lab) -> None:
     serve_on(lab, 2)
-    _loosen(lab)
+    _lower_stickiness(lab)
 
 
-def _before_the_move(lab: Lab) -> None:
-    """The cell writes this constraint anew, so the exercise `clear` still has to remove it."""
-    if lab.nodes[0].answers and "cli-prefer-WebSite" in _moves(lab):
+def _prepare_move(lab: Lab) -> None:
+    """Clear the last move, and let the first node serve.
+
+    The cell writes that constraint anew, so the exercise `clear` still has to remove it.
+    """
+    if lab.nodes[0].answers and "cli-prefer-WebSite" in _list_move_constraints(lab):
         lab.nodes[0].run("crm_resource --clear --resource WebSite")
         announce("cleared the constraint of the last move")
     serve_on(lab, 1)
-    _loosen(lab)
+    _lower_stickiness(lab)
 
 
-def _after_the_move(watch: Watch) -> dict[str, Fact]:
-    has_moved = watch.lab.holder() != watch.home
+def _observe_move(watch: Watch) -> dict[str, Fact]:
+    address_moved = watch.lab.holder() != watch.home
     why = "Your colocation lets WebSite run only where the address is."
-    if not has_moved:
+    if not address_moved:
         why = "It takes a colocation, and a stickiness below the move's score of INFINITY."
     return {
         "seconds": describe_outage(watch, "A move costs only the stops and the starts."),
-        "address_moves": Fact("Does the address move too?", has_moved, why),
+        "address_moves": Fact("Does the address move too?", address_moved, why),
     }
 
 
-def _moved_cleanly(watch: Watch) -> tuple[bool, str]:
+def _judge_students_move(watch: Watch) -> tuple[bool, str]:
+    """Return whether the third node serves without a constraint left, and a comment."""
     lab, target = watch.lab, watch.lab.nodes[2]
     if watch.server != target.name:
         return False, f"The page should come from {target.name}. Try again, or just go on."
     cib = pacemaker.cib(target)
-    if left := [one.get("id", "") for one in cib.iter("rsc_location")]:
+    if left := [location.get("id", "") for location in cib.iter("rsc_location")]:
         return False, f"The service has moved, but a constraint is left: {', '.join(left)}."
     if len(pacemaker.status(target).ready) < len(lab.nodes):
         return False, "The service has moved, but not every node could take it over now."
     return True, f"{target.name} serves, and the cluster is free to move the service again."
 
 
-def _after_the_cut(watch: Watch) -> dict[str, Fact]:
+def _observe_power_cut(watch: Watch) -> dict[str, Fact]:
     return {"seconds": describe_outage_after_loss(watch)}
 
 
-def _stays(watch: Watch) -> dict[str, Fact]:
+def _observe_power_on(watch: Watch) -> dict[str, Fact]:
     why = "Stickiness keeps it where it runs, unless a constraint gives another node more points."
     return {"stays": Fact("Does the service stay?", watch.lab.holder() == watch.home, why)}
 
 
-def _mistake(watch: Watch) -> dict[str, Fact]:
-    failures = [one for one in pacemaker.status(watch.lab.nodes[0]).failures if "Mistake" in one]
+def _observe_mistake(watch: Watch) -> dict[str, Fact]:
+    failures = [
+        failure for failure in pacemaker.status(watch.lab.nodes[0]).failures if "Mistake" in failure
+    ]
     why = "After each failed start, the cluster tries the next node."
     return {
         "failures": Fact("On how many nodes does it fail?", len(failures), why),
-        "page": _page(watch, "No constraint ties your service to Mistake."),
+        "page": _observe_page(watch, "No constraint ties your service to Mistake."),
     }
 
 
 EXPERIMENTS = {
-    "apart": Experiment(_started, client=None, over=is_idle, facts=_apart, noted=False),
-    "move by hand": Experiment(
-        _before_the_move, over=has_moved, facts=_after_the_move, noted=False
+    "apart": Experiment(
+        _wait_for_website, client=None, over=is_idle, facts=_observe_placement, noted=False
     ),
-    "your move": Experiment(_before_your_move, over=has_moved, goal=_moved_cleanly, draws=False),
-    "power cut": Experiment(prepare_serving_on(3), over=has_moved, facts=_after_the_cut),
-    "power on": Experiment(over=is_whole, facts=_stays, continues=True, draws=False, noted=False),
-    "mistake": Experiment(client=None, over=is_idle, facts=_mistake),
+    "move by hand": Experiment(_prepare_move, over=has_moved, facts=_observe_move, noted=False),
+    "your move": Experiment(
+        _prepare_students_move, over=has_moved, goal=_judge_students_move, draws=False
+    ),
+    "power cut": Experiment(prepare_serving_on(3), over=has_moved, facts=_observe_power_cut),
+    "power on": Experiment(
+        over=is_whole, facts=_observe_power_on, continues=True, draws=False, noted=False
+    ),
+    "mistake": Experiment(client=None, over=is_idle, facts=_observe_mistake),
 }

@@ -83,28 +83,28 @@ def test_resource(lab: Lab) -> None:
 def test_systemd_lets_go(lab: Lab) -> None:
     """systemd does not start Apache on any node"""
 
-    def wrong(node: Node) -> list[str]:
-        """What starts Apache besides the cluster."""
-        found = [f"{name} starts it at boot" for name in search_boot_scripts(node, STARTS_APACHE)]
+    def list_faults(node: Node) -> list[str]:
+        """Return what starts Apache besides the cluster, and whether Apache is missing."""
+        faults = [f"{name} starts it at boot" for name in search_boot_scripts(node, STARTS_APACHE)]
         state = read_service_state(node, "apache2")
-        if state not in ("inactive", "failed") and not _runs_the_unit(node):
-            found.append(f"it is {state} in systemd")
+        if state not in ("inactive", "failed") and not _is_unit_run_by_cluster(node):
+            faults.append(f"it is {state} in systemd")
         if not node.run("command -v apache2").ok:
-            found.append("it is not installed")
-        return found
+            faults.append("it is not installed")
+        return faults
 
     require_on_every_node(
         lab,
-        wrong,
+        list_faults,
         [],
         expected="nothing but the cluster starts Apache",
         command="systemctl status apache2; systemctl list-dependencies --reverse apache2",
-        says=_findings.rival,
+        says=_findings.explain_other_starter,
     )
 
 
-def _runs_the_unit(node: Node) -> bool:
-    """Has the cluster itself asked systemd to run Apache on this node?"""
+def _is_unit_run_by_cluster(node: Node) -> bool:
+    """Tell whether the cluster itself has asked systemd to run Apache on this node."""
     with suppress(Unobserved):
         active = pacemaker.status(node).resources
         for name, resource in effective.resources(node, pacemaker.cib(node), node.name).items():
@@ -126,19 +126,19 @@ def _runs_the_unit(node: Node) -> bool:
 def test_page(lab: Lab) -> None:
     """The page at the virtual IP comes from the holder, which names itself"""
 
-    def view() -> dict[str, object]:
+    def observe() -> dict[str, object]:
         return {
             "the page names": ask(f"http://{lab.virtual_ip}/", 2),
             "the address is on": holder_names(lab),
         }
 
     require_soon(
-        view,
-        lambda seen: [seen["the page names"]] == seen["the address is on"],
+        observe,
+        lambda view: [view["the page names"]] == view["the address is on"],
         within="http",
         expected="the holder's page",
         command=f"curl http://{lab.virtual_ip}/",
-        says=lambda seen: _findings.page(lab, seen["the page names"]),
+        says=lambda view: _findings.explain_page(lab, view["the page names"]),
     )
 
 
@@ -161,34 +161,36 @@ class WhatIf:
     want: Placement
 
 
-def _what_ifs(names: list[str], holder: str | None) -> list[WhatIf]:
-    """The cases. `holder` has the address now: it stays there unless Apache draws it away."""
+def _list_what_ifs(names: list[str], holder: str | None) -> list[WhatIf]:
+    """Return the changes to simulate. `holder` is the node that has the address now."""
 
-    def only(resource: str, name: str) -> Callable[[Element], Element]:
+    def restrict(resource: str, name: str) -> Callable[[Element], Element]:
         return lambda cib: scheduler.only_on(cib, resource, name)
 
-    def stopped(resource: str) -> Callable[[Element], Element]:
+    def stop(resource: str) -> Callable[[Element], Element]:
         return lambda cib: scheduler.stopped(cib, resource)
 
     first, second = names[:2]
     spare = next(name for name in names if name != holder)
     return [
         *(
-            WhatIf(f"if ClusterIP may run on {name} only", only("ClusterIP", name), (name, name))
+            WhatIf(
+                f"if ClusterIP may run on {name} only", restrict("ClusterIP", name), (name, name)
+            )
             for name in names
         ),
         WhatIf(
             f"if ClusterIP may run on {first} only, and WebSite on {second} only",
-            lambda cib: only("WebSite", second)(only("ClusterIP", first)(cib)),
+            lambda cib: restrict("WebSite", second)(restrict("ClusterIP", first)(cib)),
             (first, None),
         ),
-        WhatIf("if ClusterIP is stopped", stopped("ClusterIP"), (None, None)),
-        WhatIf("if WebSite is stopped", stopped("WebSite"), (ANYWHERE, None)),
-        WhatIf(f"if WebSite may run on {spare} only", only("WebSite", spare), (spare, spare)),
+        WhatIf("if ClusterIP is stopped", stop("ClusterIP"), (None, None)),
+        WhatIf("if WebSite is stopped", stop("WebSite"), (ANYWHERE, None)),
+        WhatIf(f"if WebSite may run on {spare} only", restrict("WebSite", spare), (spare, spare)),
     ]
 
 
-def _told(what_if: WhatIf, placement: Placement) -> str:
+def _describe_placement(what_if: WhatIf, placement: Placement) -> str:
     """Say where both resources would run: "if ClusterIP is stopped: ClusterIP nowhere, …"."""
     address, apache = (f"on {node}" if node else "nowhere" for node in placement)
     return f"{what_if.case}: ClusterIP {address}, WebSite {apache}"
@@ -210,7 +212,7 @@ def test_colocation(lab: Lab, cib: Element) -> None:
     if "ClusterIP" not in now:
         raise Unobserved("the address of chapter 04", "no resource ClusterIP")
 
-    def placed(what_if: WhatIf, cib: Element) -> Placement:
+    def simulate(what_if: WhatIf, cib: Element) -> Placement:
         changed = what_if.change(scheduler.unplaced(cib))
         after = scheduler.simulate(lab.nodes[0], changed).after(now)
         address, apache = after.get("ClusterIP"), after.get("WebSite")
@@ -219,22 +221,24 @@ def test_colocation(lab: Lab, cib: Element) -> None:
             address = ANYWHERE
         return address, apache
 
-    what_ifs = _what_ifs([node.name for node in lab], now.get("ClusterIP"))
+    what_ifs = _list_what_ifs([node.name for node in lab], now.get("ClusterIP"))
     with ThreadPoolExecutor() as pool:
-        placements = list(pool.map(lambda what_if: placed(what_if, cib), what_ifs))
+        placements = list(pool.map(lambda what_if: simulate(what_if, cib), what_ifs))
     wrong = []
     for what_if, placement in zip(what_ifs, placements, strict=True):
         if placement != what_if.want:
             wrong.append((what_if, placement))
 
-    def better(cib: Element) -> bool:
-        return all(placed(what_if, cib) == what_if.want for what_if, _ in wrong)
+    def is_cured(cib: Element) -> bool:
+        return all(simulate(what_if, cib) == what_if.want for what_if, _ in wrong)
 
     def explain() -> Finding:
         what_if, placement = wrong[0]
         address, apache = (f"on {node}" if node else "nowhere" for node in placement)
         sentence = f"The cluster would run ClusterIP {address} and WebSite {apache} {what_if.case}."
-        return _findings.colocation(cib) or blame_settings(sentence, causes.advice(cib, better))
+        return _findings.explain_colocation(cib) or blame_settings(
+            sentence, causes.advice(cib, is_cured)
+        )
 
     require(
         not wrong,
@@ -242,7 +246,7 @@ def test_colocation(lab: Lab, cib: Element) -> None:
             "Apache on the node of the address and nowhere else; the address runs without "
             "Apache too"
         ),
-        observed=_told(*wrong[0]) if wrong else "",
+        observed=_describe_placement(*wrong[0]) if wrong else "",
         command="crm configure show type:colocation",
         says=explain,
     )
@@ -265,22 +269,22 @@ def test_order(lab: Lab, cib: Element) -> None:
         ("WebSite", "start"),
     ]
 
-    def recovery(cib: Element) -> scheduler.Transition:
+    def simulate_recovery(cib: Element) -> scheduler.Transition:
         return scheduler.simulate(lab.nodes[0], cib, *failure)
 
     def explain() -> Finding:
-        return _findings.order(cib) or blame_settings(
+        return _findings.explain_order(cib) or blame_settings(
             "If the address failed, the cluster would not stop Apache, restart the address, and "
             "only then start Apache.",
-            causes.advice(cib, lambda other: recovery(other).in_order(*steps)),
+            causes.advice(cib, lambda other: simulate_recovery(other).in_order(*steps)),
         )
 
-    seen = recovery(cib)
-    complete = len(seen.operations) >= len(steps)
+    transition = simulate_recovery(cib)
+    complete = len(transition.operations) >= len(steps)
     require(
-        seen.in_order(*steps),
+        transition.in_order(*steps),
         expected=f"one after the other: {', '.join(f'{task} {name}' for name, task in steps)}",
-        observed=f"{seen}, in another order" if complete else str(seen),
+        observed=f"{transition}, in another order" if complete else str(transition),
         command=(
             f"crm configure show type:order; crm_simulate --live-check --run {' '.join(failure)}"
         ),
@@ -319,19 +323,20 @@ def test_recovers(lab: Lab, cib: Element) -> None:
 def test_operation_defaults(lab: Lab) -> None:
     """By default an operation may take at least 240 seconds, and at most one hour"""
 
-    def timeout(node: Node) -> bool | str:
+    def judge_timeout(node: Node) -> bool | str:
+        """Return True if the default timeout is within its limits; otherwise its value."""
         plain = effective.resources(node, pacemaker.cib(node), node.name)[effective.PLAIN]
         timeouts = [plain.timeout, *(monitor.timeout for monitor in plain.monitors)]
-        wrong = [one for one in timeouts if not SHORTEST_TIMEOUT <= one <= LONGEST_TIMEOUT]
+        wrong = [limit for limit in timeouts if not SHORTEST_TIMEOUT <= limit <= LONGEST_TIMEOUT]
         return f"{wrong[0] / 1000:g} s" if wrong else True
 
     require_on_every_node(
         lab,
-        timeout,
+        judge_timeout,
         True,
         expected="op_defaults timeout of 240 s or more, one hour at most",
         command="crm configure show type:op_defaults",
-        says=lambda node, seen: _findings.timeout(pacemaker.cib(node), seen),
+        says=lambda node, value: _findings.explain_timeout(pacemaker.cib(node), value),
     )
 
 
@@ -345,14 +350,16 @@ def test_operation_defaults(lab: Lab) -> None:
 def test_no_leftovers(lab: Lab, cib: Element) -> None:
     """No constraint ties Apache to a node, such as those that `move` and `ban` leave behind"""
     opt_in.require_every_node(lab, cib, "WebSite")
-    constraints = {one["id"]: one for one in pacemaker.constraints(cib)}
+    constraints = {constraint["id"]: constraint for constraint in pacemaker.constraints(cib)}
     from_cli = [name for name in constraints if name.startswith("cli-")]
-    own = [one for one in effective.locations(lab.nodes[0], cib, "WebSite") if one not in from_cli]
-    ties = [name for name in own if _outweigh_stickiness(lab, cib, [name])]
-    if not ties and len(own) > 1 and _outweigh_stickiness(lab, cib, own):
-        ties = own
+    handwritten = [
+        name for name in effective.locations(lab.nodes[0], cib, "WebSite") if name not in from_cli
+    ]
+    ties = [name for name in handwritten if _can_outweigh_stickiness(lab, cib, [name])]
+    if not ties and len(handwritten) > 1 and _can_outweigh_stickiness(lab, cib, handwritten):
+        ties = handwritten
 
-    def origin() -> Finding:
+    def explain() -> Finding:
         names = listed(f"`{name}`" for name in ties or from_cli)
         if ties:
             return Finding(
@@ -373,12 +380,12 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
         expected="no cli-prefer or cli-ban, and no location that outweighs Apache's stickiness",
         observed=sorted(from_cli + ties),
         command="crm configure show type:location",
-        says=origin,
+        says=explain,
     )
 
 
-def _outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
-    """Would these location constraints take Apache away from some node where it runs?"""
+def _can_outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
+    """Tell whether these location constraints would take Apache away from some node."""
     node = lab.nodes[0]
     free = scheduler.managed(scheduler.unplaced(cib))
     for option, value in trial_resources.HARMLESS_OPTIONS.items():
@@ -412,33 +419,36 @@ def test_tidy(lab: Lab) -> None:
     #: Node -> where WebSite is, if that node last saw nothing wrong but an unfinished start.
     places: dict[str, str] = {}
 
-    def resources(node: Node) -> dict[str, str]:
+    def read_states(node: Node) -> dict[str, str]:
+        """Return resource -> its state in words, for all that this chapter judges."""
         places.pop(node.name, None)
         status, roles = pacemaker.status(node), symptoms.read_roles(node)
         failed_starts = [failure for failure in status.failures if "_start_" in failure]
         stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
         # crm_mon follows the order of the CIB, which says nothing to the reader.
         ordered = sorted(status.resources, key=lambda name: (name not in want, name))
-        seen = {}
+        states = {}
         for name in ordered:
             if name in status.devices or name in later:
                 continue
             # Our two resources also need a role, because one that fails or stops has a place, too.
             is_running = status.resources[name] and (name in roles or name not in want)
-            seen[name] = "runs" if is_running else stopped
-        if seen == want:
+            states[name] = "runs" if is_running else stopped
+        if states == want:
             places[node.name] = status.resources["WebSite"][0]
-        return seen | {name: "is still starting" for name in seen if roles.get(name) == "Starting"}
+        return states | {
+            name: "is still starting" for name in states if roles.get(name) == "Starting"
+        }
 
     try:
         require_on_every_node(
             lab,
-            resources,
+            read_states,
             want,
             within="resource",
             expected="ClusterIP and WebSite, running",
             command="crm_mon -1r",
-            says=_findings.untidy,
+            says=_findings.explain_untidy,
         )
     except Mismatch:
         # A start may take longer than we wait. It is a mistake only if a trial shows an error.

@@ -65,7 +65,7 @@ def use_device(monkeypatch, agent="fence_xvm", **params):
 def test_the_resource_that_adds_an_address(cluster):
     lab, _ = cluster('<primitive id="R"><nvpair name="ip" value="192.0.2.1"/></primitive>')
     addresses = [f"{lab[1].address}/24 on eth0", "192.0.2.1/24 on eth0"]
-    assert "R adds it" in cause(environment.address(lab, {lab[1].name: addresses}))
+    assert "R adds it" in cause(environment.explain_address(lab, {lab[1].name: addresses}))
 
 
 def test_the_timers_of_a_slow_link(cluster, monkeypatch):
@@ -73,24 +73,26 @@ def test_the_timers_of_a_slow_link(cluster, monkeypatch):
     monkeypatch.setattr(corosync, "file_read", lambda _: "corosync.conf")
     monkeypatch.setattr(corosync, "cmap", lambda _: {})
     monkeypatch.setattr(corosync, "timeouts", lambda _: (1000, 1200))
-    assert "knet_ping_interval: 20000" in cause(membership.slow_link(lab[1], "link 0 is slow"))
+    assert "knet_ping_interval: 20000" in cause(
+        membership.explain_slow_link(lab[1], "link 0 is slow")
+    )
     assert "knet_ping_interval: 20000" in cause(links.slow_link(lab))
 
 
 def test_the_typo_of_another_resource_is_no_cause(cluster):
     _, cib = cluster(OWN_VALUE % "stickiness")
-    assert virtual_ip.stickiness(cib, "").sentence.startswith("ClusterIP has no stickiness")
+    assert virtual_ip.explain_stickiness(cib, "").sentence.startswith("ClusterIP has no stickiness")
 
 
 def test_the_unit_that_pulls_apache_in(cluster, monkeypatch):
     lab, _ = cluster(outputs={"command -v": "", "is-enabled": "disabled", "WantedBy": "a.service"})
     monkeypatch.setattr(apache, "search_boot_scripts", lambda *_: ["apache2.service"])
-    assert "a.service pulls it in" in cause(apache.rival(lab[1], None))
+    assert "a.service pulls it in" in cause(apache.explain_other_starter(lab[1], None))
 
 
 def test_the_default_timeout(cluster):
     _, cib = cluster('<op_defaults><nvpair name="timeout" value="4"/></op_defaults>')
-    assert "`timeout=4`" in cause(apache.timeout(cib, "4 s"))
+    assert "`timeout=4`" in cause(apache.explain_timeout(cib, "4 s"))
 
 
 def test_location_constraints(cluster):

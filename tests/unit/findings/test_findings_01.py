@@ -24,7 +24,7 @@ from halab.our_checks.ch01_environment import test_01_environment as checks
 )
 def test_the_wrong_entry_of_hosts_is_named(seen, said):
     want = {"a": ["10.0.0.1"], "b": ["10.0.0.2"]}
-    assert said in _findings.hosts("a", want | {"b": seen}, want).sentence
+    assert said in _findings.explain_hosts_file("a", want | {"b": seen}, want).sentence
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,9 @@ def test_the_wrong_entry_of_hosts_is_named(seen, said):
 )
 def test_the_wrong_part_of_interfaces_is_named(configured, said):
     files = _findings.Configured(*configured)
-    found = _findings.at_boot("a", files, "10.0.0.2/24", "10.0.0.1", networkd=False)
+    found = _findings.explain_boot_configuration(
+        "a", files, "10.0.0.2/24", "10.0.0.1", networkd=False
+    )
     assert said in found.sentence
 
 
@@ -75,7 +77,7 @@ def test_a_source_that_programs_do_not_ask_is_not_enough(settings, monkeypatch, 
         return subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=False)
 
     monkeypatch.setitem(timeouts.WAITS, "fact", 0)
-    monkeypatch.setattr(checks, "_outside_server_answers", lambda *_: None)
+    monkeypatch.setattr(checks, "_require_outside_server", lambda *_: None)
     monkeypatch.setattr(checks, "explain_invisible_character", lambda *_: "")
     monkeypatch.setattr(Node, "state", "running")
     monkeypatch.setattr(Node, "run", run)
@@ -95,4 +97,4 @@ def test_a_silent_first_server_is_named_although_one_lookup_was_quick_enough():
     node = SimpleNamespace(
         name="a", run=lambda command, *_: SimpleNamespace(stdout=answers[command.split()[0]])
     )
-    assert "names 10.0.0.77 besides" in str(_findings.resolver(node, "10.9.9.9"))
+    assert "names 10.0.0.77 besides" in str(_findings.explain_resolver(node, "10.9.9.9"))

@@ -20,7 +20,7 @@ from halab.our_checks.common.problem import explain_on_node
     ],
 )
 def test_the_odd_line_is_quoted(text, said):
-    assert said in _findings.first_difference({"a": text, "b": "x\ny\n", "c": "x\ny\n"})
+    assert said in _findings.describe_first_difference({"a": text, "b": "x\ny\n", "c": "x\ny\n"})
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def test_the_odd_line_is_quoted(text, said):
     ],
 )
 def test_the_broken_limit_is_named(values, said):
-    assert said in _findings.timeouts("a", *values, 30000).sentence
+    assert said in _findings.explain_timeouts("a", *values, 30000).sentence
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_each_obstacle_at_boot_has_its_advice(monkeypatch, shown, starters, need
 @pytest.mark.parametrize(("address", "deaf"), [("127.0.1.1", 3), ("10.0.0.1", 0)])
 def test_packets_that_a_node_sends_to_itself_do_not_count(settings, monkeypatch, address, deaf):
     counter = count(step=packets.COUNT)
-    monkeypatch.setattr(packets, "_socket", lambda _: (address, "5405"))
-    monkeypatch.setattr(packets, "_run", lambda *_: None)
-    monkeypatch.setattr(packets, "_number", lambda *_: next(counter))
-    assert len(packets.lost(Lab(settings))) == deaf
+    monkeypatch.setattr(packets, "_read_socket", lambda _: (address, "5405"))
+    monkeypatch.setattr(packets, "_run_each", lambda *_: None)
+    monkeypatch.setattr(packets, "_read_number", lambda *_: next(counter))
+    assert len(packets.find_lost(Lab(settings))) == deaf

@@ -14,12 +14,12 @@ def test_the_diagnosis_keeps_its_answer(planted, monkeypatch):
     lab = MagicMock()
     lab.nodes[0].run.return_value.ok = planted
     advice = "`maintenance-mode=true` in crm_config is the cause\n`undo`"
-    hint = _findings.hindrance(lab, "nothing starts", advice).hint
+    hint = _findings.explain_hindrance(lab, "nothing starts", advice).hint
     assert ("maintenance" in hint) is not planted
 
 
 def test_the_node_that_names_another_dc_is_blamed():
-    assert _findings.dc({"a": "a", "b": "c", "c": "c"}).sentence.startswith("On a,")
+    assert _findings.explain_dc({"a": "a", "b": "c", "c": "c"}).sentence.startswith("On a,")
 
 
 @pytest.mark.parametrize("check", ["03-pacemaker/unhindered", "05-apache/tidy"])

@@ -61,7 +61,7 @@ def test_a_start_that_is_only_slow_passes_but_hides_no_mistake(lab, monkeypatch,
     monkeypatch.setattr(
         agents, "try_apache", lambda *_: SimpleNamespace(status=status, stderr=said)
     )
-    monkeypatch.setattr(site, "untidy", lambda *_: None)
+    monkeypatch.setattr(site, "explain_untidy", lambda *_: None)
     answer(monkeypatch, STATUS % "Starting")
     checks.test_tidy(lab)
     answer(monkeypatch, STATUS.replace("ClusterIP", "Try") % "Starting")
@@ -104,7 +104,7 @@ def test_the_node_with_the_rarest_view_comes_first(lab):
     ],
 )
 def test_the_reason_for_too_little_stickiness_comes_first(section, content, value, start):
-    found = address.stickiness(cib(f"<{section}><a>{content}</a></{section}>"), value)
+    found = address.explain_stickiness(cib(f"<{section}><a>{content}</a></{section}>"), value)
     assert found.sentence.startswith(start)
 
 
@@ -124,12 +124,32 @@ def test_a_setting_that_the_scheduler_blames_is_in_the_sentence(advice, end):
 @pytest.mark.parametrize(
     ("explain", "text", "words"),
     [
-        (site.colocation, "", "No colocation"),
-        (site.colocation, '<rsc_colocation rsc="ClusterIP" with-rsc="WebSite"/>', "depends on"),
-        (site.colocation, '<rsc_colocation rsc="WebSite" with-rsc="ClusterIP" score="5"/>', "5,"),
-        (site.order, '<group><a id="WebSite"/><a id="ClusterIP"/></group>', "WebSite first"),
-        (site.order, '<rsc_order first="WebSite" then="ClusterIP"/>', "starts WebSite before"),
-        (site.order, '<rsc_order first="ClusterIP" then="WebSite" first-action="stop"/>', "stops"),
+        (site.explain_colocation, "", "No colocation"),
+        (
+            site.explain_colocation,
+            '<rsc_colocation rsc="ClusterIP" with-rsc="WebSite"/>',
+            "depends on",
+        ),
+        (
+            site.explain_colocation,
+            '<rsc_colocation rsc="WebSite" with-rsc="ClusterIP" score="5"/>',
+            "5,",
+        ),
+        (
+            site.explain_order,
+            '<group><a id="WebSite"/><a id="ClusterIP"/></group>',
+            "WebSite first",
+        ),
+        (
+            site.explain_order,
+            '<rsc_order first="WebSite" then="ClusterIP"/>',
+            "starts WebSite before",
+        ),
+        (
+            site.explain_order,
+            '<rsc_order first="ClusterIP" then="WebSite" first-action="stop"/>',
+            "stops",
+        ),
     ],
 )
 def test_constraints(explain, text, words):
@@ -160,7 +180,7 @@ def test_only_overlaps_are_mended_and_only_on_nodes_with_power(lab, monkeypatch,
     monkeypatch.setattr(Node, "run", run)
     monkeypatch.setattr(Node, "check_output", run)
     monkeypatch.setattr(chapter_05.until, "idle", run)
-    assert chapter_05._part_overlapping(lab) == overlap
+    assert chapter_05._replace_overlapping_lines(lab) == overlap
     assert chapter_05._open_port(lab)
 
 
@@ -181,7 +201,7 @@ def test_listen_is_not_blamed_if_apache_does_not_show_its_configuration(monkeypa
 @pytest.mark.parametrize("role", ['Started" failed="true', "Stopping"])
 def test_apache_does_not_run_between_two_failed_starts(lab, monkeypatch, role):
     monkeypatch.setitem(timeouts.WAITS, "resource", 0)
-    monkeypatch.setattr(site, "untidy", lambda *_: None)
+    monkeypatch.setattr(site, "explain_untidy", lambda *_: None)
     answer(monkeypatch, STATUS % role)
     with pytest.raises(Mismatch, match="WebSite: does not run"):
         checks.test_tidy(lab)

@@ -125,7 +125,7 @@ def test_a_name_that_no_daemon_describes_is_unknown() -> None:
         ("stonith-enable", ["stonith-enable (did you mean stonith-enabled?)"]),
         ("zzz", ["zzz"]),
     ):
-        assert option_names.unknown_names(node, etree.fromstring(text % name)) == unknown
+        assert option_names.list_unknown(node, etree.fromstring(text % name)) == unknown
 
 
 def test_a_default_is_unknown_only_where_pacemaker_lists_them() -> None:
@@ -135,13 +135,13 @@ def test_a_default_is_unknown_only_where_pacemaker_lists_them() -> None:
     listed = f"<pacemaker-result>{DESCRIPTION % 'priority'}<status code='0'/></pacemaker-result>"
     old = Node(metadata=DESCRIPTION % "a")
     new = Node(metadata=DESCRIPTION % "a", crm_resource=listed)
-    assert option_names.unknown_names(old, cib) == []
-    assert option_names.unknown_names(new, cib) == ["x"]
+    assert option_names.list_unknown(old, cib) == []
+    assert option_names.list_unknown(new, cib) == ["x"]
 
 
 def test_daemons_that_describe_nothing_are_an_error(cib: Element) -> None:
     with pytest.raises(CommandFailed):
-        option_names.unknown_names(Node(), cib)
+        option_names.list_unknown(Node(), cib)
 
 
 class Scores(Node):

@@ -23,37 +23,44 @@ ETH_P_ALL = 3
 TTL, SOURCE, DESTINATION = 8, slice(12, 16), slice(16, 20)
 
 
-def translated(lab: Lab) -> dict[str, str]:
-    """Node -> the wrong source address that its packets to another node get. Raises LabError."""
-    return answers.ask(lambda: _translated(lab), dict[str, str], "source addresses on the bridge")
+def find_wrong_sources(lab: Lab) -> dict[str, str]:
+    """Return node -> the wrong source address of its packets to a peer. Raises LabError."""
+    return answers.ask(
+        lambda: _probe_all_pairs(lab), dict[str, str], "source addresses on the bridge"
+    )
 
 
-def _translated(lab: Lab) -> dict[str, str]:
-    found = {}
+def _probe_all_pairs(lab: Lab) -> dict[str, str]:
+    wrong_sources = {}
     for (sender, receiver), (kind, port) in product(permutations(lab.nodes, 2), PROBES):
-        own = str(sender.address)
+        own_address = str(sender.address)
         try:
-            source = _leaves_as(own, str(receiver.address), kind, port, lab.settings.bridge)
+            source = _probe_source(
+                own_address, str(receiver.address), kind, port, lab.settings.bridge
+            )
         except OSError as error:
             problem = f"the host cannot send to {receiver.name}: {error}"
             raise LabError(problem, fix="halab status") from None
-        if source != own:
-            found[sender.name] = source
-    return found
+        if source != own_address:
+            wrong_sources[sender.name] = source
+    return wrong_sources
 
 
-def _leaves_as(source: str, destination: str, kind: int, port: int, bridge: str) -> str:
+def _probe_source(source: str, destination: str, kind: int, port: int, bridge: str) -> str:
     """Send a packet, and return the source address that it has on the bridge."""
-    mark = random.randrange(129, 255)  # no other packet has such a TTL, and NAT leaves it alone
+    unique_ttl = random.randrange(
+        129, 255
+    )  # no other packet has such a TTL, and NAT leaves it alone
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as tap:
         tap.bind((bridge, ETH_P_ALL))
         tap.setblocking(False)
 
-        def seen() -> str:
+        def send_and_capture() -> str:
+            """Return the packet's source address on the bridge; empty if it has not appeared."""
             with socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK) as sender:
                 # It may bind to a foreign address (ip(7)). Its new port has no earlier translation.
                 sender.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
-                sender.setsockopt(socket.SOL_IP, socket.IP_TTL, mark)
+                sender.setsockopt(socket.SOL_IP, socket.IP_TTL, unique_ttl)
                 sender.bind((source, 0))
                 try:
                     with suppress(BlockingIOError):  # TCP has sent its first packet
@@ -63,8 +70,13 @@ def _leaves_as(source: str, destination: str, kind: int, port: int, bridge: str)
                     return source
             with suppress(BlockingIOError):
                 while packet := tap.recv(2048):
-                    if packet[DESTINATION] == socket.inet_aton(destination) and packet[TTL] == mark:
+                    if (
+                        packet[DESTINATION] == socket.inet_aton(destination)
+                        and packet[TTL] == unique_ttl
+                    ):
                         return socket.inet_ntoa(packet[SOURCE])
             return ""
 
-        return eventually(seen, within="fact", what=f"the host's packet to {destination}")
+        return eventually(
+            send_and_capture, within="fact", what=f"the host's packet to {destination}"
+        )
