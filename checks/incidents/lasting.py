@@ -74,13 +74,13 @@ def in_setup(lab: Lab, chapters: Collection[str]) -> bool:
     with suppress(HalabError):  # a boot would also read the units anew
         lab.each(lambda node: node.run("systemctl daemon-reload"))
     with short_waits(0), FACT_CACHE.shared(True), finding.unexplained():
-        if manifests.with_service().name in chapters and _fails(
-            partial(_require_service, lab, cib)
-        ):
+        has_service = manifests.with_service().name in chapters
+        if has_service and _fails(partial(_require_service, lab, cib)):
             return True
         for name in _among(OF_SETUP, chapters):
             check = partial(_run, name, lab, cib)
-            if _fails(check) and _fails(check) and (name not in OF_COROSYNC or _is_as_saved(lab)):
+            fails_twice = _fails(check) and _fails(check)  # one wrong answer may be transient
+            if fails_twice and (name not in OF_COROSYNC or _is_as_saved(lab)):
                 return True
     return False
 
@@ -156,16 +156,22 @@ def _run(name: str, lab: Lab, cib: Element | None = None) -> None:
 
 
 def _fails(check: Callable[[], None]) -> bool:
-    """Whether a check gets a wrong answer. A missing or a late answer proves nothing."""
+    """Run a check, and tell whether it gets a wrong answer. A missing one does not count."""
     with suppress(Exception):  # a check may break on a cluster that is not as it needs it
         try:
             check()
-        except Mismatch as found:
+        except Mismatch as mismatch:
             FACT_CACHE.forget()
-            answers = (
-                found.raw_value.values() if isinstance(found.raw_value, dict) else [found.raw_value]
-            )
-            wrong = [str(one) for one in answers if not isinstance(one, Exception)]
-            counts = not (found.unobserved or found.harmless)
-            return counts and not all(map(LATE.search, wrong))
+            return _has_wrong_answer(mismatch)
     return False
+
+
+def _has_wrong_answer(mismatch: Mismatch) -> bool:
+    """Tell whether a finding rests on an answer that is neither an error nor a timeout."""
+    if mismatch.unobserved or mismatch.harmless:
+        return False
+    value = mismatch.raw_value
+    answers = value.values() if isinstance(value, dict) else [value]
+    return any(
+        not isinstance(answer, Exception) and not LATE.search(str(answer)) for answer in answers
+    )

@@ -52,6 +52,9 @@ IN_JOURNAL = "journalctl --quiet | grep -E -m 2 -e %s"
 IN_FILES = f"grep -E -s -H -m 2 -e %s {FILES}"
 #: Characters of a log line in a debriefing.
 LONGEST = 260
+#: Of a longer line, we keep so many characters of its start, and so many before the match.
+HEAD_LENGTH, CONTEXT_LENGTH = 90, 60
+#: The values that pacemaker reads as false.
 NO = ("false", "no", "off", "n", "0")
 #: Results of an action that no lack of time explains (OCF Resource Agent API, exit codes).
 REFUSED = re.compile(
@@ -92,33 +95,42 @@ def prepare(lab: Lab, after: str, active: Node) -> None:
 
 
 def logged(lab: Lab, pattern: str) -> list[str]:
-    """A few lines that match an extended regular expression: from the journals, else from files."""
-    found: dict[str, str] = {}
+    """Return up to three log lines that match an extended regular expression, without secrets.
+
+    They come from the nodes' journals, or from their log files if no journal has any.
+    """
+    lines_by_ending: dict[str, str] = {}
     for search in (IN_JOURNAL, IN_FILES):
         for node in lab:
+            prefix = f"{node.name}:" if search is IN_FILES else ""  # a journal names its node
             with suppress(HalabError):  # the node may be off
                 for line in node.run(search, pattern).stdout.splitlines()[:2]:
-                    named = f"{node.name}:{line}" if search is IN_FILES else line
-                    found.setdefault(line[-50:], named)  # all nodes log a change of the CIB
-        if found:
+                    # All nodes log a change of the CIB, in lines that end alike. Keep one of them.
+                    lines_by_ending.setdefault(line[-50:], prefix + line)
+        if lines_by_ending:
             break
-    return [_shortened(from_line(" ".join(one.split())), pattern) for one in found.values()][:3]
+    lines = [from_line(" ".join(line.split())) for line in lines_by_ending.values()]
+    return [_shortened(line, pattern) for line in lines[:3]]
 
 
 def _shortened(line: str, pattern: str) -> str:
-    """A change of the CIB is one long line. Keep its start, and the part that matches."""
+    """Shorten a long line, such as a change of the CIB, to its start and the part that matches."""
     if len(line) <= LONGEST:
         return line
-    cut = partial(
+    shorten = partial(
         textwrap.shorten, placeholder=" …", break_on_hyphens=False, break_long_words=False
     )
-    found = re.search(pattern, line)
-    start = line.rfind(" ", 0, max(0, found.start() - 60)) if found else 0
-    short = cut(line, LONGEST)
-    if start > 90:
-        short = f"{cut(line, 90)} {cut(line[start:], LONGEST - 90)}"
-    # A path in the CIB can be one very long word. The evidence counts more than the length.
-    return line if found and not re.search(pattern, short) else short
+    match = re.search(pattern, line)
+    if not match:
+        return shorten(line, LONGEST)
+    excerpt_start = line.rfind(" ", 0, max(0, match.start() - CONTEXT_LENGTH))
+    if excerpt_start > HEAD_LENGTH:
+        excerpt = shorten(line[excerpt_start:], LONGEST - HEAD_LENGTH)
+        short_line = f"{shorten(line, HEAD_LENGTH)} {excerpt}"
+    else:
+        short_line = shorten(line, LONGEST)
+    # A path in the CIB can be one very long word. Rather keep the whole line than lose the match.
+    return short_line if re.search(pattern, short_line) else line
 
 
 def has_page(lab: Lab) -> bool:
@@ -328,7 +340,9 @@ def _resources(way: list[Manifest]) -> list[str]:
     """The resources that these chapters leave in the cluster."""
     names: list[str] = []
     for manifest in way:
-        names = [*([] if manifest.rebuilds else names), *manifest.resources]
+        if manifest.rebuilds:  # this chapter replaces the resources of the earlier ones
+            names = []
+        names += manifest.resources
     return names
 
 

@@ -47,7 +47,8 @@ def check(*, explain: bool = False) -> None:
         return
     # An error would end a hand-in's notebook, and cost the points of its other incidents, too.
     hand_in = saved_clusters.is_grading_lab(load().paths)
-    with suppress(StudentError, *([LabError] if hand_in else [])):
+    ignored_errors = (StudentError, LabError) if hand_in else (StudentError,)
+    with suppress(*ignored_errors):
         try:
             _run(*words)
         except LabError:  # nobody is there to ask again
@@ -69,10 +70,13 @@ def leave() -> None:
     _run("leave")
 
 
-def _run(*words: str) -> None:
-    if status := run_halab("incident", *words):
-        kinds = {kind.exit_code: kind for kind in (StudentError, UsageError)}
-        message = f"`halab incident {words[0]}` did not succeed; the lines above say why"
-        if words[0] == "check" and status == StudentError.exit_code:
-            message = "the incident stays open; the lines above say what the check has seen"
-        raise kinds.get(status, LabError)(message)
+def _run(action: str, *arguments: str) -> None:
+    """Run `halab incident ACTION`, and turn a failure's exit status into the matching error."""
+    status = run_halab("incident", action, *arguments)
+    if not status:
+        return
+    if action == "check" and status == StudentError.exit_code:
+        raise StudentError("the incident stays open; the lines above say what the check has seen")
+    error_classes = {StudentError.exit_code: StudentError, UsageError.exit_code: UsageError}
+    message = f"`halab incident {action}` did not succeed; the lines above say why"
+    raise error_classes.get(status, LabError)(message)

@@ -13,18 +13,25 @@ def breaks_cluster(name: str) -> bool:
 
 
 def chapters(folder: Path | None = None) -> list[str]:
-    """The names of the chapters that have checks, in order: `01-environment`, …"""
+    """Return the names of the chapters that have checks, in order: `01-environment`, …
+
+    Without `folder`, these are ours and the teacher's. A teacher's chapter replaces ours of the
+    same number.
+    """
     folders = [folder] if folder else [CHECKS, *manifests.own_folders()]
-    modules = [path for one in folders for path in one.glob("test_*.py")]
+    modules = [path for place in folders for path in place.glob("test_*.py")]
     if CHECKS in folders:
-        taken = manifests.numbers_of_teachers(folders[1:])
-        ours = filter(_is_of_its_folder, CHECKS.glob("*/test_*.py"))
-        modules += [path for path in ours if path.stem.split("_")[1] not in taken]
-    names = sorted({path.stem.removeprefix("test_") for path in modules})
-    # Only its notebook says whether a chapter has "-" or "_" in its name.
-    notebooks = [path.stem for one in (NOTEBOOKS, *folders) for path in one.glob("??-*.ipynb")]
-    spelt = {name.replace("-", "_"): name for name in notebooks}
-    return [spelt.get(name, name.replace("_", "-")) for name in names]
+        teachers_numbers = manifests.numbers_of_teachers(folders[1:])
+        for path in CHECKS.glob("*/test_*.py"):
+            number = path.stem.split("_")[1]
+            if _is_of_its_folder(path) and number not in teachers_numbers:
+                modules.append(path)
+    module_names = sorted({path.stem.removeprefix("test_") for path in modules})
+    # A module's name has only "_". The notebook's name says which of them stand for "-".
+    spellings = {}
+    for place in (NOTEBOOKS, *folders):
+        spellings |= {path.stem.replace("-", "_"): path.stem for path in place.glob("??-*.ipynb")}
+    return [spellings.get(name, name.replace("_", "-")) for name in module_names]
 
 
 def _is_of_its_folder(module: Path) -> bool:

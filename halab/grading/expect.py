@@ -248,7 +248,9 @@ def require_on_every_node[T](
 
 def _is(answer: object, want: object) -> bool:
     """Whether an answer is the wanted one. For yes or no, a command's success counts."""
-    return (answer.ok if isinstance(answer, Result) and isinstance(want, bool) else answer) == want
+    if isinstance(answer, Result) and isinstance(want, bool):
+        return answer.ok == want
+    return answer == want
 
 
 def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | None) -> None:

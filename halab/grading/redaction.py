@@ -88,26 +88,30 @@ def from_prose(text: str) -> str:
 
 
 def from_line(line: str) -> str:
-    """A machine's line without its secrets. It ends at the first one whose end is uncertain.
+    """Return a line of a log or of a diff with `…` in place of each secret.
+
+    If we cannot tell where a secret ends, the rest of the line is dropped.
 
     >>> from_line('passwd="a b" ip=10.0.0.1 secret=c d')
     'passwd=… ip=10.0.0.1 secret=…'
     """
-    of_file = line.startswith(("+ ", "- "))  # there, any word can be a password
+    is_diff = line.startswith(("+ ", "- "))  # in a file, any word can be a password
     line = IN_CHANGE.sub(r"\1…", line)
-    shown, start = "", 0
-    found = IN_LINE.search(line)
-    while found:
-        end = found.end()
-        if found["word"] and not of_file and MENTION.match(line, found.end("word")):
-            end = found.end("word")
-        else:
-            shown += f"{line[start:end]}…"
-            # Without `=` or `:`, a second word may belong to it, as in `auth "user" secret`.
-            value = CLOSED.match(line, end) if found[0].rstrip().endswith(("=", ":")) else None
-            start = end = value.end() if value else len(line)
-        found = IN_REST.search(line, end)
-    return _without_logins(shown + line[start:])
+    redacted = ""
+    position = 0  # `redacted` covers the line up to here
+    key = IN_LINE.search(line)
+    while key:
+        is_mention = key["word"] and not is_diff and MENTION.match(line, key.end("word"))
+        if is_mention:
+            key = IN_REST.search(line, key.end("word"))
+            continue
+        redacted += f"{line[position : key.end()]}…"
+        # Without `=` or `:`, a second word may belong to the secret, as in `auth "user" secret`.
+        is_assignment = key[0].rstrip().endswith(("=", ":"))
+        value = CLOSED.match(line, key.end()) if is_assignment else None
+        position = value.end() if value else len(line)
+        key = IN_REST.search(line, position)
+    return _without_logins(redacted + line[position:])
 
 
 def _without_logins(text: str) -> str:

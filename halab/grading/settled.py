@@ -66,32 +66,44 @@ class View(NamedTuple):
 
 
 class Settled:
-    """Decides for one wait, from each wrong answer, whether the cluster has settled."""
+    """Decides during one wait whether the cluster has settled on a wrong answer."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._answer = ""
-        self._next = 0.0
-        self._views: dict[str, View] | None = None
-        self._settled = False
+        self._last_answer = ""
+        self._last_views: dict[str, View] | None = None
+        #: When to look at the cluster again, on the monotonic clock.
+        self._next_look = 0.0
+        self._has_settled = False
 
     def __call__(self, answer: object) -> bool:
-        now, text = time.monotonic(), repr(answer)
-        if text != self._answer:
-            self._answer, self._views, self._settled = text, None, False
-            self._next = now + seconds(FIRST)
-        if self._settled or now < self._next:
-            return self._settled
+        """Take the latest wrong answer, and tell whether the wait may give up."""
+        now = time.monotonic()
+        if repr(answer) != self._last_answer:
+            self._last_answer = repr(answer)
+            self._last_views = None
+            self._has_settled = False
+            self._next_look = now + seconds(FIRST)
+        if self._has_settled:
+            return True
+        if now >= self._next_look:
+            self._look_at_cluster()
+        # Even if it has settled now, this answer is older than our look. The next one counts.
+        return False
+
+    def _look_at_cluster(self) -> None:
         with answers.recording.paused():
-            before, self._views = self._views, views(self._lab)
-            self._settled = (
-                self._views is not None
-                and self._views == before
-                and nothing_follows(self._lab, self._views)
+            new_views = views(self._lab)
+            self._has_settled = (
+                new_views is not None
+                and new_views == self._last_views
+                and nothing_follows(self._lab, new_views)
             )
-        longest = max((view.notices_after for view in (self._views or {}).values()), default=0)
-        self._next = time.monotonic() + max(QUIET, seconds(QUIET), longest)
-        return False  # this answer is older than what the nodes say: the next one counts
+        self._last_views = new_views
+        detection_times = [view.notices_after for view in (new_views or {}).values()]
+        self._next_look = time.monotonic() + max(
+            QUIET, seconds(QUIET), *detection_times
+        )  # this answer is older than what the nodes say: the next one counts
 
 
 def views(lab: Lab) -> dict[str, View] | None:

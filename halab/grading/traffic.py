@@ -54,22 +54,24 @@ class Blocked(NamedTuple):
 
 
 def filtered(node: Node, flows: tuple[Flow, ...], sentence: str) -> Finding | None:
-    """A finding that begins with `sentence`, if a filter drops these packets of this node."""
+    """Return a finding that begins with `sentence`, if a filter drops these flows of this node."""
     lab = node.lab
     rules = lab.each(_rules) | {HOST: lab.host.run(RULES).stdout}
-    # While the fence device waits for one node, it answers no other.
-    for one in blocked(lab, rules, flows, "" if flows == FENCING else node.name):
-        if one.drop.certain:
-            if planted_faults.unsolved(
-                lab
-            ):  # not None: the caller would go on to blame something else
-                return Finding(f"{sentence.removesuffix('.')}.")
-            tool = "iptables-save" if one.drop.rule.startswith("-") else "nft list ruleset"
-            return Finding(
-                f"{sentence.removesuffix('.')}: {one}.",
-                f"on {one.machine}, let that chain accept these packets before it drops them",
-                command=f"{tool}, on {one.machine}",
-            )
+    # While the fence device waits for one node, it answers no other, so any node's filter counts.
+    only_node = "" if flows == FENCING else node.name
+    symptom = sentence.removesuffix(".")
+    for blockage in blocked(lab, rules, flows, only_node):
+        if not blockage.drop.certain:
+            continue
+        if planted_faults.unsolved(lab):
+            # Keep the rule secret. With None, the caller would go on to blame something else.
+            return Finding(f"{symptom}.")
+        tool = "iptables-save" if blockage.drop.rule.startswith("-") else "nft list ruleset"
+        return Finding(
+            f"{symptom}: {blockage}.",
+            f"on {blockage.machine}, let that chain accept these packets before it drops them",
+            command=f"{tool}, on {blockage.machine}",
+        )
     return None
 
 
@@ -99,33 +101,71 @@ def blocked(
 
 
 def _packets(lab: Lab, flow: Flow, sender: str, receiver: str) -> tuple[dict, dict]:
-    """The first packet of a flow, and the reply."""
-    known = {node.name: node.address for node in lab} | {"virtual": lab.virtual_ip}
-    known |= {HOST: lab.settings.host_address, OUTSIDE: lab.settings.outside_address}
-    source, target = str(known[sender]), str(known.get(flow.address or receiver, flow.address))
-    # corosync sends from the port at which it listens.
-    both = flow.protocol == "udp" and receiver not in (HOST, OUTSIDE)
-    own, port = str(flow.port if both else ANY_PORT), str(flow.port)
-    keys = ("protocol", "saddr", "sport", "daddr", "dport", "state", "type")
-    request = (flow.protocol, source, own, target, port, "new", "echo-request")
-    reply = (flow.protocol, target, port, source, own, "established", "echo-reply")
-    return dict(zip(keys, request, strict=True)), dict(zip(keys, reply, strict=True))
+    """Return the first packet of a flow and the reply, each as nft's field -> its value."""
+    addresses = {node.name: node.address for node in lab} | {"virtual": lab.virtual_ip}
+    addresses |= {HOST: lab.settings.host_address, OUTSIDE: lab.settings.outside_address}
+    source = str(addresses[sender])
+    target = str(addresses.get(flow.address or receiver, flow.address))
+    # UDP between nodes is corosync's, which sends from the port at which it listens.
+    is_symmetric = flow.protocol == "udp" and receiver not in (HOST, OUTSIDE)
+    source_port, target_port = str(flow.port if is_symmetric else ANY_PORT), str(flow.port)
+    request = {
+        "protocol": flow.protocol,
+        "saddr": source,
+        "sport": source_port,
+        "daddr": target,
+        "dport": target_port,
+        "state": "new",
+        "type": "echo-request",
+    }
+    reply = {
+        "protocol": flow.protocol,
+        "saddr": target,
+        "sport": target_port,
+        "daddr": source,
+        "dport": source_port,
+        "state": "established",
+        "type": "echo-reply",
+    }
+    return request, reply
+
+
+class _Hop(NamedTuple):
+    """A machine on a packet's way, the netfilter hooks there, and the interfaces that it uses."""
+
+    machine: str
+    hooks: str
+    iif: str = ""
+    oif: str = ""
+
+
+def _list_hops(bridge: str, sender: str, receiver: str) -> list[_Hop]:
+    """Return the machines that a packet passes. The host lies between any two others."""
+
+    def name_own_interface(machine: str) -> str:
+        return bridge if machine == HOST else "eth0"
+
+    def name_host_interface(peer: str) -> str:
+        return "eth0" if peer == OUTSIDE else bridge
+
+    hops = [_Hop(sender, "output postrouting egress", oif=name_own_interface(sender))]
+    if HOST not in (sender, receiver):
+        hooks = "ingress prerouting forward postrouting egress"
+        hops.append(_Hop(HOST, hooks, name_host_interface(sender), name_host_interface(receiver)))
+    hops.append(_Hop(receiver, "ingress prerouting input", iif=name_own_interface(receiver)))
+    return hops
 
 
 def _on_the_way(
-    lab: Lab, rules: dict[str, str], sender: str, receiver: str, packet: dict, what: str
+    lab: Lab, rules: dict[str, str], sender: str, receiver: str, packet: dict, description: str
 ) -> Iterator[Blocked]:
-    bridge, ends = lab.settings.bridge, (sender, receiver)
-    leaves, arrives = (bridge if end == HOST else "eth0" for end in ends)
-    stations = [(sender, "output postrouting egress", "", leaves)]
-    if HOST not in ends:
-        comes, goes = ("eth0" if end == OUTSIDE else bridge for end in ends)
-        stations.append((HOST, "ingress prerouting forward postrouting egress", comes, goes))
-    stations.append((receiver, "ingress prerouting input", arrives, ""))
-    for machine, hooks, iif, oif in stations:
-        here = packet | {"iif": iif, "oif": oif}
-        if machine == receiver and packet["sport"] == packet["dport"] != "0":
-            here["state"] = "established"  # the receiver's own packets have opened the way
-        for drop in firewall_rules.drops(rules.get(machine, ""), hooks, here):
-            # Bridged packets pass the host's rules only with the kernel's br_netfilter.
-            yield Blocked(machine, what, drop._replace(certain=drop.certain and iif != oif))
+    """Yield each rule that drops one packet on its way from `sender` to `receiver`."""
+    for hop in _list_hops(lab.settings.bridge, sender, receiver):
+        fields = packet | {"iif": hop.iif, "oif": hop.oif}
+        if hop.machine == receiver and packet["sport"] == packet["dport"] != "0":
+            fields["state"] = "established"  # the receiver's own packets have opened the way
+        # Bridged packets pass the host's rules only if the kernel has loaded br_netfilter.
+        is_bridged = hop.iif == hop.oif
+        for drop in firewall_rules.drops(rules.get(hop.machine, ""), hop.hooks, fields):
+            is_certain = drop.certain and not is_bridged
+            yield Blocked(hop.machine, description, drop._replace(certain=is_certain))

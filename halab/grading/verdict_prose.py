@@ -108,19 +108,28 @@ def _as_sentence(text: str) -> str:
     if WORD.match(text) and not NAME.match(text):
         text = text[0].upper() + text[1:]
     # A full stop behind a command or a path would be copied with it.
-    return f"{text}." if re.search(r"(\s[a-zA-Z][\w'-]*|\s\d+|[)”])\Z", text) else text
+    ends_with_plain_word = re.search(r"(\s[a-zA-Z][\w'-]*|\s\d+|[)”])\Z", text)
+    return f"{text}." if ends_with_plain_word else text
 
 
-def _marked(observed: list[Row], right: list[str]) -> list[tuple[str, str]]:
-    """Mark the wrong nodes if the right ones are known; otherwise the only node that differs."""
-    answers = {str(row): len(NODE.findall(row.of)) for row in observed if NODES.fullmatch(row.of)}
+def _marked(observed: list[Row], right_nodes: list[str]) -> list[tuple[str, str]]:
+    """Return (mark, text) for each row of observations.
+
+    If we know which nodes are right, the others get a cross. Otherwise, if one node differs from
+    all others, it gets an inequality sign.
+    """
+    # The text of each row that is about nodes -> how many nodes it is about.
+    node_counts = {
+        str(row): len(NODE.findall(row.of)) for row in observed if NODES.fullmatch(row.of)
+    }
     texts = [str(row) for row in observed]
-    others = [("", row) for row in texts if row not in answers]
-    if right:
-        rows = [("✘", row) for row in answers] + [("✔", f"{listed(right)}: as expected")]
-        return sorted(rows, key=lambda row: row[1]) + others
-    has_odd = len(answers) == 2 and sum(answers.values()) > 2
-    return [("≠" if has_odd and answers.get(row) == 1 else "", row) for row in texts]
+    if right_nodes:
+        node_rows = [("✘", text) for text in node_counts]
+        node_rows.append(("✔", f"{listed(right_nodes)}: as expected"))
+        other_rows = [("", text) for text in texts if text not in node_counts]
+        return sorted(node_rows, key=lambda row: row[1]) + other_rows
+    has_odd_node = len(node_counts) == 2 and sum(node_counts.values()) > 2
+    return [("≠" if has_odd_node and node_counts.get(text) == 1 else "", text) for text in texts]
 
 
 def html(verdict: Verdict) -> str:
