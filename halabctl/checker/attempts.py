@@ -22,12 +22,14 @@ def count(check: str, verdict: str) -> tuple[int, int]:
             attempts = _recorded(paths.attempts)
             tries, failures = attempts.get(check, (0, 0))
             if counted:
-                tries, failures = tries + 1, failures + failed
+                tries += 1
+                if failed:
+                    failures += 1
                 attempts[check] = tries, failures
                 write_record(paths.attempts, attempts)
         return tries, failures
     except OSError, LabError:
-        return int(counted), int(failed)
+        return int(counted), int(failed)  # as if this were the first attempt
 
 
 def _recorded(path: Path) -> dict[str, tuple[int, int]]:

@@ -18,6 +18,6 @@ class OurModule(pytest.Module):
 
 def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> OurModule | None:
     """Leave a teacher's modules to pytest."""
-    return (
-        OurModule.from_parent(parent, path=module_path) if our_checks.is_ours(module_path) else None
-    )
+    if our_checks.is_ours(module_path):
+        return OurModule.from_parent(parent, path=module_path)
+    return None

@@ -26,22 +26,23 @@ LABS_CODE = ("host", "lab/engines", "core/command.py", "access/hypervisor.py")
 
 
 def judged(lab: Lab | None, error: pytest.ExceptionInfo) -> pytest.ExceptionInfo:
-    """A finding in place of a passed deadline, if the lab is well; otherwise the error itself."""
-    passed = error.value
-    if lab is None or not isinstance(passed, DeadlinePassed):
+    """Return a finding in place of a timeout that is the student's fault; else `error` itself."""
+    timeout = error.value
+    if lab is None or not isinstance(timeout, DeadlinePassed):
         return error
 
-    def is_the_students() -> bool:
-        # A user may have shortened the waits, too.
-        slow = is_overloaded()
-        return not (slow or seconds(1) < CHECK_WAITS or _waited_for_lab(error)) and _is_well(lab)
+    def is_student_error() -> bool:
+        are_waits_shortened = seconds(1) < CHECK_WAITS
+        if is_overloaded() or are_waits_shortened or _waited_for_lab(error):
+            return False
+        return _is_well(lab)
 
     try:
-        # The evidence keeps the decision, because a regrade has no lab to look at.
+        # Record the decision with the answers, because a regrade has no lab to look at.
         if answers.ask(
-            is_the_students, bool, "lab is well", answers.recording.check, passed.expected
+            is_student_error, bool, "lab is well", answers.recording.check, timeout.expected
         ):
-            raise _finding(passed)
+            raise _finding(timeout)  # pytest makes an ExceptionInfo only of what was raised
     except Mismatch:
         return pytest.ExceptionInfo.from_current()
     except answers.NotRecorded:

@@ -82,13 +82,20 @@ class Judging(ast.NodeTransformer):
         return node
 
     def visit_ListComp(self, node: ast.ListComp | ast.DictComp) -> ast.expr:
-        """Mark a choice by outcome, as in `[one for one in results if not one.ok]`."""
-        kept = (node.value or node.key) if isinstance(node, ast.DictComp) else node.elt
-        member = re.escape(ast.unparse(kept))
-        outcome = rf"(?m)\b{member}( := .*\))?\.(ok|status|stdout|stderr)\b|^not {member}$"
+        """Mark a comprehension that selects results by their outcome.
+
+        An example is `[result for result in results if not result.ok]`. Its members are false, but
+        the teacher means "are there any?", so it becomes a `SelectedList` or a `SelectedDict`.
+        """
+        element = (node.value or node.key) if isinstance(node, ast.DictComp) else node.elt
+        name = re.escape(ast.unparse(element))
+        # `result.ok`, `(result := …).stdout` and the like, or a plain `not result`.
+        tests_outcome = rf"(?m)\b{name}( := .*\))?\.(ok|status|stdout|stderr)\b|^not {name}$"
         filters = "\n".join(ast.unparse(test) for loop in node.generators for test in loop.ifs)
         self.generic_visit(node)
-        return _call(f"_{type(node).__name__}", node) if re.search(outcome, filters) else node
+        if re.search(tests_outcome, filters):
+            return _call(f"_{type(node).__name__}", node)
+        return node
 
     visit_DictComp = visit_ListComp
 

@@ -26,7 +26,8 @@ def pytest_exception_interact(node: pytest.Item | pytest.Collector, call: pytest
         error = call.excinfo.value.__cause__ or call.excinfo.value
         frames = pytest.ExceptionInfo.from_exception(error).traceback
         lines = [f"line {frame.lineno + 1}: " for frame in frames if frame.path == node.path]
-        errors[node.path.name] = f"{''.join(lines[-1:])}{type(error).__name__}: {error}"
+        last_line = lines[-1] if lines else ""
+        errors[node.path.name] = f"{last_line}{type(error).__name__}: {error}"
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -80,7 +81,8 @@ def in_needs(items: list[pytest.Item]) -> Iterator[str]:
                 slip = f'{item.name} needs "{needed}", but the checks are {", ".join(names)}'
                 yield at(*place(item), slip)
         # A held-back check may need the public one of its own name.
-        if name in plugin._reached(needs[name] - {name} or needs[name], needs):
+        needed_ids = (needs[name] - {name}) or needs[name]
+        if name in plugin._reached(needed_ids, needs):
             yield at(*place(item), f"{item.name} needs itself, directly or not, so it never runs")
 
 

@@ -55,9 +55,17 @@ def slips(item: pytest.Item) -> Iterator[str]:
         known = {"request", *item._fixtureinfo.name2fixturedefs}
         for name in sorted(set(item.fixturenames) - known):
             yield f'unknown fixture "{name}"; halab has the fixtures lab and cib'
-    own = [arguments(mark) for mark in item.own_markers if mark.name == "check"]
+    yield from _find_conflicts(item)
+
+
+def _find_conflicts(item: pytest.Item) -> Iterator[str]:
+    """Yield a slip for each argument that a further `check` marker sets, but that has no effect."""
+    markers = [arguments(mark) for mark in item.own_markers if mark.name == "check"]
+    if not markers:
+        return
+    effective, *ignored = markers
     for key in DECIDING:
-        if any(key in other and other[key] != own[0].get(key) for other in own[1:]):
+        if any(key in marker and marker[key] != effective.get(key) for marker in ignored):
             yield f"{key} stands in a second marker, which does not count; join both markers"
 
 

@@ -224,24 +224,30 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """
     progress = session.config.stash[_PROGRESS] = Progress()
     path = session.config.getoption("--halab-report")
-    if path:
-        again = session.config.getoption("--halab-again")
-        report = Report.load(path) if again else _report(path)
-        if again:
-            progress.verdicts.update(
-                {c.id: c.verdict for one in report.chapters for c in one.checks}
-            )
-            for item in session.items:
-                if progress.verdicts.get(id_of(item)) in ("passed", "failed", "warning"):
-                    progress.met.update(_needs(item))
-            progress.met.difference_update(map(id_of, session.items))  # these will say it again
-        else:
-            graded = {_chapter(item) for item in session.items}
-            report.chapters = [one for one in report.chapters if one.name not in graded]
-        session.config.stash[REPORT] = report
-        for item in session.items:
-            _enter(report, item, "error", "the checker, not you: it ended before this check")
-        _save(report, session.config)
+    if not path:
+        return
+    if session.config.getoption("--halab-again"):
+        report = Report.load(path)
+        _restore_progress(progress, report, session.items)
+    else:
+        report = _report(path)
+        graded = {_chapter(item) for item in session.items}
+        report.chapters = [chapter for chapter in report.chapters if chapter.name not in graded]
+    session.config.stash[REPORT] = report
+    for item in session.items:
+        _enter(report, item, "error", "the checker, not you: it ended before this check")
+    _save(report, session.config)
+
+
+def _restore_progress(progress: Progress, report: Report, items: list[pytest.Item]) -> None:
+    """Fill `progress` from an earlier report, for a regrade in which only `items` run again."""
+    for chapter in report.chapters:
+        progress.verdicts.update({check.id: check.verdict for check in chapter.checks})
+    for item in items:
+        # If a check was not skipped then, its needs were met.
+        if progress.verdicts.get(id_of(item)) in ("passed", "failed", "warning"):
+            progress.met.update(_needs(item))
+    progress.met.difference_update(map(id_of, items))  # these checks will tell us again
 
 
 @pytest.hookimpl(tryfirst=True)

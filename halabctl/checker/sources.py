@@ -1,6 +1,7 @@
-"""The source that a check may depend on, without comments and docstrings.
+"""Collect the source code that a check may depend on, without comments and docstrings.
 
-It is too much rather than too little: a check that runs again in vain costs only time, but one
+`halabctl.checker.evidence` takes a digest of it, so that a regrade knows which checks have changed.
+We collect too much rather than too little: a check that runs again in vain costs only time, but one
 that does not run again keeps a wrong verdict.
 """
 
@@ -11,32 +12,46 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
+from typing import NamedTuple
+
+
+class _Statement(NamedTuple):
+    """A statement at the top of a module."""
+
+    #: The name of the function that it defines, if that runs only when it is called by name.
+    function: str
+    text: str
 
 
 def of_check(module: ModuleType, function: str, folders: tuple[Path, ...]) -> list[str]:
-    """A check's module without the other checks, and the modules it imports from these folders."""
-    statements, used = _statements(module)
-    others = {name for name, _ in statements if name} - used - {function}
-    own = [text for name, text in statements if name not in others]
-    return own + _helpers(module, folders)
+    """Return a check's module without the other checks, and what it imports from these folders."""
+    needed_names = {"", function, *_list_used_names(module)}
+    statements = _list_statements(module)
+    texts = [statement.text for statement in statements if statement.function in needed_names]
+    return texts + _collect_helpers(module, folders)
 
 
 @cache
-def _helpers(module: ModuleType, folders: tuple[Path, ...]) -> list[str]:
-    found, todo = {module}, [module]
-    while todo:
-        for one in _imported(todo.pop()):
-            file = Path(getattr(one, "__file__", None) or "/")
-            if one not in found and file.suffix == ".py" and set(folders) & set(file.parents):
-                found.add(one)
-                todo.append(one)
-    return sorted("\n".join(text for _, text in _statements(one)[0]) for one in found - {module})
+def _collect_helpers(module: ModuleType, folders: tuple[Path, ...]) -> list[str]:
+    """Return the source of each module in these folders that `module` imports, even indirectly."""
+    visited, queue = {module}, [module]
+    while queue:
+        for helper in _list_imports(queue.pop()):
+            file = Path(getattr(helper, "__file__", None) or "/")
+            is_in_folders = file.suffix == ".py" and set(folders) & set(file.parents)
+            if is_in_folders and helper not in visited:
+                visited.add(helper)
+                queue.append(helper)
+    return sorted(
+        "\n".join(statement.text for statement in _list_statements(helper))
+        for helper in visited - {module}
+    )
 
 
-def _imported(module: ModuleType) -> Iterator[ModuleType]:
-    """The modules that a module imports, also inside its functions."""
+def _list_imports(module: ModuleType) -> Iterator[ModuleType]:
+    """Yield the modules that a module imports, also inside its functions."""
     names = []
-    for node in ast.walk(_tree(module)):
+    for node in ast.walk(_parse_without_docstrings(module)):
         if isinstance(node, ast.Import):
             names += [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
@@ -49,26 +64,30 @@ def _imported(module: ModuleType) -> Iterator[ModuleType]:
 
 
 @cache
-def _statements(module: ModuleType) -> tuple[list[tuple[str, str]], set[str]]:
-    """The name and the text of each statement at the top of a module, and the names it uses."""
-    tree = _tree(module)
-    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
-    return [(_name(node), ast.unparse(node)) for node in tree.body], used
+def _list_statements(module: ModuleType) -> list[_Statement]:
+    tree = _parse_without_docstrings(module)
+    return [_Statement(_get_function_name(node), ast.unparse(node)) for node in tree.body]
 
 
-def _name(node: ast.stmt) -> str:
-    """The name of a function; empty for other statements, and for a fixture or a hook of pytest."""
+@cache
+def _list_used_names(module: ModuleType) -> set[str]:
+    tree = _parse_without_docstrings(module)
+    return {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
+
+
+def _get_function_name(node: ast.stmt) -> str:
+    """Return the name of a check or a plain function; empty for a fixture, a hook or other code."""
     if not isinstance(node, ast.FunctionDef) or node.name.startswith(("setup", "pytest_")):
         return ""
     return node.name if node.name.startswith("test") or not node.decorator_list else ""
 
 
 @cache
-def _tree(module: ModuleType) -> ast.Module:
+def _parse_without_docstrings(module: ModuleType) -> ast.Module:
     tree = ast.parse(Path(str(module.__file__)).read_bytes())
     for node in ast.walk(tree):
-        if isinstance(node, ast.FunctionDef | ast.ClassDef | ast.Module) and ast.get_docstring(
-            node
-        ):
+        if not isinstance(node, ast.FunctionDef | ast.ClassDef | ast.Module):
+            continue
+        if ast.get_docstring(node):
             node.body = node.body[1:] or [ast.Pass()]
     return tree

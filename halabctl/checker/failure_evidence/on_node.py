@@ -37,8 +37,10 @@ def files(name: str, service: dict) -> dict[str, dict]:
         for path in glob.glob(pattern):
             with suppress(OSError, KeyError):
                 content, status = read(path), os.stat(path)
-                secret = pattern in service["keys"].split() or b"\0" in content
-                secret = secret or b"PRIVATE KEY" in content
+                is_binary = b"\0" in content
+                secret = (
+                    pattern in service["keys"].split() or is_binary or b"PRIVATE KEY" in content
+                )
                 found[path] = {
                     "service": name,
                     "text": "" if secret else content.decode(errors="replace"),
@@ -55,7 +57,7 @@ def operations(processes: str) -> list[dict]:
     found = []
     for pid, age, *words in map(str.split, processes.splitlines()):
         entries = read(f"/proc/{pid}/environ").decode(errors="replace").split("\0")
-        given = dict(entry.partition("=")[::2] for entry in entries)
+        given = dict(entry.split("=", 1) for entry in entries if "=" in entry)
         if resource := given.get("OCF_RESOURCE_INSTANCE"):
             timeout = int(given.get("OCF_RESKEY_CRM_meta_timeout", "0")) // 1000
             found.append(dict(resource=resource, task=words[-1], pid=pid, age=age, timeout=timeout))
