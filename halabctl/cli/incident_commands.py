@@ -6,7 +6,7 @@ import random
 import textwrap
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from functools import wraps
 from itertools import groupby
 from typing import Any
@@ -140,23 +140,36 @@ def _tell(message: _Message) -> None:
         click.echo(str(message))
 
 
+@dataclass
+class _ListedIncident:
+    """A line of `halab incident list`. The fields are the keys of its JSON."""
+
+    name: str
+    level: int
+    after: str
+    state: str
+    summary: str
+
+    def __str__(self) -> str:
+        line = f"  {self.name:9} level {self.level}  {self.summary}".rstrip()
+        return f"{line} ({self.state})" if self.state else line
+
+
 @incident.command(name="list")
 @click.option("--json", "as_json", is_flag=True, help="print JSON")
 def list_(as_json: bool) -> int:
     """List the incidents, with their levels, their symptoms and your results in this lab."""
-    states = {one.name: one.state for one in record.attempts(current().settings.paths)}
-    rows = []
-    for one in sorted(incident_files.catalogue().values(), key=lambda one: (one.after, one.level)):
-        state = states.get(one.name, "")
-        rows.append({"name": one.name, "level": one.level, "after": one.after, "state": state})
-        rows[-1]["summary"] = one.summary
-    lines = []
-    for after, some in groupby(rows, key=lambda row: row["after"]):
-        lines.append(f"on the cluster of {after}:")
-        for row in some:
-            state = f" ({row['state']})" if row["state"] else ""
-            lines.append("  {name:9} level {level}  {summary}".format(**row).rstrip() + state)
-    click.echo(json.dumps(rows, indent=1) if as_json else "\n".join(lines))
+    states = {attempt.name: attempt.state for attempt in record.attempts(current().settings.paths)}
+    rows = [
+        _ListedIncident(name, entry.level, entry.after, states.get(name, ""), entry.summary)
+        for name, entry in incident_files.catalogue().items()
+    ]
+    rows.sort(key=lambda row: (row.after, row.level))
+    if as_json:
+        click.echo(json.dumps([asdict(row) for row in rows], indent=1))
+        return 0
+    for chapter, chapter_rows in groupby(rows, key=lambda row: row.after):
+        click.echo("\n".join([f"on the cluster of {chapter}:", *map(str, chapter_rows)]))
     return 0
 
 
@@ -206,15 +219,15 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
 
 
 def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
+    """Choose an incident that needs no optional chapter. Without a seed, prefer an untried one."""
     chapter_manifests = manifests.read_all()
-    fit = [
-        one
-        for one in incident_files.catalogue().values()
-        if not chapter_manifests[one.after].optional
+    names = [
+        entry.name
+        for entry in incident_files.catalogue().values()
+        if level in (None, entry.level) and not chapter_manifests[entry.after].optional
     ]
-    names = [one.name for one in fit if level in (None, one.level)]
     if seed is None:
-        tried = [one.name for one in record.attempts(lab.settings.paths)]
+        tried = [attempt.name for attempt in record.attempts(lab.settings.paths)]
         names = [name for name in names if name not in tried] or names
     return random.Random(seed).choice(names)
 

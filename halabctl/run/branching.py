@@ -25,22 +25,24 @@ class Branch:
 
 
 def split(names: list[str], settings: Settings, accel: str = "") -> list[Branch]:
-    """The branches of a run. `accel` is the accelerator of the user's lab, if it has one."""
-    found: list[Branch] = []
+    """Split the chapters of a run into branches. `accel` is the accelerator of the user's lab."""
+    branches: list[Branch] = []
     for name in names:
-        other = chapters.lacking_settings(name, settings)
-        if found and found[-1].settings == other and chapters.goes_on(name, found[-1].names[-1]):
-            found[-1].names.append(name)
+        lacking = chapters.lacking_settings(name, settings)
+        last = branches[-1] if branches else None
+        if last and last.settings == lacking and chapters.goes_on(name, last.names[-1]):
+            last.names.append(name)
             continue
-        before = {manifest.name for manifest in chapters.way_to(name)[:-1]}
-        theirs = load(**other) if other else settings
-        emulated = theirs.capabilities.boots_kernel and "kvm" not in (accel, theirs.accel)
-        found.append(Branch([name], other, before.intersection(names), emulated))
-    return found
+        earlier = {manifest.name for manifest in chapters.way_to(name)[:-1]}
+        lab_settings = load(**lacking) if lacking else settings
+        has_kvm = "kvm" in (accel, lab_settings.accel)
+        is_emulated = lab_settings.capabilities.boots_kernel and not has_kvm
+        branches.append(Branch([name], lacking, earlier.intersection(names), alone=is_emulated))
+    return branches
 
 
 class Schedule:
-    """The order of a run's branches, with at most `labs` of them at a time.
+    """Decides when each branch of a run begins, with at most `labs` of them at a time.
 
     The user's lab is one of these labs. It runs the first branch, which begins on its cluster, and
     it ends with the last branch that it can run. No branch begins after one has failed.
@@ -48,53 +50,61 @@ class Schedule:
 
     def __init__(self, branches: list[Branch], labs: int) -> None:
         self.waiting = list(branches)
-        self._labs = labs
-        self._here: Branch | None = None
-        self._elsewhere: list[Branch] = []
-        self._passed: set[str] = set()
-        self._last = [branch for branch in branches if not branch.settings][-1:]
-        self._only_here = list(self._last)
+        self._max_labs = labs
+        self._in_user_lab: Branch | None = None
+        self._in_other_labs: list[Branch] = []
+        self._passed_chapters: set[str] = set()
+        fitting = [branch for branch in branches if not branch.settings]
+        #: The branch whose cluster stays in the user's lab. None once that branch has begun.
+        self._final_branch = fitting[-1] if fitting else None
+        #: The branches that no other lab may run.
+        self._reserved = [self._final_branch] if self._final_branch else []
         first = branches[0]
         if not first.settings and not chapters.all_manifests()[first.names[0]].fresh:
-            self._only_here.append(first)
+            self._reserved.append(first)
 
     @property
     def needs_other_labs(self) -> bool:
         """False if the user's lab runs all branches, in turn."""
-        return any(self._may_go_elsewhere(branch) for branch in self.waiting)
+        return any(self._can_run_elsewhere(branch) for branch in self.waiting)
 
     def begin_next(self) -> tuple[Branch, bool] | None:
-        """A branch that begins now, and whether in the user's lab. None if all must wait."""
-        running = [*self._elsewhere, *([self._here] if self._here else [])]
-        if len(running) >= self._labs or any(branch.alone for branch in running):
+        """Return a branch that begins now, and whether in the user's lab; None if all must wait."""
+        running = list(self._in_other_labs)
+        if self._in_user_lab:
+            running.append(self._in_user_lab)
+        if len(running) >= self._max_labs or any(branch.alone for branch in running):
             return None
+        is_other_lab_free = len(self._in_other_labs) < max(self._max_labs - 1, 1)
+        is_user_lab_free = not self._in_user_lab and self._final_branch is not None
         for branch in self.waiting:
-            if not branch.needs <= self._passed or (branch.alone and running):
+            if not branch.needs <= self._passed_chapters or (branch.alone and running):
                 continue
-            # Other labs come first, because the user's lab has the last branch to do as well.
-            if self._may_go_elsewhere(branch) and len(self._elsewhere) < max(self._labs - 1, 1):
-                self._elsewhere.append(branch)
-            elif not branch.settings and not self._here and self._last:
-                self._here = branch
-                self._last = [one for one in self._last if one is not branch]
+            # Other labs come first, because the user's lab has the final branch to do as well.
+            if is_other_lab_free and self._can_run_elsewhere(branch):
+                self._in_other_labs.append(branch)
+            elif is_user_lab_free and not branch.settings:
+                self._in_user_lab = branch
+                if branch is self._final_branch:
+                    self._final_branch = None
             else:
                 continue
             self.waiting.remove(branch)
-            return branch, branch is self._here
+            return branch, branch is self._in_user_lab
         return None
 
     def end(self, branch: Branch, *, passed: bool) -> None:
         """Note that a branch has ended."""
-        if branch is self._here:
-            self._here = None
+        if branch is self._in_user_lab:
+            self._in_user_lab = None
         else:
-            self._elsewhere.remove(branch)
+            self._in_other_labs.remove(branch)
         if passed:
-            self._passed.update(branch.names)
+            self._passed_chapters.update(branch.names)
         else:
             self.waiting.clear()
 
-    def _may_go_elsewhere(self, branch: Branch) -> bool:
-        if branch.settings:
+    def _can_run_elsewhere(self, branch: Branch) -> bool:
+        if branch.settings:  # the user's lab cannot run it at all
             return True
-        return self._labs > 1 and not branch.alone and branch not in self._only_here
+        return self._max_labs > 1 and not branch.alone and branch not in self._reserved

@@ -14,8 +14,10 @@ lazy from halab.lab.node import Node
 def missing_results(lab: Lab, chapter: str) -> list[str]:
     """What the lab lacks of the results of this chapter, and of those that it builds on."""
     records = chapters.way_to(chapter)
+    if records[-1].rebuilds:  # it has replaced what the earlier chapters built
+        records = [records[-1]]
     found = []
-    for record in records[-1:] if records[-1].rebuilds else records:
+    for record in records:
         if missing := prerequisites.result_of(record).missing(lab):
             found.append(f"{record.name} ends with {record.result}, but: {describe(missing)}")
     return found
@@ -55,4 +57,6 @@ def _pacemaker_problems(node: Node) -> list[str]:
     found += [f"{name} is unmanaged" for name in status.unmanaged]
     found += [f"{name} runs nowhere" for name, places in status.resources.items() if not places]
     # pacemaker writes its file a moment after a change, and a snapshot has only the file.
-    return [*found, problem] if (problem := cib_file_problem(node)) else found
+    if problem := cib_file_problem(node):
+        found.append(problem)
+    return found

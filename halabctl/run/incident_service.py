@@ -76,9 +76,11 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
     with record.changing(lab.settings.paths) as found:
         found[:] = [one for one in found if one.name != incident.name]
         watched = not manifests.read_all()[incident.after].optional
-        found.append(Attempt(name=incident.name, seed=seed, started=started, watched=watched))
-        found[-1].broken = broken
-    return ticket(lab, incident, found[-1])
+        attempt = Attempt(
+            name=incident.name, seed=seed, started=started, watched=watched, broken=broken
+        )
+        found.append(attempt)
+    return ticket(lab, incident, attempt)
 
 
 def ticket(lab: Lab, incident: Incident, attempt: Attempt) -> str:
@@ -133,10 +135,14 @@ def _judge(
     lab: Lab, incident: Incident, attempt: Attempt
 ) -> tuple[bool, list[Criterion], str | None]:
     """Whether it is solved, the verdicts, and their details. Only a verdict counts as a check."""
-    began, logged = time.time(), attempt.logged or _logged(lab, incident, attempt)
+    began = time.time()
+    # Read the logs before the first check, because its crashes fill them with other errors.
+    logged = attempt.logged or _logged(lab, incident, attempt)
     untouched = attempt.broken == outcome().setup(lab)
     with record.changing(lab.settings.paths) as found:
-        found[-1].logged, found[-1].checking, found[-1].result = logged, True, None
+        found[-1].logged = logged
+        found[-1].checking = True
+        found[-1].result = None
     no_verdict = ""
     try:
         with record_drill(lab, "the check of an incident"):
@@ -146,7 +152,8 @@ def _judge(
         raise
     finally:
         with record.changing(lab.settings.paths) as found:
-            found[-1].checking, found[-1].no_verdict = False, no_verdict
+            found[-1].checking = False
+            found[-1].no_verdict = no_verdict
     with record.changing(lab.settings.paths) as found:
         found[-1].checks.append(began)
     return verdict
@@ -170,9 +177,8 @@ def _details(lab: Lab, incident: Incident, result: Result) -> str:
 
 def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     """End the attempt, and return the debriefing."""
-    if saved_clusters.is_grading_lab(
-        lab.settings.paths
-    ):  # it could run the repair that it was shown
+    if saved_clusters.is_grading_lab(lab.settings.paths):
+        # A hand-in gets no debriefing, because it could run the repair that it was shown.
         record.abandon(lab.settings.paths)
         return f"{incident.name} is not solved."
     return _close(lab, incident, solved=False)

@@ -44,7 +44,7 @@ def labs_here(settings: Settings | None = None) -> int:
     """Return how many labs this machine holds side by side, by default of three containers."""
     each = MEMORY
     if settings and settings.capabilities.boots_kernel:
-        each += settings.nodes * settings.memory << 20
+        each += settings.nodes * settings.memory * 2**20  # the setting is in MiB
     memory = free_memory() // each
     cores = len(os.sched_getaffinity(0)) / CORES
     return int(max(1, min(memory, cores, inotify.labs(settings.nodes if settings else 3))))

@@ -87,17 +87,19 @@ def read(folder: Path, chapter: Chapter) -> Outcome:
 
 
 def _read_cell(cell: nbformat.NotebookNode, outcome: Outcome) -> None:
-    failed = cell.metadata.get("papermill", {}).get("exception")
-    if failed:
+    """Note in `outcome` whether this cell failed, and what a `--watch` in it saw."""
+    has_failed = cell.metadata.get("papermill", {}).get("exception")
+    if has_failed:
         outcome.failed_cell = cell.get("id", "")
+    has_bad_verdicts = bool(outcome.chapter.checks and outcome.chapter.exit_code)
     for output in cell.get("outputs", []):
-        if failed and output.get("ename") == "FellShort" and outcome.chapter.exit_code == 1:
+        if has_failed and output.get("ename") == "FellShort" and outcome.chapter.exit_code == 1:
             outcome.error = outcome.error.partition("\n")[0]  # the verdicts say the rest
-        data = output.get("metadata", {}).get("halab", {})
+        metadata = output.get("metadata", {}).get("halab", {})
         with suppress(KeyError, TypeError, ValidationError):  # any cell can write such metadata
-            if failed and "report" in data and outcome.chapter.checks and outcome.chapter.exit_code:
+            if has_failed and "report" in metadata and has_bad_verdicts:
                 outcome.error = ""  # it would only repeat the verdicts
-            outcome.watched.append(Watched(**data["watch"], cell=cell.get("id", "")))
+            outcome.watched.append(Watched(**metadata["watch"], cell=cell.get("id", "")))
 
 
 def total(report: Report, names: list[str]) -> str:

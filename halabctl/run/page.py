@@ -45,7 +45,8 @@ def write(folder: Path, names: list[str], line: Callable[[str], None], failure: 
         report = Report.model_validate_json(read_text(folder / "report.json"))
         found = [outcomes.read(folder, report.chapter(name)) for name in names]
         if failure and not any(one.failed for one in found):  # it happened between two chapters
-            next((one for one in found if not one.ran), found[-1]).error = failure
+            next_chapter = next((one for one in found if not one.ran), found[-1])
+            next_chapter.error = failure
         suites = report.model_copy(update={"chapters": [one.as_suite() for one in found]})
         write_text(folder / JUNIT, export.as_junit(suites))
         text = render(

@@ -83,9 +83,8 @@ def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
             fix=ANEW,
         )
     if run.names:
-        progress_events.tell(
-            progress_events.Step("now", "working")
-        )  # an incident's start goes on from here
+        # Replace the last cell's step, because the start of an incident goes on from here.
+        progress_events.tell(progress_events.Step("now", "working"))
 
 
 def _note_cell(chapter: str, done: int, cells: int) -> None:
@@ -104,9 +103,8 @@ def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
             return True
         except HalabError as error:
             reason = error.one_line
-            progress_events.say(
-                f"this boot failed: {reason}"
-            )  # an incident's start shows only steps
+            # This is a step and no line, because the start of an incident shows only steps.
+            progress_events.say(f"this boot failed: {reason}")
             lab.down()
     line(f"the snapshot failed twice, so the chapters run again: {reason}")
     return False

@@ -105,9 +105,9 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     progress_events.say("booting the nodes")
     lab.up(line)
     chapter_manifests = chapters.way_to(done[-1].stem)
-    code = (
-        manifests.code(chapter_manifests[-1].code) if chapter_manifests[-1].code.exists() else None
-    )
+    # The chapter's own code may have the hooks `booted` and `restored`.
+    code_file = chapter_manifests[-1].code
+    code = manifests.code(code_file) if code_file.exists() else None
     if key := _renew(lab, fencing.KEY):
         progress_events.say("starting the fence device and the cluster")
         FenceDevice(lab).start(key)
