@@ -29,7 +29,7 @@ from halab.core import manifests
 from halab.core.command import python
 from halab.core.errors import HalabError, MachineLacks, UsageError
 from halab.core.paths import CHECKS, ROOT
-from halab.drills.drill import fencing_enabled, run
+from halab.drills.drill import is_fencing_enabled, run
 from halab.drills.faults.catalogue import FAULTS
 from halab.drills.heal import heal
 from halab.drills.measure import Measurement
@@ -123,7 +123,7 @@ def conditions(lab: Lab) -> dict:
 
 def switch_fencing(lab: Lab, on: bool) -> None:
     """Switch fencing on or off; nothing happens if it is already so."""
-    if fencing_enabled(lab) is on:
+    if is_fencing_enabled(lab) is on:
         return
     if on:
         fencing_setup.enable(lab)

@@ -4,10 +4,10 @@ import re
 from itertools import zip_longest
 
 from halab.cluster import corosync
+from halab.cluster.redaction import from_line
 from halab.grading import planted_faults, traffic
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import because
-from halab.grading.redaction import from_line
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 

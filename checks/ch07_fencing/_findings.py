@@ -6,9 +6,9 @@ from collections.abc import Collection
 from dataclasses import replace
 from pathlib import PurePosixPath
 
-from halab.cluster import effective, pacemaker
+from halab.cluster import effective, pacemaker, redaction
 from halab.cluster.pacemaker import Element
-from halab.grading import redaction, traffic
+from halab.grading import traffic
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import because
 from halab.lab.fence_device import FenceDevice

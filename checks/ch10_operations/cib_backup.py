@@ -8,8 +8,8 @@ import re
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
+from halab.cluster.redaction import from_line, from_parameters
 from halab.core.errors import StudentError
-from halab.grading.redaction import from_line, from_parameters
 
 #: Elements whose id is a name that means something.
 NAMED = ("primitive", "template", "group", "clone", "acl_role", "acl_target", "acl_group", "role")

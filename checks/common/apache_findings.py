@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
 
+from halab.cluster.redaction import from_parameters
 from halab.core.command import quote
 from halab.grading import traffic
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import because
-from halab.grading.redaction import from_parameters
 from halab.lab.node import Node
 
 from ..trouble import is_diagnosis_running

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
+from halab.cluster.redaction import from_parameters
 from halab.grading.expect import Finding, listed
-from halab.grading.redaction import from_parameters
 from halab.lab.node import Node
 
 from ..trouble import is_diagnosis_running

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
+from halab.cluster.redaction import from_line
 from halab.core import machine_load, manifests, progress_events
 from halab.core.errors import HalabError, LabError
 from halab.core.manifests import AfterIncident, Manifest
@@ -23,7 +24,6 @@ from halab.core.timeouts import full_waits
 from halab.course import chapters
 from halab.drills import until
 from halab.grading import settled
-from halab.grading.redaction import from_line
 from halab.grading.report import Check
 from halab.lab.incident_results import Criterion
 from halab.lab.lab import Lab

@@ -184,7 +184,7 @@ def _run(
     victim = lab.node(
         eventually(lambda: lab.holder(probe.address) or "", within="failover", what=what)
     )
-    fencing_on = fencing_enabled(lab)
+    fencing_on = is_fencing_enabled(lab)
     injected = fault.on_service(victim, service) if fault.on_service else fault.inject(lab, victim)
     with probe:
         until.served(probe, by=victim)
@@ -236,6 +236,6 @@ def _await_page(probe: Probe, fault: Entry, victim: Node, begin: float, hold: fl
     Event().wait(seconds(2 * hold if fault.page == "on" else hold))
 
 
-def fencing_enabled(lab: Lab) -> bool:
+def is_fencing_enabled(lab: Lab) -> bool:
     """Whether fencing is on. Raises StudentError if no node has quorum."""
     return fencing.enabled(quorate_node(lab))

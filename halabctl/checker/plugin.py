@@ -47,6 +47,7 @@ import pytest
 from halab import our_checks
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
+from halab.cluster.redaction import from_prose
 from halab.core import answers, manifests, progress_events
 from halab.core.errors import HalabError, StudentError
 from halab.core.fact_cache import FACT_CACHE
@@ -54,7 +55,6 @@ from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
 from halab.grading import needs, settled, verdict_prose
 from halab.grading.expect import require_soon
-from halab.grading.redaction import from_prose
 from halab.grading.report import SIGNS, Check, Report, lab_facts
 from halab.grading.verdict_parts import Evidence, Parts
 from halab.host import student_side

@@ -11,11 +11,11 @@ import pytest
 
 from halab import our_checks
 from halab.cluster.errors import Unobserved
+from halab.cluster.redaction import from_prose
 from halab.core.conditions import NoCondition
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
 from halab.core.plain_values import in_words
 from halab.grading.expect import Mismatch, describe
-from halab.grading.redaction import from_prose
 from halab.grading.verdict_parts import Parts, Row
 from halab.lab.lab import Lab, current
 from halabctl.code_folders import PACKAGES

@@ -60,7 +60,7 @@ def drill(
     lab = current()
     if not lab.host.inside:
         return rerun_inside()
-    if fencing and not drills.fencing_enabled(lab):
+    if fencing and not drills.is_fencing_enabled(lab):
         raise UsageError(
             "fencing is off: stonith-enabled is false",
             fix="do chapter 07, or run the drill without --fencing",

@@ -14,7 +14,7 @@ lazy from halab.lab.lab import Lab
 @contextmanager
 def standby(node: Node) -> Iterator[None]:
     """Put the node in standby: it stays a member and runs no resources."""
-    with repair_after(node), _undone_by(node, "crm_standby --node %s --delete", node.name):
+    with repair_after(node), undone_with_quorum(node, "crm_standby --node %s --delete", node.name):
         node.check_output("crm_standby --node %s --update on", node.name)
         yield
 
@@ -30,7 +30,7 @@ def maintenance(what: Lab | Node) -> Iterator[None]:
     else:
         lab = what
         attribute = "--type crm_config --name maintenance-mode"
-    with _undone_by(lab.nodes[0], f"crm_attribute {attribute} --delete"):
+    with undone_with_quorum(lab.nodes[0], f"crm_attribute {attribute} --delete"):
         run_with_quorum(lab, f"crm_attribute {attribute} --update true")
         yield
 
@@ -42,7 +42,7 @@ def moved(node: Node, resource: str = SERVICE[-1]) -> Iterator[None]:
     Afterwards it may run there again, but stays where it is."""
     # `crm_resource --clear` would remove the student's bans and moves, too.
     ban = f'<rsc_location id="cli-ban-{resource}-on-{node.name}"/>'
-    with _undone_by(node, "cibadmin --delete --xml-text %s", ban):
+    with undone_with_quorum(node, "cibadmin --delete --xml-text %s", ban):
         run_with_quorum(node.lab, "crm_resource --ban --resource %s --node %s", resource, node.name)
         yield
 
@@ -51,14 +51,14 @@ def moved(node: Node, resource: str = SERVICE[-1]) -> Iterator[None]:
 def preferred(node: Node, resource: str) -> Iterator[None]:
     """Let the resource run on this node if it can, whatever it prefers otherwise."""
     start = '<rsc_location id="halab-drill"'
-    with _undone_by(node, "cibadmin --delete --xml-text %s", f"{start}/>"):
+    with undone_with_quorum(node, "cibadmin --delete --xml-text %s", f"{start}/>"):
         constraint = f'{start} rsc="{resource}" node="{node.name}" score="INFINITY"/>'
         run_with_quorum(node.lab, "cibadmin --create --scope constraints --xml-text %s", constraint)
         yield
 
 
 @contextmanager
-def _undone_by(node: Node, command: str, *args: object) -> Iterator[None]:
+def undone_with_quorum(node: Node, command: str, *args: object) -> Iterator[None]:
     """As `halab.drills.drill_notes.undone_by`, but the block may have cost the node its quorum."""
     with record_undo(node, command, *args):
         try:

@@ -12,8 +12,8 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from halab.cluster import pacemaker
+from halab.cluster.redaction import from_line, from_parameters
 from halab.core.errors import StudentError
-from halab.grading.redaction import from_line, from_parameters
 from halab.grading.verdict_parts import Evidence
 from halabctl.checker.failure_evidence.survey import Operation, Survey, Unit
 

@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from threading import Thread
 
+from halab.cluster.redaction import from_line
 from halab.core import answers, machine_load
 from halab.core.plain_values import listed
 from halab.core.timeouts import seconds
 from halab.grading import planted_faults, traffic
-from halab.grading.redaction import from_line
 from halab.grading.verdict_parts import Evidence, Parts
 from halab.lab import incident_record
 from halab.lab.lab import Lab

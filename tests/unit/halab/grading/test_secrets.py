@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from halab.grading.redaction import from_line, from_parameters, from_prose
+from halab.cluster.redaction import from_line, from_parameters, from_prose
 from tests.mutants import MUTANTS
 
 #: Messages of libqb, pacemaker, knet and the fence agents.

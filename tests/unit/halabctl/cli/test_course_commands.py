@@ -88,7 +88,7 @@ def test_fencing_is_demanded_before_anything_is_broken(
         measurement=SimpleNamespace(json={"gap": 1.5}), text="the page was gone for 1.5 s"
     )
     monkeypatch.setattr(drill_command, "current", lambda: inside_of(tmp_path))
-    monkeypatch.setattr(drill, "fencing_enabled", lambda lab: on)
+    monkeypatch.setattr(drill, "is_fencing_enabled", lambda lab: on)
     monkeypatch.setattr(prerequisites, "reached", lambda lab: 5)
 
     def run(lab: object, name: str, **what) -> SimpleNamespace:
