@@ -99,7 +99,9 @@ def work(lab: Lab, jobs: Sequence[Job], path: Path) -> int:
             drill = run(lab, fault)
             with path.open("a") as file:
                 file.write(json.dumps(drill.measurement.json) + "\n")
-            outcome = str(drill)
+            outcome = f"{fault} {drill.verdict}"
+            if drill.problem_left:
+                heal(lab)
         except MachineLacks as error:
             outcome = f"{fault} left out: {error.one_line}"
         except HalabError as error:

@@ -54,15 +54,13 @@ def is_skipped(lab: Lab, label: str) -> bool:
 
 
 @contextmanager
-def watched(
-    lab: Lab, label: str, names: dict[str, Any], target: str | None = None
-) -> Iterator[Watch]:
+def watched(lab: Lab, label: str, names: dict[str, Any], **client: str) -> Iterator[Watch]:
     """Run the block as the experiment of this label. `names` are the notebook's variables.
 
     It reads the prediction `guess` there, and sets `probe`, and `outages[label]` in seconds.
     """
     chapter = exercises.this_kernel.chapter
-    one = run_experiment.choose_experiment(chapter, label, target)
+    one = run_experiment.choose_experiment(chapter, label, **client)
     watch = Watch(lab, guess=_guess(names, label, one), names=names)
     with (
         lock_lab(lab, "a notebook's experiment"),

@@ -67,6 +67,11 @@ _watch = argument(
     "--watch", metavar="LABEL", help="wait for the effect, and show what a client saw"
 )
 _target = argument("--target", metavar="URL", help="with --watch: your own service")
+_expect = argument("--expect", metavar="TEXT", help="with --watch: a text that its page must have")
+_command = argument("--command", metavar="SHELL", help="with --watch: a command as the client")
+_verify = argument("--verify", metavar="SHELL", help="with --command: finds its write number $N")
+#: The options that describe the client of a watch, as `Probe` calls them.
+CLIENT_OPTIONS = ("target", "expect", "command", "verify")
 _file = argument("--file", metavar="PATH", help="write the cell's text into this file")
 
 
@@ -85,6 +90,9 @@ class LabMagics(Magics):
     @_keep
     @_watch
     @_target
+    @_expect
+    @_command
+    @_verify
     @cell_magic
     def host(self, line: str, cell: str) -> None:
         """Run the cell as root on the lab host."""
@@ -114,6 +122,9 @@ class LabMagics(Magics):
     @argument("--shadow", metavar="NAME", help="work on this shadow CIB, cut off from the cluster")
     @_watch
     @_target
+    @_expect
+    @_command
+    @_verify
     @cell_magic
     def node(self, line: str, cell: str) -> None:
         """Run the cell as root on a node, over SSH."""
@@ -176,6 +187,9 @@ class LabMagics(Magics):
     @_file
     @_watch
     @_target
+    @_expect
+    @_command
+    @_verify
     @cell_magic
     def nodes(self, line: str, cell: str) -> None:
         """Run the cell as root on several nodes at once. Equal answers are shown once."""
@@ -247,8 +261,9 @@ class LabMagics(Magics):
         commands: Callable[[str], str],
     ) -> None:
         """Run a cell's commands as the try of its exercise, and under its watch."""
-        if args.target and not args.watch:
-            raise UsageError("`--target` only says what to watch", fix="add `--watch LABEL`")
+        for option in CLIENT_OPTIONS:
+            if getattr(args, option) and not args.watch:
+                raise UsageError(f"`--{option}` only says what to watch", fix="add `--watch LABEL`")
         attempt = self._try(lab, args, undo)
         is_practice = args.exercise and self.last_exercise and self.last_exercise.kind == "practice"
         if is_practice and saved_clusters.is_grading_lab(lab.settings.paths):
@@ -274,10 +289,11 @@ class LabMagics(Magics):
         self, lab: Lab, args: Namespace, cell: str, commands: Callable[[str], str]
     ) -> None:
         assert self.shell
-        label, target = args.watch.strip("\"'"), (args.target or "").strip("\"'")
+        label = _unquote(args.watch)
+        client = {name: _unquote(getattr(args, name) or "") for name in CLIENT_OPTIONS}
         if is_skipped(lab, label):
             return
-        with watched(lab, label, self.shell.user_ns, target) as watch:
+        with watched(lab, label, self.shell.user_ns, **client) as watch:
             watch.output = commands(assignments(watch.variables) + cell)
 
     def _try(
@@ -329,3 +345,9 @@ def register(shell) -> None:
     shell.register_magics(LabMagics)
     if not any(isinstance(one, Unanswered) for one in shell.input_transformers_cleanup):
         shell.input_transformers_cleanup.append(Unanswered())
+
+
+def _unquote(word: str) -> str:
+    """Remove the pair of quotes that IPython leaves around an option's value."""
+    is_quoted = len(word) > 1 and word[0] == word[-1] and word[0] in "\"'"
+    return word[1:-1] if is_quoted else word

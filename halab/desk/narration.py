@@ -26,7 +26,8 @@ SILENCE = 8.0
 class Narrator:
     """A listener that prints each step with its time, and at the end the worst outage."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_heartbeat: bool = True) -> None:
+        self._has_heartbeat = has_heartbeat
         self._lock = RLock()
         self.begin()
 
@@ -43,7 +44,7 @@ class Narrator:
             elif step.kind == "timeline":
                 self._timelines.append(step.text)
             else:
-                if not self._now:
+                if not self._now and self._has_heartbeat:
                     Thread(target=self._fill_silence, args=(self._ended,), daemon=True).start()
                 if step.kind == "now" or not self._now:
                     self._now = step.text if step.kind == "now" else "working"
@@ -121,14 +122,17 @@ def watch(shell: Any) -> None:
 
 
 @contextmanager
-def narrated(now: str = "working") -> Iterator[None]:
-    """Show the steps of a command: in the cell that started it, or else on stderr."""
+def narrated(now: str = "working", *, has_heartbeat: bool = True) -> Iterator[None]:
+    """Show the steps of a command: in the cell that started it, or else on stderr.
+
+    With `has_heartbeat`, a line says after each silence that the work `now` goes on.
+    """
     listener = progress_events.to_parent()
     # A kernel has one of these variables. The outputs of a batch run have no steps.
     if not listener and {"JPY_PARENT_PID", RELAYED} & os.environ.keys() and not _person_looks():
         yield
         return
-    narrator = Narrator()
+    narrator = Narrator(has_heartbeat=has_heartbeat)
     with progress_events.listening(listener or narrator):
         progress_events.tell(progress_events.Step("now", now))
         try:

@@ -1,83 +1,86 @@
-"""A drill: inject one fault on the node that serves, record, heal the cluster, and explain.
+"""A drill injects one fault on the node that serves, records what happens, repairs, and judges.
 
-done = run(lab, "power-cut")
-done.measurement.gap, done.measurement.terms
+>>> result = run(lab, "power-cut")
+>>> result.verdict.passed, result.measurement.gap
+(True, 5.2)
 """
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from threading import Event
 
-from halab.cluster import fencing, pacemaker
+from halab.cluster import fencing
+from halab.cluster.clock import ClockStepped
 from halab.core import progress_events
-from halab.core.errors import DeadlinePassed, UsageError
-from halab.core.plain_values import listed
-from halab.core.timeouts import eventually, seconds
-from halab.drills import measure, until
+from halab.core.errors import DeadlinePassed, HalabError, LabError, UsageError
+from halab.core.timeouts import WAITS, eventually, seconds
+from halab.drills import drill_repair, measure, placement, preflight, until, verdict
+from halab.drills.client import ClientOptions
 from halab.drills.drill_undo import record_drill
-from halab.drills.faults.administration import preferred
-from halab.drills.faults.catalogue import FAULTS, OF_THE_COURSE, Entry, find
-from halab.drills.heal import heal, problems, quorate_node
+from halab.drills.faults import catalogue
+from halab.drills.faults.catalogue import Breaks, Entry
+from halab.drills.heal import quorate_node
 from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
-from halab.drills.measure import SERVICE, Measurement
+from halab.drills.measure import Measurement
 from halab.drills.probe import Probe
-from halab.drills.target import Target, of_service
+from halab.drills.service import Service
+from halab.drills.side_effects import SideEffectReader
+from halab.drills.verdict import SIGNS, Verdict
 from halab.lab.observations import pause
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
-#: Seconds that a fault lasts after the page is back, so that later effects are recorded too.
+#: Seconds that a fault lasts after the service is back, so that later effects are recorded too.
 HOLD = 5.0
+#: With a limit, the drill waits this many seconds longer, to measure an outage that just misses it.
+BEYOND_LIMIT = 20
 
 
 @dataclass(frozen=True)
 class DrillResult:
-    """A measurement, and the history that it was made from, for `halab.desk.figures.timeline`."""
+    """What a drill has measured, the history for `halab.figures.timeline`, and the verdict.
+
+    `problem_left` says what is still wrong with the cluster after the repair, if anything is.
+    """
 
     measurement: Measurement
     history: History
+    verdict: Verdict
+    problem_left: str = ""
 
     def __repr__(self) -> str:
-        m = self.measurement
-        return (
-            f"<drill {m.fault} {_with_fencing(m)}: "
-            f"page gone {m.gap:.1f} s, two holders {m.double:.1f} s>"
-        )
+        return self.text
 
     @property
     def came_back(self) -> bool:
         """Whether the client got answers again while the fault lasted."""
-        undone, _ = self.history.marks[-1]
-        return any(one.node and undone - 2 < one.sent < undone for one in self.history.samples)
+        return verdict.has_come_back(self.history)
 
     @property
     def text(self) -> str:
-        """The result for a person, one fact per line."""
-        m, answer = self.measurement, self.history.answer
-        lines = [f"{m.fault} on {m.victim}, {_with_fencing(m)}: {FAULTS[m.fault].about}"]
-        if not self.came_back:
-            lines.append(f"the {answer} did not come back while the fault lasted")
-        if m.gap:
-            lines.append(f"the {answer} was gone for {m.gap:.1f} s; {m.lost} requests lost")
-        else:
-            lines.append(f"the {answer} was never gone")
-        held = f"two holders for {m.double:.1f} s" if m.double else "never by two"
-        lines.append(f"held by {', then '.join(m.holders)}; {held}")
-        parts = [f"{name} {length:.1f} s" for name, length in m.terms.parts.items()]
-        if parts:
-            lines.append(f"from the fault to the {answer}: {', '.join(parts)}")
-        if m.predicted:
+        """The result for a person: the verdict and its reasons, then one fact per line."""
+        measured, answer, outcome = self.measurement, self.history.answer, self.verdict.outcome
+        lines = [f"{SIGNS[outcome]} The drill {measured.fault} on {measured.victim} {outcome}:"]
+        lines += [f"  - {reason}" for reason in self.verdict.reasons]
+        fencing_state = "with fencing" if measured.fencing else "without fencing"
+        lines.append(f"the fault, {fencing_state}: {catalogue.FAULTS[measured.fault].about}")
+        lines += self.verdict.events
+        if measured.gap:
             lines.append(
-                f"predicted: a new membership after {m.predicted:.1f} s (token and consensus)"
+                f"the {answer} was gone for {measured.gap:.1f} s; {measured.lost} requests lost"
             )
-        lines.append("the cluster is healthy again")
+        held = f"two holders for {measured.double:.1f} s" if measured.double else "never by two"
+        lines.append(f"held by {', then '.join(measured.holders)}; {held}")
+        if parts := [f"{name} {length:.1f} s" for name, length in measured.terms.parts.items()]:
+            lines.append(f"from the fault to the {answer}: {', '.join(parts)}")
+        if measured.predicted:
+            membership = f"a new membership after {measured.predicted:.1f} s"
+            lines.append(f"predicted: {membership} (token and consensus)")
+        if not self.problem_left:
+            lines.append("halab has undone the fault, and removed the failures that it caused")
         return "\n".join(lines)
-
-
-def _with_fencing(measurement: Measurement) -> str:
-    return "with fencing" if measurement.fencing else "without fencing"
 
 
 def run(
@@ -87,125 +90,155 @@ def run(
     hold: float = HOLD,
     service: Sequence[str] = (),
     target: str | None = None,
+    expect: str | None = None,
+    command: str | None = None,
+    verify: str | None = None,
+    processes: Sequence[str] = (),
+    limit: float | None = None,
 ) -> DrillResult:
-    """Inject one fault on the holder of the address, record until all is healed, and explain.
+    """Inject one fault on the holder of the address, repair the cluster, and return the verdict.
 
     Args:
         lab: a lab whose cluster runs the service.
         name: the name of a fault in the catalogue.
-        hold: seconds that the fault lasts after the page is back.
+        hold: seconds that the fault lasts after the service is back.
         service: its resources, in the order of their start, or their group; by default the
             course's.
-        target: what its client asks for: `http://ADDRESS[:PORT]/PATH` or `tcp://ADDRESS:PORT`.
+        target: the URL for which its client asks.
+        expect: a text that the page must contain.
+        command: a shell command as the client, with a counter in $N.
+        verify: a shell command that succeeds if the service still has the write number $N.
+        processes: the service's programs or pid files, if halab cannot tell them.
+        limit: the longest acceptable outage in seconds.
 
-    Raises UsageError for an unknown fault or resource, if halab cannot tell what to watch, if the
-    cluster is not healthy, and if another command holds the lab. Raises LabError if the cluster
-    cannot be healed."""
-    find(name)
-    with lock_lab(lab, "a drill"):
-        resources, watched = _service(lab, name, service, target)
-        with record_drill(lab, "a drill"):
-            return _run(lab, name, hold, resources, watched)
-
-
-def on_each_node(
-    lab: Lab, name: str, *, service: Sequence[str] = (), target: str | None = None
-) -> dict[str, DrillResult | None]:
-    """Node -> the drill of `run` with the service on that node; None if it does not go there."""
-    results: dict[str, DrillResult | None] = {}
-    with lock_lab(lab, "a drill"):
-        resources, watched = _service(lab, name, service, target)
-        address = watched.address if watched else lab.virtual_ip
-        for node in lab:
-            progress_events.say(f"{name} with the service on {node.name}")
-            with record_drill(lab, "a drill"), preferred(node, resources[0]):
-                node.run("crm_resource --wait", timeout=120)
-                is_there = lab.holder(address) == node.name
-                results[node.name] = _run(lab, name, HOLD, resources, watched) if is_there else None
-    return results
-
-
-def _service(
-    lab: Lab, fault: str, names: Sequence[str], url: str | None
-) -> tuple[tuple[str, ...], Target | None]:
-    """As `of_service`, for a cluster that a drill can leave as it was."""
-    node = quorate_node(lab)
-    status = pacemaker.status(node)
-    _refuse_failures(status)
-    if idle := [*status.standby, *status.maintenance, *status.unmanaged]:
-        message = f"the repair after a drill would end the standby or maintenance of {listed(idle)}"
-        raise UsageError(message, fix="end it yourself, then repeat the drill")
-    resources, target = of_service(node, tuple(names), url) if names or url else (SERVICE, None)
-    if target and fault in OF_THE_COURSE:
-        raise UsageError(f"{fault} only breaks the course's page", fix="choose another fault")
-    if target and not target.answers(2):
-        raise UsageError(
-            f"{target.url} does not answer even now", fix="check the port and the path"
-        )
-    _require_health(lab, node, target)
-    return resources, target
-
-
-def _refuse_failures(status: pacemaker.Status) -> None:
-    """The repair after a drill would erase a failure, or restart the cluster if it stays."""
-    if status.failures:
-        raise UsageError(
-            f"a drill needs a healthy cluster, but it lists a failure: {status.failures[0]}",
-            fix="remove the cause of each failure in `crm_mon -1rf`, run `crm resource refresh`, "
-            "and repeat the drill",
-        )
-
-
-def _require_health(lab: Lab, node: Node, target: Target | None) -> None:
-    """Raise UsageError for anything that the repair after a drill would take for its own work.
-
-    A cluster that has just been changed gets a moment to finish.
+    A drill that fails raises nothing. Raises UsageError for a wrong argument, if the cluster is not
+    healthy, and if another command holds the lab. Raises LabError if the lab itself fails.
     """
+    if name == catalogue.GO_LIVE:
+        raise UsageError(f"{name} is a set of faults", fix=f"run `halab drill {name}`")
+    catalogue.find(name)
+    preflight.require_valid_limit(limit)
+    client = ClientOptions(target, expect, command, verify)
+    resources = [service] if isinstance(service, str) else service
+    programs = [processes] if isinstance(processes, str) else processes
+    with lock_lab(lab, "a drill"):
+        drilled = preflight.prepare_service(lab, [name], resources, client, programs)
+        with record_drill(lab, "a drill"):
+            return run_on_holder(lab, name, drilled, hold=hold, limit=limit)
 
-    def first_problem() -> str:
-        _refuse_failures(pacemaker.status(node))
-        return next(problems(lab, target), "")
 
-    try:
-        eventually(first_problem, lambda problem: not problem, within="fact", every=0.5)
-    except DeadlinePassed as passed:
-        raise UsageError(
-            f"a drill needs a healthy cluster, but halab found this: {passed.seen}",
-            fix="correct that, or wait until the cluster is idle; then repeat the drill",
-        ) from None
-
-
-def _run(
-    lab: Lab, name: str, hold: float, service: tuple[str, ...], target: Target | None
+def run_on_holder(
+    lab: Lab, name: str, service: Service, *, hold: float = HOLD, limit: float | None = None
 ) -> DrillResult:
-    fault = find(name)
-    probe = Probe(lab, holders=True, target=target.url if target else None)
-    what = f"one node holds {probe.address}"
+    """Drill a service that `preflight` has accepted. The caller holds the lab, and keeps a note."""
+    fault = catalogue.find(name)
+    probe = Probe(lab, holders=True, address=service.address, **vars(service.client))
+    what = f"one node holds {service.address}"
     victim = lab.node(
-        eventually(lambda: lab.holder(probe.address) or "", within="failover", what=what)
+        eventually(lambda: lab.holder(service.address) or "", within="fact", what=what)
     )
-    fencing_on = is_fencing_enabled(lab)
-    injected = fault.on_service(victim, service) if fault.on_service else fault.inject(lab, victim)
+    is_fencing_on, reader = is_fencing_enabled(lab), SideEffectReader(lab, service)
+    problems, error = [], None
     with probe:
-        until.served(probe, by=victim)
-        begin = probe.mark(name)
-        with injected:
-            _await_page(probe, fault, victim, begin, hold)
-            end = probe.mark("undone")
-        heal(lab, settings=False, target=target)
-    history = probe.read_journals(victim, elsewhere=fault.page == "another")
-    history.service = service
-    return DrillResult(_measured(history, name, begin, end, fencing_on), history)
+        until.served(probe)
+        probe.mark(name)
+        try:
+            with fault.inject(victim, service):
+                progress_events.say(f"{name} on {victim.name}: waiting for the service")
+                problems += _wait_for_service(probe, fault, victim, service, hold, limit)
+                probe.mark("undone")
+                reader.read(skip=victim if fault.breaks.may_fence else None)
+                progress_events.say(f"undoing {name}, and waiting for the cluster")
+        except UsageError:
+            raise
+        except HalabError as caught:  # for example, a failed stop has got the node fenced
+            error = caught
+        if len(probe.history.marks) == 1:
+            probe.mark("undone")
+        drill_repair.bring_nodes_back(lab, victim if fault.breaks.may_fence else None)
+        effects = reader.read()
+        if error and not (effects.failed or effects.hanging):
+            raise error if isinstance(error, LabError) else LabError(error.one_line)
+        problem_left = repair_service(lab, service, home=victim)
+    if problem_left:
+        problems.append(f"the cluster has not recovered: {problem_left}")
+    if service.client.verify and probe.history.lost_writes is None:
+        problems.append("halab could not look for the acknowledged writes")
+
+    history = _read_history(probe, victim, fault, service)
+    measurement = _measure(history, name, is_fencing_on)
+    judged = verdict.judge(
+        history,
+        measurement,
+        effects,
+        fault.breaks,
+        limit=limit,
+        is_race=fault.breaks is Breaks.NETWORK and len(lab.nodes) == 2,
+        further_problems=tuple(problems),
+    )
+    return DrillResult(measurement, history, judged, problem_left)
 
 
-def _measured(
-    history: History, name: str, begin: float, end: float, fencing_on: bool
-) -> Measurement:
-    """What a history says about the fault of this name, which lasted from `begin` to `end` (s)."""
+def repair_service(lab: Lab, service: Service, *, home: Node) -> str:
+    """Clean up after a drill, and return what is still wrong; empty if nothing is.
+
+    If the service does not work where it has ended up, it goes back to `home`, where it worked.
+    """
+    drill_repair.clean_up(lab, service)
+    if lab.holder(service.address) != home.name and service.ask(lab):
+        progress_events.say(f"bringing the service back to {home.name}")
+        with suppress(HalabError), placement.service_on(home, service):
+            pass  # it stays there, unless the user's configuration prefers another node
+    return drill_repair.find_problem(lab, service)
+
+
+def is_fencing_enabled(lab: Lab) -> bool:
+    """Tell whether fencing is on. Raises StudentError if no node has quorum."""
+    return fencing.enabled(quorate_node(lab))
+
+
+def _wait_for_service(
+    probe: Probe, fault: Entry, victim: Node, service: Service, hold: float, limit: float | None
+) -> list[str]:
+    """Wait until the service is back, and `hold` seconds more. Return what remains of the fault.
+
+    A service that does not come back is no error here, because the verdict says so.
+    """
+    injected = probe.clock
+
+    def is_back() -> bool:
+        server = probe.since(injected)
+        if not server or (fault.expected_on == "another" and server == victim.name):
+            return False
+        return not fault.describe_rest(victim, service)
+
+    patience = WAITS["failover"] if limit is None else limit + BEYOND_LIMIT
+    with suppress(DeadlinePassed):
+        if fault.expected_on == "unaffected":  # its effect, if it has one, takes a while
+            Event().wait(seconds(hold))
+        eventually(is_back, within=patience, every=0.2)
+        Event().wait(seconds(hold))
+        eventually(is_back, within=max(patience - (probe.clock - injected), 0), every=0.2)
+    rest = fault.describe_rest(victim, service)
+    return [rest] if rest else []
+
+
+def _read_history(probe: Probe, victim: Node, fault: Entry, service: Service) -> History:
+    """Return the probe's history, with the nodes' journals if they can be read."""
+    history = replace(probe.history, victim=victim.name)
+    with suppress(ClockStepped, HalabError):  # the verdict does not depend on them
+        history = probe.read_journals(victim, elsewhere=fault.expected_on == "another")
+    history.service = service.resources
+    return history
+
+
+def _measure(history: History, name: str, is_fencing_on: bool) -> Measurement:
+    """Return what a history says about the time between its first mark and its last."""
+    begin, (end, _) = history.fault_at, history.marks[-1]
     requests = [sample for sample in history.samples if begin <= sample.sent <= end]
     return Measurement(
         fault=name,
-        fencing=fencing_on,
+        fencing=is_fencing_on,
         gap=round(measure.gap(history.outages, begin, end), 3),
         lost=sum(sample.node is None for sample in requests),
         wrong=sum(sample.wrong for sample in requests),
@@ -216,26 +249,6 @@ def _measured(
         unknown=sum(len(seen.unknown) for seen in history.observations),
         victim=history.victim,
         holders=tuple(history.holders),
-        predicted=sum(history.timeouts) if FAULTS[name].loss else None,
+        predicted=sum(history.timeouts) if catalogue.FAULTS[name].is_silent else None,
         terms=measure.explain(history).rounded,
     )
-
-
-def _await_page(probe: Probe, fault: Entry, victim: Node, begin: float, hold: float) -> None:
-    """Wait until the page is back, and for `hold` seconds more.
-
-    A page that does not come back in time is no error: the drill has measured that."""
-
-    with suppress(DeadlinePassed):
-        if fault.page == "another":
-            until.served(probe, other_than=victim)
-        elif fault.page == "same":
-            # A busy node may have lost a request just before. Its end is not the page's return.
-            until.served(probe)
-            until._back(probe, begin)
-    Event().wait(seconds(2 * hold if fault.page == "on" else hold))
-
-
-def is_fencing_enabled(lab: Lab) -> bool:
-    """Whether fencing is on. Raises StudentError if no node has quorum."""
-    return fencing.enabled(quorate_node(lab))

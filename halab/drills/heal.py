@@ -20,7 +20,6 @@ from halab.drills.node_repair import (
     restart_if_down,
     status_if_healthy,
 )
-lazy from halab.drills.target import Target
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -33,7 +32,7 @@ _in_force: set[tuple[str, str, str]] = set()
 
 
 @as_lab_errors()
-def heal(lab: Lab, *, settings: bool = True, target: Target | None = None) -> None:
+def heal(lab: Lab, *, settings: bool = True) -> None:
     """Bring the cluster back to health.
 
     Afterwards every fault is undone, all nodes are members and ready, no failure is left, and one
@@ -43,7 +42,6 @@ def heal(lab: Lab, *, settings: bool = True, target: Target | None = None) -> No
         lab: the lab of the cluster.
         settings: also undo what may be the student's own setting: the constraints that `move` and
             `ban` left, and values of corosync that differ from its file. A check leaves them.
-        target: what must answer in place of the course's page.
 
     Raises LabError with what is still wrong after the daemons were restarted: on the nodes that
     have a problem, or on all nodes if none has one (then a DC that stays busy for minutes may be to
@@ -64,13 +62,13 @@ def heal(lab: Lab, *, settings: bool = True, target: Target | None = None) -> No
     except DeadlinePassed:  # it has waited long enough, and the verification says what is wrong
         patience = 0
     try:
-        _verify(lab, patience, settings=settings, target=target)
+        _verify(lab, patience, settings=settings)
     except LabError:
         broken = tuple(node for node in lab if daemon_problem(node))
         lab.each(restart, broken or lab.nodes)
-        _verify(lab, "election", settings=settings, target=target)
+        _verify(lab, "election", settings=settings)
     if settings and _load_corosync_files(lab):
-        _verify(lab, "election", settings=settings, target=target)
+        _verify(lab, "election", settings=settings)
 
 
 def _load_corosync_files(lab: Lab) -> bool:
@@ -105,7 +103,7 @@ def _differs_from_its_file(node: Node) -> bool:
     return False
 
 
-def _verify(lab: Lab, within: str | float, *, settings: bool, target: Target | None) -> None:
+def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
     """Wait until the cluster has no problems, cleaning up meanwhile.
 
     Raises LabError with those that are left."""
@@ -115,7 +113,7 @@ def _verify(lab: Lab, within: str | float, *, settings: bool, target: Target | N
         # Two samples: a clean-up starts its probes a moment later, and they may find that a
         # resource is gone.
         left = stays(
-            lambda: list(problems(lab, target)),
+            lambda: list(problems(lab)),
             lambda left: not left,
             samples=2,
             every=seconds(0.5),
@@ -123,7 +121,7 @@ def _verify(lab: Lab, within: str | float, *, settings: bool, target: Target | N
         if left:
             with suppress(HalabError):
                 lab.each(restart_if_down)
-                _clean_up(lab, settings=settings, target=target)
+                _clean_up(lab, settings=settings)
         return left
 
     try:
@@ -159,7 +157,7 @@ def run_with_quorum(lab: Lab, command: str, *args: object) -> None:
     node.check_output(command, *args)
 
 
-def _clean_up(lab: Lab, *, settings: bool, target: Target | None) -> None:
+def _clean_up(lab: Lab, *, settings: bool) -> None:
     """Undo standby and maintenance, clean up failures, and remove stray addresses.
 
     With `settings`, also undo moves.
@@ -173,9 +171,7 @@ def _clean_up(lab: Lab, *, settings: bool, target: Target | None) -> None:
     if status.failures:
         if _stays_idle(node):
             node.run("crm_resource --cleanup")
-    elif not (target.answers() if target else ask(f"http://{lab.virtual_ip}/")) and _stays_idle(
-        node
-    ):
+    elif not ask(f"http://{lab.virtual_ip}/") and _stays_idle(node):
         # Something ended and nobody noticed: find it now, not at the next monitor.
         node.run("crm_resource --refresh")
     recovery.remove_stray_addresses(node)
@@ -203,26 +199,25 @@ def _stays_idle(node: Node) -> bool:
     return stays(lambda: pacemaker.idle(node), samples=2, every=seconds(1))
 
 
-def problems(lab: Lab, target: Target | None = None) -> Iterator[str]:
-    """What is wrong with the cluster, one text each; nothing if it is healthy.
+def problems(lab: Lab) -> Iterator[str]:
+    """Give a sentence for each thing that is wrong with the cluster or the course's page."""
+    yield from list_cluster_problems(lab)
+    sights = lab.holders()
+    if list(sights.values()).count(Sight.HELD) != 1 or Sight.UNKNOWN in sights.values():
+        seen = ", ".join(f"{sight} by {name}" for name, sight in sights.items())
+        yield f"{lab.virtual_ip} is {seen}"
+    page = ask(f"http://{lab.virtual_ip}/")
+    if page is None or page != lab.holder():
+        yield f"the page is served by {page or 'nobody'}"
 
-    A node or a service that does not answer is a problem too."""
+
+def list_cluster_problems(lab: Lab) -> Iterator[str]:
+    """Give a sentence for each node whose network, daemons or view of the cluster are wrong."""
     for name, fault in lab.network.faults(node.name for node in lab).items():
         yield f"{name}: {fault}"
     for name, problem in lab.each(_node_problem).items():
         if problem:
             yield f"{name}: {problem}"
-    address = target.address if target else lab.virtual_ip
-    sights = lab.holders(address)
-    seen_by_all = list(sights.values())
-    if seen_by_all.count(Sight.HELD) != 1 or Sight.UNKNOWN in seen_by_all:
-        seen = ", ".join(f"{sight} by {name}" for name, sight in sights.items())
-        yield f"{address} is {seen}"
-    if target:
-        if not target.answers():
-            yield f"{target.url} does not answer"
-    elif (page := ask(f"http://{address}/")) is None or page != lab.holder():
-        yield f"the page is served by {page or 'nobody'}"
 
 
 def _node_problem(node: Node) -> str:

@@ -23,15 +23,17 @@ from halab.lab.observations import Double, Observation, doubles
 
 @dataclass(frozen=True)
 class Sample:
-    """One request: when it was sent and when it ended (s), and the node whose page came back.
+    """One request: when it was sent and when it ended (s), and the node that served it.
 
-    `node` is None without a good answer. `wrong`: there was an answer, but not the page of a node.
+    Without a good answer, `node` is None, and `problem` says what the client got. `wrong` means
+    that the service answered, but with an error or another page.
     """
 
     sent: float
     done: float
     node: str | None
     wrong: bool = False
+    problem: str = ""
 
 
 @dataclass(frozen=True)
@@ -66,6 +68,8 @@ class History:
             read.
         service: the resources that the page needs; empty means those of the course.
         answer: what the client asks for, such as a page.
+        writes: how many writes of a user's command the service has acknowledged.
+        lost_writes: the numbers of those that it lacked afterwards; None if nobody has looked.
     """
 
     samples: list[Sample] = field(default_factory=list)
@@ -78,6 +82,8 @@ class History:
     timeouts: tuple[float, ...] = ()
     service: tuple[str, ...] = ()
     answer: str = "page"
+    writes: int = 0
+    lost_writes: list[int] | None = None
 
     @property
     def fault_at(self) -> float:

@@ -122,8 +122,13 @@ def _ensure_daemons(node: Node) -> None:
 
 def reachable(lab: Lab) -> tuple[Node, ...]:
     """The nodes that answer over SSH."""
-    answers = lab.each(lambda node: node.state == "running" and node.placed and node.answers)
+    answers = lab.each(is_reachable)
     return tuple(node for node in lab if answers[node.name])
+
+
+def is_reachable(node: Node) -> bool:
+    """Tell whether a node answers over SSH. It does not wait for one that is off or booting."""
+    return node.state == "running" and bool(node.placed) and node.answers
 
 
 def healthy(lab: Lab, among: tuple[Node, ...] | None = None) -> list[Node]:

@@ -15,20 +15,25 @@ import threading
 import time
 from bisect import insort
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
+from ipaddress import IPv4Address
 
-from halab.access.http import fetch
 from halab.cluster import journal
 from halab.cluster.clock import ClockWatch
-from halab.core.errors import LabError
+from halab.core.errors import LabError, StudentError
 from halab.core.timeouts import seconds
+from halab.drills.client import ClientOptions
+from halab.drills.command_client import TIMEOUT, CommandClient
 from halab.drills.history import History, Sample
-from halab.drills.target import Target
+from halab.drills.target import Reply, Target
 from halab.lab.observations import Double, Observer
 from halab.lab.predictions import timeouts_in_force
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
+#: Seconds between two runs of a user's command.
+COMMAND_PAUSE = 0.1
 #: A probe that ends adds its monotonic start and its history to these lists, for `story.py`.
 collectors: list[list[tuple[float, History]]] = []
 
@@ -43,7 +48,12 @@ class Probe:
         after: seconds to go on after the block.
         holders: whether an observer outside the nodes also records, ten times a second, who holds
             the address.
-        target: your own service, as `http://ADDRESS[:PORT]/PATH` or `tcp://ADDRESS:PORT`.
+        target: your own service, as an `http://`, `https://` or `tcp://` URL with its address.
+        expect: a text that the page must contain.
+        command: a shell command that asks instead, with a counter in $N. It runs on a node that
+            does not hold the address at first, and one run follows the other.
+        verify: a shell command that looks for the write number $N at the end of the block.
+        address: the address whose holders count; by default the target's, or the virtual IP.
     """
 
     def __init__(
@@ -55,15 +65,21 @@ class Probe:
         after: float = 0.5,
         holders: bool = False,
         target: str | None = None,
+        expect: str | None = None,
+        command: str | None = None,
+        verify: str | None = None,
+        address: IPv4Address | None = None,
     ) -> None:
         self._lab = lab
-        self._target = Target.parse(lab, target) if target else None
-        self.address = self._target.address if self._target else lab.virtual_ip
-        self.url = target or f"http://{self.address}/"
+        self._options = ClientOptions(target, expect, command, verify)
+        self.address = Target.parse(lab, target).address if target else address or lab.virtual_ip
+        self._client = self._options.make_client(lab, self.address)
+        self.url = self._options.describe(lab, self.address)
         self.every = every
         self.timeout = timeout
         self.after = after
-        self.history = History(watched=holders, answer="service" if target else "page")
+        answer = "page" if self._options.is_default else "service"
+        self.history = History(watched=holders, answer=answer)
         self._observer = Observer(lab, address=self.address) if holders else None
         self._stop = threading.Event()
         self._lock = threading.Lock()
@@ -74,8 +90,11 @@ class Probe:
         return f"<probe {self.url}: served by {servers or 'nobody'}>"
 
     def __enter__(self) -> Probe:
+        if isinstance(self._client, Target):
+            self._client.refuse_redirect(self._client.ask(self.timeout))
         if self.history.answer != "page":
-            self._cards = {n.mac: n.name for n in self._lab if n.identity.mac or n.answers}
+            known = [node for node in self._lab if node.identity.mac or node.answers]
+            self._names_by_mac = {node.mac: node.name for node in known}
         self._zero = time.monotonic()
         self._clock_watch = ClockWatch()
         if self._observer:
@@ -87,7 +106,7 @@ class Probe:
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._stop.wait(self.after)
         self._stop.set()
-        self._thread.join(seconds(self.timeout + 5))
+        self._thread.join(seconds(self.timeout + 2 * TIMEOUT))
         for collected in collectors:
             collected.append((self._zero, self.history))
         if self._observer:
@@ -96,6 +115,15 @@ class Probe:
             except LabError:
                 if kind is None:  # otherwise the block's own exception is the one to report
                     raise
+        if kind is None:
+            self._look_for_writes()
+
+    def _look_for_writes(self) -> None:
+        """Record which acknowledged writes are lost. A service that is down cannot tell."""
+        if isinstance(self._client, CommandClient) and self._options.verify and self.now:
+            self.history.writes = len(self._client.acknowledged)
+            with suppress(StudentError):
+                self.history.lost_writes = self._client.find_lost_writes()
 
     def mark(self, text: str) -> float:
         """Record that something was done now; return the time (s). The first mark is the fault."""
@@ -156,6 +184,10 @@ class Probe:
         return self.history.doubles
 
     def _request(self) -> None:
+        if isinstance(self._client, CommandClient):
+            while not self._stop.wait(max(self.every, COMMAND_PAUSE)):
+                self._sample()
+            return
         # While nobody answers, this many requests wait for their timeout at the same time.
         at_once = int(seconds(self.timeout) / self.every) + 1
         with ThreadPoolExecutor(at_once) as pool:
@@ -166,20 +198,23 @@ class Probe:
                 self._stop.wait(max(0.0, self.every - spent))
 
     def _sample(self) -> None:
-        sent = self.clock
-        node, answered = self._ask()
-        sample = Sample(sent, self.clock, node, wrong=answered and node is None)
+        sent, reply = self.clock, self._ask()
+        node = None if reply.problem else reply.server or self._guess_server()
+        is_wrong = reply.is_answer and node is None
+        sample = Sample(sent, self.clock, node, is_wrong, reply.problem)
         with self._lock:
-            insort(self.history.samples, sample, key=lambda one: one.sent)
+            insort(self.history.samples, sample, key=lambda other: other.sent)
 
-    def _ask(self) -> tuple[str | None, bool]:
-        """The node that gives a good answer, and whether there is any answer."""
-        if not self._target:
-            return fetch(self.url, self.timeout)
-        return (self.replier(), True) if self._target.answers(self.timeout) else (None, False)
+    def _ask(self) -> Reply:
+        return self._client.ask(self.timeout)
 
-    def replier(self) -> str:
-        """Only the course's page names its node. For others, the neighbour table has its card."""
+    def _guess_server(self) -> str:
+        """Return the node that has just answered, for an answer that does not name it."""
+        if isinstance(self._client, CommandClient):  # its packets do not pass the lab host
+            for observation in reversed(self.history.observations):
+                if len(observation.holders) == 1:
+                    return observation.holders[0]
+            return "a node"
         with open("/proc/net/arp") as table:  # proc_net(5)
-            cards = {words[0]: words[3] for words in map(str.split, table)}
-        return self._cards.get(cards.get(str(self.address), ""), "a node")
+            macs = {words[0]: words[3] for words in map(str.split, table)}
+        return self._names_by_mac.get(macs.get(str(self.address), ""), "a node")

@@ -111,10 +111,10 @@ def is_at_rest(node: Node) -> bool:
     return pacemaker.idle(node) and not len(scheduler.graph(node, pacemaker.cib(node)))
 
 
-def wait_until_at_rest(node: Node) -> None:
+def wait_until_at_rest(node: Node, within: str | float = "resource") -> None:
     """Wait until the cluster has nothing left to do. Raises DeadlinePassed."""
     what = "the cluster has nothing left to do"
-    eventually(lambda: is_at_rest(node), within="resource", what=what, retry=(StudentError,))
+    eventually(lambda: is_at_rest(node), within=within, what=what, retry=(StudentError,))
 
 
 def find_address_resource(node: Node) -> str:

@@ -1,115 +1,144 @@
-"""What a client asks for in a drill of your own service, and which address a resource has."""
+"""A target is the URL of a user's own service, for which a drill's client asks."""
 
 import re
 import socket
+from base64 import b64encode
 from contextlib import closing
-from dataclasses import dataclass
-from http.client import HTTPConnection, HTTPException
+from dataclasses import dataclass, field
+from functools import cache
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from ipaddress import IPv4Address
-from urllib.parse import urlsplit
+from typing import NamedTuple
+from urllib.parse import unquote, urljoin, urlsplit
+lazy import ssl
 
 from halab.access import network_guard
-from halab.cluster import effective, pacemaker, resource_tree, scheduler
-from halab.core.errors import UsageError, unknown
+from halab.access.http import LARGEST
+from halab.core.errors import UsageError
 from halab.core.timeouts import seconds
 lazy from halab.lab.lab import Lab
-lazy from halab.lab.node import Node
 
-#: Agents whose service answers HTTP, usually on port 80.
-WEB = re.compile("apache|httpd|nginx|haproxy")
+DEFAULT_PORTS = {"http": 80, "https": 443, "tcp": 0}
+SSH_PORT = 22
+FORMS = "write http://ADDRESS[:PORT]/PATH, the same with https, or tcp://ADDRESS:PORT"
+
+
+class Reply(NamedTuple):
+    """What a client got for one request.
+
+    Attributes:
+        problem: what was wrong with it, such as "HTTP status 502"; empty for a good answer.
+        is_answer: the service answered, if only with an error.
+        server: the node that served it, if the answer names one.
+        redirect: where a redirect leads.
+    """
+
+    problem: str = ""
+    is_answer: bool = True
+    server: str = ""
+    redirect: str = ""
 
 
 @dataclass(frozen=True)
 class Target:
-    """A page, or without a `path` a TCP port."""
+    """A web page, or a TCP port. `expect` is a text that the page must contain."""
 
-    url: str
+    scheme: str
     address: IPv4Address
     port: int
     path: str = ""
+    expect: str = ""
+    login: str = field(default="", repr=False)
 
     @classmethod
-    def parse(cls, lab: Lab, url: str) -> Target:
-        """Raises UsageError unless this is a URL with an address of the lab."""
-        fix = "write http://ADDRESS[:PORT]/PATH or tcp://ADDRESS:PORT"
+    def parse(cls, lab: Lab, url: str, expect: str = "") -> Target:
+        """Read a URL. Raises UsageError unless a client can ask for it in this lab."""
         try:
             parts = urlsplit(url)
             address = IPv4Address(parts.hostname or "")
-            port = parts.port or (80 if parts.scheme == "http" else 0)
-        except ValueError:
+            port = parts.port or DEFAULT_PORTS[parts.scheme]
+        except ValueError, KeyError:
             port = 0
-        if not port or parts.scheme not in ("http", "tcp") or not re.fullmatch("[!-~]+", url):
-            raise UsageError(f'"{url}" is not a target', fix=fix)
+        if not port or parts.scheme not in DEFAULT_PORTS or not re.fullmatch("[!-~]+", url):
+            shown = re.sub(r"[^/]*@", "", url)  # without a login
+            raise UsageError(f'"{shown}" is not a target', fix=FORMS)
         if address not in lab.settings.subnet:
-            raise UsageError(f"{address} is not in the lab's subnet {lab.settings.subnet}", fix=fix)
+            message = f"{address} is not in the lab's subnet {lab.settings.subnet}"
+            raise UsageError(message, fix=FORMS)
+        if port == SSH_PORT:  # sshd_config(5), PerSourcePenalties
+            raise UsageError(
+                "sshd locks out a client that connects to port 22 this often, and halab with it",
+                fix="name the service's own port, or give a `--command` that logs in",
+            )
+        if parts.scheme == "tcp":
+            if expect:
+                raise UsageError("a tcp:// target has no text", fix="leave `--expect` out")
+            return cls("tcp", address, port)
         path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-        return cls(url, address, port, path if parts.scheme == "http" else "")
+        login = unquote(f"{parts.username}:{parts.password or ''}") if parts.username else ""
+        return cls(parts.scheme, address, port, path, expect, login)
 
-    def answers(self, timeout: float = 0.5) -> bool:
-        """Whether the port accepts a connection, and a page comes with a status below 400."""
+    @property
+    def url(self) -> str:
+        """The URL for messages and reports, without its login and its query's values."""
+        port = "" if self.port == DEFAULT_PORTS[self.scheme] else f":{self.port}"
+        path = re.sub(r"=[^&]*", "=…", self.path)
+        return f"{self.scheme}://{self.address}{port}{path}"
+
+    def ask(self, timeout: float) -> Reply:
+        """Send one request. A good answer is a connection, or a page with a status below 300."""
         network_guard.before_connecting(self.address)
         try:
-            if not self.path:
+            if self.scheme == "tcp":
                 socket.create_connection((str(self.address), self.port), seconds(timeout)).close()
-                return True
-            with closing(HTTPConnection(str(self.address), self.port, seconds(timeout))) as client:
-                client.request("GET", self.path)
-                return client.getresponse().status < 400
+                return Reply()
+            return self._get_page(timeout)
+        except TimeoutError:
+            return Reply("no answer", is_answer=False)
+        except ConnectionRefusedError:
+            return Reply("a refused connection", is_answer=False)
+        except ssl.SSLError as error:
+            return Reply(f"the TLS error {error.reason}")
         except OSError, HTTPException:
-            return False
+            return Reply("no connection", is_answer=False)
+
+    def refuse_redirect(self, reply: Reply) -> None:
+        """Raise UsageError if a reply is a redirect, which says nothing about the page behind it."""
+        if not reply.redirect:
+            return
+        place = urlsplit(urljoin(self.url, reply.redirect))
+        port = re.search(r"(:\d+)?$", place.netloc)
+        instead = f"{place.scheme}://{self.address}{port[0] if port else ''}{place.path}"
+        raise UsageError(
+            f"{self.url} answers with a redirect, and halab follows none",
+            fix=f"give the address to which it leads as the target: {instead}",
+        )
+
+    def _get_page(self, timeout: float) -> Reply:
+        host, limit = str(self.address), seconds(timeout)
+        connection = (
+            HTTPSConnection(host, self.port, timeout=limit, context=_make_tls_context())
+            if self.scheme == "https"
+            else HTTPConnection(host, self.port, timeout=limit)
+        )
+        headers = {}
+        if self.login:
+            headers["Authorization"] = f"Basic {b64encode(self.login.encode()).decode()}"
+        with closing(connection):
+            connection.request("GET", self.path, headers=headers)
+            response = connection.getresponse()
+            if response.status >= 300:
+                location = response.getheader("Location", "") if response.status < 400 else ""
+                return Reply(f"HTTP status {response.status}", redirect=location)
+            if self.expect and self.expect.encode() not in response.read(LARGEST):
+                return Reply("a page without the expected text")
+            return Reply()
 
 
-def of_service(
-    node: Node, names: tuple[str, ...], url: str | None
-) -> tuple[tuple[str, ...], Target | None]:
-    """The primitives of a service, and what its client asks for; None is the course's page.
-
-    One of `names` and `url` is enough, unless that would leave a guess. Raises UsageError.
-    """
-    lab, cib = node.lab, pacemaker.cib(node)
-    resources = effective.resources(node, cib, node.name)
-    addresses = {name: one.params.get("ip") for name, one in resources.items() if _is_address(one)}
-    service: list[str] = []
-    for name in names:
-        if not (members := resource_tree.members(cib, name)):
-            raise unknown("resource", name, [one.get("id", "") for one in cib.iter("primitive")])
-        service += members
-    own = {name: addresses[name] for name in service if name in addresses}
-    if service and not own:
-        own = {name: addresses[name] for name in _moving_with(node, service) if name in addresses}
-    about = " and ".join(names)
-    if url:
-        target = Target.parse(lab, url)
-        known = own if service else addresses
-        found = [name for name in known if known[name] == str(target.address)]
-        if not found:
-            whose = f"moves with {about}" if service else "the cluster manages"
-            fix = "put the service and its IPaddr2 resource into one group, and name that address"
-            raise UsageError(f"{target.address} is not an address that {whose}", fix=fix)
-        return tuple(dict.fromkeys(found + service)), target
-    agents = [resources[name].agent for name in service if name in resources and name not in own]
-    if len(own) == 1 and all(map(WEB.search, agents)):
-        ((name, address),) = own.items()
-        whole = tuple(dict.fromkeys([name, *service]))
-        if address == str(lab.virtual_ip):
-            return whole, None
-        if agents:
-            return whole, Target.parse(lab, f"http://{address}/")
-    address = " or ".join(sorted(map(str, own.values()))) or "ADDRESS"
-    raise UsageError(
-        f"halab cannot tell what a client of {about} asks for",
-        fix=f"name the target (`--target`): tcp://{address}:PORT, or http://{address}/PATH",
-    )
-
-
-def _is_address(resource: effective.Resource) -> bool:
-    return resource.agent.endswith((":IPaddr", ":IPaddr2"))
-
-
-def _moving_with(node: Node, service: list[str]) -> set[str]:
-    """The resources that pacemaker would take along, by a group or by any kind of constraint."""
-    cib, found = pacemaker.cib(node), set()
-    for place in node.lab:
-        plan = scheduler.simulate(node, scheduler.only_on(cib, service[-1], place.name))
-        found |= {one.resource for one in plan.operations if one.task == "stop"}
-    return found
+@cache
+def _make_tls_context() -> ssl.SSLContext:
+    """Accept any certificate: a service in the lab has its own, and we ask it by its address."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context

@@ -124,19 +124,6 @@ def served(probe: Probe, *, by: Node | None = None, other_than: Node | None = No
     )
 
 
-def _back(probe: Probe, since: float) -> None:
-    """Wait until the page was gone after this moment (s), and has come back."""
-
-    def page() -> str:
-        if probe.now is None:
-            return "the page is gone"
-        outages = [one for one in probe.history.outages if one.start > since - 1]
-        return "" if outages else f"{probe.now} has served the page all the time"
-
-    what = "the page goes away, and comes back"
-    eventually(page, lambda wrong: not wrong, within="failover", what=what)
-
-
 def silent(probe: Probe) -> None:
     """Wait until the client outside got no page three times in a row."""
     eventually(

@@ -4,6 +4,7 @@ from typing import Any
 
 from halab.access.http import drops
 from halab.drills.probe import Probe
+from halab.drills.target import Reply
 from halab.lab.lab import Lab
 
 
@@ -15,5 +16,7 @@ class AddressProbe(Probe):
         super().__init__(lab, timeout=0.1, **options)
         self.history.answer = "reply"
 
-    def _ask(self) -> tuple[str | None, bool]:
-        return (None, False) if drops(self.address, 80, self.timeout) else (self.replier(), True)
+    def _ask(self) -> Reply:
+        return (
+            Reply("no reply", is_answer=False) if drops(self.address, 80, self.timeout) else Reply()
+        )

@@ -73,6 +73,8 @@ def describe_outage(history: History) -> str:
         text = f"{subject} was gone for {history.longest:.1f} s, and {server} serves it now."
     else:
         text = f"{subject} was never gone, and {server} serves it now."
+    if history.lost_writes is not None:
+        text += f" It has lost {len(history.lost_writes)} of {history.writes} acknowledged writes."
     if history.watched and history.doubles:
         holders = history.observations[-1].holders
         if len(holders) > 1:

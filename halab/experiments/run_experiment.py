@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from functools import partial
+from typing import Any
 
 from halab.core import manifests
 from halab.core.errors import DeadlinePassed, HalabError
@@ -59,13 +60,14 @@ def run_as_experiment(
     _judge_result(watch, experiment)
 
 
-def choose_experiment(chapter: str, label: str, target: str | None = None) -> Experiment:
+def choose_experiment(chapter: str, label: str, **client: str) -> Experiment:
     """Return the chapter's experiment of this label.
 
-    For the student's own label or target, return one that only measures.
+    For the student's own label or client, return one that only measures.
     """
-    if target:
-        return Experiment(client=partial(Probe, target=target), continues=True, noted=False)
+    if any(client.values()):
+        options: dict[str, Any] = {name: value for name, value in client.items() if value}
+        return Experiment(client=partial(Probe, **options), continues=True, noted=False)
     has_page = not chapter or chapter >= manifests.with_service().name
     measure_only = Experiment(
         client=Probe if has_page else AddressProbe, continues=True, noted=False

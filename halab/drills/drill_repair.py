@@ -1,0 +1,93 @@
+"""Bring the user's cluster back after a drill. It restarts no daemon on a node that was well."""
+
+from contextlib import suppress
+
+from halab.access.addresses import Sight
+from halab.cluster import pacemaker
+from halab.core.errors import DeadlinePassed, HalabError, StudentError
+from halab.core.timeouts import eventually
+from halab.drills import heal, node_repair, recovery
+lazy from halab.drills.service import Service
+lazy from halab.lab.lab import Lab
+lazy from halab.lab.node import Node
+
+#: Seconds that we wait for the cluster beyond the longest timeout of an action, and at most.
+BEYOND_TIMEOUT, LONGEST_WAIT = 40, 300
+#: Pacemaker's timeout for an action without one, in seconds.
+DEFAULT_TIMEOUT = 20
+
+
+def wait_for_actions(node: Node) -> None:
+    """Wait until the cluster is at rest, or until each action must have timed out."""
+    with suppress(DeadlinePassed):  # the verdict names the actions that hang
+        recovery.wait_until_at_rest(node, within=_calculate_patience(node))
+
+
+def bring_nodes_back(lab: Lab, victim: Node | None) -> None:
+    """Let all nodes be members again, and wait for the cluster. Its list of failures stays.
+
+    `victim` is the node whose daemons a fault may have damaged. Raises HalabError if a node does
+    not answer any more.
+    """
+    names = [node.name for node in lab]
+    baseline = recovery.Baseline(
+        reachable=names, members=names, online=names, had_failures=True, repairs_network=True
+    )
+    try:
+        recovery.recover(lab, baseline)
+    except HalabError:
+        if len(node_repair.reachable(lab)) < len(names):
+            raise
+        with suppress(HalabError):  # `clean_up` says what remains wrong
+            member = heal.quorate_node(lab)
+            if victim and not pacemaker.cib(member).xpath("//lrm_rsc_op[@op-status='-1']"):
+                # Without fencing, nobody has reset a node whose daemons have lost their state.
+                node_repair.restart(victim)
+                recovery.recover(lab, baseline)
+            else:
+                wait_for_actions(member)
+
+
+def clean_up(lab: Lab, service: Service) -> None:
+    """Remove the failures that a drill has caused, and let the cluster find what it has missed."""
+    with suppress(HalabError):  # `find_problem` says what remains wrong
+        member = heal.quorate_node(lab)
+        if pacemaker.status(member).failures:
+            member.run("crm_resource --cleanup")
+            recovery.wait_until_at_rest(member)
+        if service.ask(lab) or not lab.holder(service.address):
+            member.run("crm_resource --refresh")  # or it waits for the next monitor
+            recovery.wait_until_at_rest(member)
+        recovery.remove_stray_addresses(member)
+
+
+def find_problem(lab: Lab, service: Service) -> str:
+    """Return the first thing that is wrong with the cluster or the service; empty if nothing is.
+
+    A cluster that has just been changed gets a moment to finish.
+    """
+
+    def find_now() -> str:
+        if problem := next(heal.list_cluster_problems(lab), ""):
+            return problem
+        sights = lab.holders(service.address)
+        if list(sights.values()).count(Sight.HELD) != 1 or Sight.UNKNOWN in sights.values():
+            seen = ", ".join(f"{sight} by {name}" for name, sight in sights.items())
+            return f"{service.address} is {seen}"
+        problem = service.ask(lab)
+        return f"the client gets {problem}" if problem else ""
+
+    try:
+        return eventually(
+            find_now, lambda problem: not problem, within="fact", every=0.5, retry=(StudentError,)
+        )
+    except DeadlinePassed as passed:
+        return str(passed.seen)
+
+
+def _calculate_patience(node: Node) -> float:
+    cib = pacemaker.cib(node)
+    texts = [action.get("timeout", "") for action in cib.iter("op")]
+    texts.append(pacemaker.nvpairs(cib, "op_defaults").get("timeout", ""))
+    longest = max(pacemaker.milliseconds(text) / 1000 for text in texts)
+    return min(max(longest, DEFAULT_TIMEOUT) + BEYOND_TIMEOUT, LONGEST_WAIT)

@@ -1,0 +1,130 @@
+"""Bring a service to the node that a drill is about to break, or say what forbids that."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from copy import deepcopy
+
+from lxml import etree
+
+from halab.cluster import pacemaker, resource_tree, scheduler
+from halab.cluster.pacemaker import Element
+from halab.drills import drill_repair
+from halab.drills.faults.administration import preferred, undone_with_quorum
+from halab.drills.heal import run_with_quorum
+from halab.drills.service import Service
+lazy from halab.lab.node import Node
+
+#: How the ids of our temporary bans begin.
+BAN = "halab-drill-ban"
+DELETE_BANS = (
+    f"""cibadmin --delete-all --force --xpath '//rsc_location[starts-with(@id, "{BAN}")]'"""
+)
+
+
+@contextmanager
+def service_on(node: Node, service: Service) -> Iterator[None]:
+    """Let the service run on this node during the block, if it can. It may still fail over."""
+    with ExitStack() as stack:
+        if node.lab.holder(service.address) != node.name:
+            bans = etree.tostring(_make_bans(pacemaker.cib(node), service, node.name)).decode()
+            with undone_with_quorum(node, DELETE_BANS):
+                create = "cibadmin --create --scope constraints --xml-text %s"
+                run_with_quorum(node.lab, create, bans)
+                drill_repair.wait_for_actions(node)
+                # A preference also pulls the service back after the fault, so avoid it if we can.
+                if node.lab.holder(service.address) == node.name and _would_leave(node):
+                    stack.enter_context(preferred(node, service.resources[0]))
+            drill_repair.wait_for_actions(node)
+        yield
+
+
+def find_exclusion(member: Node, service: Service, name: str) -> str:
+    """Name the permanent constraints that keep the service from a node; empty if there are none.
+
+    The scheduler on `member` decides: the service could go there without them.
+    """
+    if member.lab.holder(service.address) == name:
+        return ""
+    cib = pacemaker.cib(member)
+
+    def can_move(ignored: list[str], is_symmetric: bool = False) -> bool:
+        changed = deepcopy(cib)
+        constraints = changed.findall("./configuration/constraints")[0]
+        for constraint in list(constraints):
+            if constraint.get("id") in ignored:
+                constraints.remove(constraint)
+        constraints.extend(_make_bans(cib, service, name))
+        if is_symmetric:
+            scheduler.set_option(changed, "symmetric-cluster", "true")
+        operations = scheduler.simulate(member, changed).operations
+        started = {
+            step.resource for step in operations if step.task == "start" and step.node == name
+        }
+        singles = {resource for resource in service.resources if not _find_clone(cib, resource)}
+        return singles <= started
+
+    if can_move([]):
+        return ""
+    candidates = list_permanent_constraints(cib)
+    for candidate in candidates:
+        if can_move([candidate]):
+            return f"the constraint {candidate}"
+    if can_move(candidates):  # several of them rule it out, each by itself
+        needed = [own for own in candidates if not can_move([c for c in candidates if c != own])]
+        return f"the constraints {' and '.join(needed)}"
+    if can_move([], is_symmetric=True):
+        return "symmetric-cluster=false, without a constraint for this node,"
+    return ""
+
+
+def list_permanent_constraints(cib: Element) -> list[str]:
+    """Return the ids of the locations and anti-colocations that no passing condition decides."""
+    transient = {pair.get("name") for pair in cib.iterfind(".//transient_attributes//nvpair")}
+    names = []
+    for constraint in cib.iterfind("./configuration/constraints/*"):
+        attributes = {expression.get("attribute") for expression in constraint.iter("expression")}
+        is_passing = attributes & transient or constraint.find(".//date_expression") is not None
+        is_apart = constraint.tag == "rsc_colocation" and constraint.get("score", "").startswith(
+            "-"
+        )
+        if is_apart or (constraint.tag == "rsc_location" and not is_passing):
+            names.append(constraint.get("id", ""))
+    return names
+
+
+def _make_bans(cib: Element, service: Service, name: str) -> Element:
+    """Return constraints that ban the address, and any primary role, from all nodes but one."""
+    roles = {service.resources[0]: {}}
+    for resource in service.resources:
+        clone = _find_clone(cib, resource)
+        if clone and _is_promotable(cib, clone):
+            roles[clone] = {"role": "Promoted"}
+    constraints = etree.Element("constraints")
+    for node in cib.iterfind("./configuration/nodes/node"):
+        other = node.get("uname", "")
+        for resource, role in roles.items() if other != name else ():
+            ban = {"id": f"{BAN}-{resource}-{other}", "rsc": resource, "node": other}
+            etree.SubElement(constraints, "rsc_location", ban | role, score="-INFINITY")
+    return constraints
+
+
+def _find_clone(cib: Element, resource: str) -> str:
+    """Return the id of the clone around a primitive; empty if it is in none."""
+    for outer in resource_tree.around(cib, resource):
+        if outer.tag == "clone":
+            return outer.get("id", "")
+    return ""
+
+
+def _is_promotable(cib: Element, clone: str) -> bool:
+    path = f".//clone[@id='{clone}']/meta_attributes/nvpair[@name='promotable']"
+    return any(pacemaker.truth(pair.get("value", "")) for pair in cib.iterfind(path))
+
+
+def _would_leave(node: Node) -> bool:
+    """Tell whether the cluster would move anything as soon as our bans are gone."""
+    cib = deepcopy(pacemaker.cib(node))
+    for constraint in cib.findall("./configuration/constraints/rsc_location"):
+        if constraint.get("id", "").startswith(BAN):
+            scheduler.remove(constraint)
+    return len(scheduler.graph(node, cib)) > 0

@@ -1,0 +1,152 @@
+"""Judge a drill. These functions only look at what was recorded, so they need no lab.
+
+A drill passes if the service came back in time, no two nodes held its address, no acknowledged
+write is lost, and nothing has happened that the fault does not explain.
+"""
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import Literal
+
+from halab.cluster import fencing
+from halab.drills.faults.catalogue import Breaks
+from halab.drills.history import History
+from halab.drills.measure import Measurement
+from halab.drills.side_effects import Action, SideEffects
+
+Outcome = Literal["passed", "failed", "not drilled"]
+SIGNS: dict[Outcome, str] = {"passed": "✔", "failed": "✘", "not drilled": "–"}
+#: The service is back if one of the requests in the fault's last seconds got a good answer.
+LAST_SECONDS = 2.0
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """How one drill has ended.
+
+    Attributes:
+        outcome: whether it passed.
+        reasons: why, one sentence each. After a failure, the likely cause comes first.
+        events: what else has happened, and the fault explains.
+    """
+
+    outcome: Outcome
+    reasons: tuple[str, ...]
+    events: tuple[str, ...] = ()
+
+    @property
+    def passed(self) -> bool:
+        """Whether the drill has passed."""
+        return self.outcome == "passed"
+
+    def __bool__(self) -> bool:
+        return self.passed
+
+    def __str__(self) -> str:
+        return f"{self.outcome}: {'; '.join(self.reasons)}"
+
+
+def judge(
+    history: History,
+    measurement: Measurement,
+    effects: SideEffects,
+    breaks: Breaks,
+    *,
+    limit: float | None = None,
+    is_race: bool = False,
+    further_problems: tuple[str, ...] = (),
+) -> Verdict:
+    """Judge a drill from its history, whose last mark is the end of the fault.
+
+    Args:
+        limit: the longest acceptable outage in seconds.
+        is_race: the fault has cut a pair of nodes in two, so that either one may be fenced.
+        further_problems: sentences about what else has gone wrong.
+    """
+    may_be_fenced = {measurement.victim} if breaks.may_fence else set()
+    if is_race:
+        may_be_fenced = {event.target for event in effects.fencings[:1]}
+    problems, events = sort_side_effects(effects, breaks, measurement.victim, may_be_fenced)
+
+    subject = f"the {history.answer}"
+    if not has_come_back(history):
+        problems.append(
+            f"{subject} did not come back while the fault lasted; {_describe_end(history)}"
+        )
+    elif limit is not None and measurement.gap > limit:
+        problems.append(
+            f"{subject} was gone for {measurement.gap:.1f} s, and the limit is {limit:g} s"
+        )
+    if measurement.double:
+        holders = " and ".join(history.doubles[0].nodes)
+        cause = "" if measurement.fencing else ", and fencing is off"
+        problems.append(f"{holders} both held the address for {measurement.double:.1f} s{cause}")
+    if history.lost_writes:
+        count = len(history.lost_writes)
+        problems.append(
+            f"{count} of {history.writes} acknowledged writes {'is' if count == 1 else 'are'} lost, "
+            f"the first one with N={history.lost_writes[0]}"
+        )
+    problems += further_problems
+    if problems:
+        return Verdict("failed", tuple(problems), tuple(events))
+
+    reason = f"{subject} was never gone"
+    if measurement.gap:
+        reason = f"{subject} was back after {measurement.gap:.1f} s"
+    if history.lost_writes is not None:
+        reason += f", and has all {history.writes} acknowledged writes"
+    return Verdict("passed", (reason,), tuple(events))
+
+
+def sort_side_effects(
+    effects: SideEffects, breaks: Breaks, victim: str, may_be_fenced: set[str]
+) -> tuple[list[str], list[str]]:
+    """Return a sentence for each side effect: those that the fault cannot explain, and the rest."""
+    problems: list[str] = []
+    events: list[str] = []
+    for action in effects.failed:
+        sentences = events if _is_explained(action, breaks, victim) else problems
+        log = f"; its log says: {action.log}" if action.log and sentences is problems else ""
+        sentences.append(f"{action} failed ({action.result}){log}")
+    problems += [f"{action} does not end" for action in effects.hanging]
+    for event in effects.fencings:
+        is_explained = event.status == "success" and event.target in may_be_fenced
+        (events if is_explained else problems).append(_describe_fencing(event))
+    return problems, events
+
+
+def has_come_back(history: History) -> bool:
+    """Tell whether the client got good answers just before the fault was undone."""
+    undone, _ = history.marks[-1]
+    during = [sample for sample in history.samples if history.fault_at < sample.sent < undone]
+    ended = [sample for sample in during if sample.done <= undone]
+    if not ended:
+        return False
+    return any(sample.node and sample.sent > ended[-1].sent - LAST_SECONDS for sample in ended)
+
+
+def _is_explained(action: Action, breaks: Breaks, victim: str) -> bool:
+    """Tell whether a failed action is a direct effect of the fault on its node."""
+    if action.node != victim or action.task in ("start", "promote", "probe"):
+        return False
+    if breaks is Breaks.SERVICE:  # a dead primary cannot be demoted in order, but it can be stopped
+        return action.task != "stop"
+    return breaks.may_fence
+
+
+def _describe_fencing(event: fencing.Event) -> str:
+    if event.status == "success":
+        return f"the cluster fenced {event.target}"
+    return f"the cluster could not fence {event.target}"
+
+
+def _describe_end(history: History) -> str:
+    """Say what the client mostly got in the end, and who held the address then."""
+    undone, _ = history.marks[-1]
+    problems = [sample.problem for sample in history.samples if sample.done <= undone]
+    common = Counter(filter(None, problems[-20:])).most_common(1)
+    observations = [seen for seen in history.observations if seen.at <= undone]
+    holders = " and ".join(observations[-1].holders) if observations else ""
+    got = common[0][0] if common else "no answer"
+    return f"the client got {got}, and {holders or 'no node'} held the address"
