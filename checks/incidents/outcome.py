@@ -213,7 +213,7 @@ def _test(lab: Lab, after: str, untouched: bool) -> RepairTest:
     """Test a repair, with the quickest steps first, up to the first one that fails."""
     # `lasting` calls our checks, which say nothing about a chapter whose checks a teacher replaced.
     names = [manifest.name for manifest in chapters.way_to(after)]
-    our_chapters = [name for name in names if is_ours(runner.module_of(name))]
+    our_chapters = [name for name in names if is_ours(runner.find_module(name))]
     progress_events.say("looking for mistakes that no reboot would mend")
     if lasting.in_setup(lab, our_chapters):
         return RepairTest(remaining_cause=STILL_WRONG, details=None)

@@ -1,4 +1,4 @@
-"""How often each check was graded and failed: a second failure gets a stronger hint."""
+"""Count how often each check was graded and failed, as a second failure gets a stronger hint."""
 
 from pathlib import Path
 
@@ -15,25 +15,25 @@ def count(check: str, verdict: str) -> tuple[int, int]:
     Without a lab's folder, or on a full disk, nothing is recorded: that only costs hints.
     """
     paths = load().paths
-    counted = verdict in ("passed", "failed", "warning")
-    failed = verdict in ("failed", "warning")
+    is_counted = verdict in ("passed", "failed", "warning")
+    has_failed = verdict in ("failed", "warning")
     try:
         with lock(paths.attempts_lock, lambda: None):  # so that two graders at once both count
-            attempts = _recorded(paths.attempts)
+            attempts = _read_attempts(paths.attempts)
             tries, failures = attempts.get(check, (0, 0))
-            if counted:
+            if is_counted:
                 tries += 1
-                if failed:
+                if has_failed:
                     failures += 1
                 attempts[check] = tries, failures
                 write_record(paths.attempts, attempts)
         return tries, failures
     except OSError, LabError:
-        return int(counted), int(failed)  # as if this were the first attempt
+        return int(is_counted), int(has_failed)  # as if this were the first attempt
 
 
-def _recorded(path: Path) -> dict[str, tuple[int, int]]:
-    """check -> (times graded, times failed). A damaged record only costs hints."""
+def _read_attempts(path: Path) -> dict[str, tuple[int, int]]:
+    """Return check id -> (times graded, times failed). A damaged record counts as empty."""
     try:
         return read_record(path, dict[str, tuple[int, int]], fix="") or {}
     except LabError:

@@ -9,7 +9,7 @@ from halab.core.paths import LabPaths
 
 
 @contextmanager
-def at_work(paths: LabPaths) -> Iterator[None]:
+def mark_busy(paths: LabPaths) -> Iterator[None]:
     """Mark the lab as busy. Each block has a lock of its own, so none waits for another."""
     with ExitStack() as stack:
         with suppress(OSError):  # the work goes on without its mark
@@ -18,7 +18,7 @@ def at_work(paths: LabPaths) -> Iterator[None]:
 
 
 def is_busy(paths: LabPaths) -> bool:
-    """True during such a block, in any process."""
+    """Tell whether any process has marked the lab as busy."""
     try:
         return any(held(path) for path in paths.locks.glob("*.busy"))
     except PermissionError:  # root has only just made the file

@@ -22,7 +22,8 @@ lazy import pytest
 lazy from halab import our_checks
 lazy from halabctl.checker import collection, evidence, judging, listing, plugin
 
-#: What pytest and the checks import later. Imported early, these modules need not be compiled.
+#: Modules that pytest and the checks need later. We import them while Python may still read their
+#: .pyc files, which `main` then forbids.
 PRELOADED = ("halab.access.ssh", "halab.cluster.effective", "unittest")
 
 

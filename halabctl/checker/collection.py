@@ -17,7 +17,7 @@ class OurModule(pytest.Module):
 
 
 def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> OurModule | None:
-    """Leave a teacher's modules to pytest."""
+    """Collect one of our modules as an `OurModule`, and leave a teacher's to pytest."""
     if our_checks.is_ours(module_path):
         return OurModule.from_parent(parent, path=module_path)
     return None

@@ -1,4 +1,4 @@
-"""A check has run out of time on a node. Is that the lab's fault, or the student's?
+"""Decide whether a timeout in a check is the lab's fault or the student's.
 
 The class of the error cannot tell: a command or a wait ends in the same way on an overloaded
 machine, and on a cluster whose configuration makes an agent hang. So we look at the lab.
@@ -20,12 +20,12 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: In the error of a command that did not end, this follows the node's name (`halab.access.ssh`).
-COMMAND = ": `"
-#: What waits in this code waits for the lab host or the hypervisor, not for a node.
-LABS_CODE = ("host", "lab/engines", "core/command.py", "access/hypervisor.py")
+BEFORE_COMMAND = ": `"
+#: A timeout in these parts of `halab/` concerns the lab host or the hypervisor, and no node.
+LAB_MODULES = ("host", "lab/engines", "core/command.py", "access/hypervisor.py")
 
 
-def judged(lab: Lab | None, error: pytest.ExceptionInfo) -> pytest.ExceptionInfo:
+def assign_blame(lab: Lab | None, error: pytest.ExceptionInfo) -> pytest.ExceptionInfo:
     """Return a finding in place of a timeout that is the student's fault; else `error` itself."""
     timeout = error.value
     if lab is None or not isinstance(timeout, DeadlinePassed):
@@ -35,14 +35,14 @@ def judged(lab: Lab | None, error: pytest.ExceptionInfo) -> pytest.ExceptionInfo
         are_waits_shortened = seconds(1) < CHECK_WAITS
         if is_overloaded() or are_waits_shortened or _waited_for_lab(error):
             return False
-        return _is_well(lab)
+        return _is_lab_healthy(lab)
 
     try:
         # Record the decision with the answers, because a regrade has no lab to look at.
         if answers.ask(
             is_student_error, bool, "lab is well", answers.recording.check, timeout.expected
         ):
-            raise _finding(timeout)  # pytest makes an ExceptionInfo only of what was raised
+            raise _make_finding(timeout)  # pytest makes an ExceptionInfo only of what was raised
     except Mismatch:
         return pytest.ExceptionInfo.from_current()
     except answers.NotRecorded:
@@ -51,31 +51,33 @@ def judged(lab: Lab | None, error: pytest.ExceptionInfo) -> pytest.ExceptionInfo
 
 
 def _waited_for_lab(error: pytest.ExceptionInfo) -> bool:
+    """Tell whether the timeout happened in a wait for the lab host, the hypervisor or a boot."""
     if any(entry.name == "wait_for_ssh" for entry in error.traceback):
         return True  # a node that answers now has only booted slowly
     paths = [Path(entry.path) for entry in error.traceback]
-    return any(path.is_relative_to(PACKAGE / part) for path in paths for part in LABS_CODE)
+    return any(path.is_relative_to(PACKAGE / part) for path in paths for part in LAB_MODULES)
 
 
-def _is_well(lab: Lab) -> bool:
-    """Whether the network is whole, and every node runs, is seen and answers at once."""
+def _is_lab_healthy(lab: Lab) -> bool:
+    """Tell whether the network is intact, and every node runs, is seen and answers at once."""
 
-    def prompt(node: Node) -> bool:
+    def answers_at_once(node: Node) -> bool:
         if node.state != "running" or node.seen_addresses is None:
             return False
         return node.answers and node.run("true", timeout=1).ok  # the first command may connect
 
     with answers.recording.paused(), suppress(HalabError):
         faults = lab.network.faults(node.name for node in lab)
-        return not faults and all(lab.each(prompt).values())
+        return not faults and all(lab.each(answers_at_once).values())
     return False
 
 
-def _finding(passed: DeadlinePassed) -> Mismatch:
-    node, ran, rest = passed.expected.partition(COMMAND)
-    if not ran:
-        finding = Mismatch.about_value(passed.expected, passed.seen, "crm_mon -1rf")
-        return finding.explain(lambda: f"The check waited in vain until {passed.expected}.")
+def _make_finding(timeout: DeadlinePassed) -> Mismatch:
+    """Return the finding for a wait that was in vain, or for a command that did not end."""
+    node, is_command, rest = timeout.expected.partition(BEFORE_COMMAND)
+    if not is_command:
+        finding = Mismatch.about_value(timeout.expected, timeout.seen, "crm_mon -1rf")
+        return finding.explain(lambda: f"The check waited in vain until {timeout.expected}.")
     command, _, ending = rest.rpartition("` ")
     command = textwrap.shorten(command, 80, placeholder=" …")
     finding = Mismatch("the command ends", f"it {ending}", "ps -ef --forest")

@@ -34,10 +34,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Open the file of answers."""
-    if kept := config.getoption("--halab-keep"):
-        answers.recording.keep(kept)
-    if again := config.getoption("--halab-again"):
-        answers.recording.play_back(again)
+    if new_file := config.getoption("--halab-keep"):
+        answers.recording.keep(new_file)
+    if old_file := config.getoption("--halab-again"):
+        answers.recording.play_back(old_file)
 
 
 @pytest.hookimpl(trylast=True)
@@ -47,25 +47,26 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         return
     path = config.getoption("--halab-report")
     report = Report.load(path)
-    names = {plugin.id_of(item) for item in items}
+    check_ids = {plugin.get_id(item) for item in items}
     for chapter in report.chapters:
-        chapter.checks = [check for check in chapter.checks if check.id in names]
+        chapter.checks = [check for check in chapter.checks if check.id in check_ids]
     report.save(path)
-    again = {plugin.id_of(item) for item in items if _is_new(item)}
-    for item in items:  # a report has the partial points of a guard only after they were weighed
-        if plugin.mark_of(item).get("guard") and plugin.mark_of(item).get("partial"):
-            again.add(plugin.id_of(item))
-    items[:] = plugin.with_dependent(items, again)
+    to_run = {plugin.get_id(item) for item in items if _has_changed(item)}
+    # A guard with partial points must run again too: the report has only its scaled points.
+    for item in items:
+        if plugin.get_marker(item).get("guard") and plugin.get_marker(item).get("partial"):
+            to_run.add(plugin.get_id(item))
+    items[:] = plugin.add_dependents(items, to_run)
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Note which check asks from now on."""
-    name = plugin.id_of(item)
-    answers.recording.begin(name)
+    """Record the following questions under this check's id, with the digest of its code."""
+    check_id = plugin.get_id(item)
+    answers.recording.begin(check_id)
     if item.config.getoption("--halab-keep"):
-        answers.ask(lambda: _code(item), str, "code", name)
-    if item.config.getoption("--halab-again") and checked_chapters.breaks_cluster(name):
+        answers.ask(lambda: _digest_code(item), str, "code", check_id)
+    if item.config.getoption("--halab-again") and checked_chapters.breaks_cluster(check_id):
         raise NotRecorded("this check breaks the cluster, so it needs a running lab")
 
 
@@ -77,26 +78,26 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
         outcome.force_exception(answers.recording.unanswered)
 
 
-def _is_new(item: pytest.Item) -> bool:
-    """True if this check, with this code, has not run before."""
-    name = plugin.id_of(item)
-    answers.recording.begin(name)
+def _has_changed(item: pytest.Item) -> bool:
+    """Tell whether a check is new, or its code has changed since the answers were recorded."""
+    check_id = plugin.get_id(item)
+    answers.recording.begin(check_id)
     try:
-        return answers.ask(str, str, "code", name) != _code(item)
+        return answers.ask(str, str, "code", check_id) != _digest_code(item)
     except NotRecorded:
         return True
 
 
-def _code(item: pytest.Item) -> str:
-    """A digest of the source of a check, the arguments of its marker, and `halab.cluster`."""
+def _digest_code(item: pytest.Item) -> str:
+    """Return a digest of a check's source, the arguments of its marker, and `halab.cluster`."""
     assert isinstance(item, pytest.Function)
     folders = (item.path.parent, item.config.rootpath, *manifests.own_folders())
-    parts = [json.dumps(plugin.mark_of(item), sort_keys=True, default=str), _cluster_code()]
-    parts += sources.of_check(item.module, item.originalname, folders)
+    parts = [json.dumps(plugin.get_marker(item), sort_keys=True, default=str), _read_cluster_code()]
+    parts += sources.collect_sources(item.module, item.originalname, folders)
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]
 
 
 @cache
-def _cluster_code() -> str:
-    """The source of `halab.cluster`, which parses the cluster's answers for all checks."""
+def _read_cluster_code() -> str:
+    """Return the source of `halab.cluster`, which parses the cluster's answers for all checks."""
     return "".join(path.read_text() for path in sorted((PACKAGE / "cluster").glob("*.py")))

@@ -1,4 +1,4 @@
-"""The report for other programs: JSON, JUnit XML, CSV and Markdown.
+"""Export the report for other programs: as JSON, JUnit XML, CSV and Markdown.
 
 Each format names the lab that the verdicts are about: versions, engine, image, instance and start.
 It says for each check how long it took and how often it was graded.
@@ -16,7 +16,7 @@ from halab.grading.report import SIGNS, Check, Report
 #: The columns of a check in CSV, after the chapter's name and the check's id.
 FIELDS = ("title", "verdict", "points", "max_points", "attempts", "seconds", "held_back")
 #: The lab's facts that are single words.
-LAB = ("name", "engine", "release", "image_digest", "instance", "start")
+LAB_FACTS = ("name", "engine", "release", "image_digest", "instance", "start")
 #: Verdict -> JUnit's element for it; passed and warning have none.
 ELEMENTS = {"failed": "failure", "error": "error", "skipped": "skipped"}
 #: Characters that XML 1.0 cannot contain, such as a terminal's escapes in a command's output.
@@ -28,34 +28,36 @@ MARKUP = re.compile(r"([\\`*_~\[\]|#])")
 FORMULA = re.compile(r"""(?:^|(?<=[;\t\r\n]))(?=[ "]*[=+\-@＝＋－＠])|^(?=[\t\r])""")
 
 
-def as_text(cell: str) -> str:
-    """Keep a spreadsheet from running any part of a cell. Numbers and a lone dash stay."""
+def escape_formulas(cell: str) -> str:
+    """Escape a cell so that a spreadsheet runs no part of it. Numbers and a lone dash stay."""
     return cell if re.fullmatch(r"-[\d.,]*", cell) else FORMULA.sub("'", cell)
 
 
-def csv_line(cells: Iterable[str]) -> str:
-    """A line of CSV (RFC 4180), in quotes if a spreadsheet could split it at other separators."""
+def format_csv_line(cells: Iterable[str]) -> str:
+    """Return a line of CSV (RFC 4180), quoted if a spreadsheet could split it at `;` or a tab."""
     row, text = list(cells), io.StringIO()
-    has_others = re.search("[;\t]", "".join(row))
-    csv.writer(text, quoting=csv.QUOTE_ALL if has_others else csv.QUOTE_MINIMAL).writerow(row)
+    has_other_separators = re.search("[;\t]", "".join(row))
+    csv.writer(text, quoting=csv.QUOTE_ALL if has_other_separators else csv.QUOTE_MINIMAL).writerow(
+        row
+    )
     return text.getvalue()
 
 
 def as_sheet(rows: Iterable[Iterable[object]]) -> str:
-    """CSV in which text stays text."""
-    return "".join(csv_line(as_text(str(cell)) for cell in row) for row in rows)
+    """Return rows as CSV, in which no cell can become a formula."""
+    return "".join(format_csv_line(escape_formulas(str(cell)) for cell in row) for row in rows)
 
 
 def as_json(report: Report) -> str:
-    """The report as it is stored, by the schema `report.schema.json`."""
+    """Return the report as it is stored, by the schema `report.schema.json`."""
     return report.model_dump_json(by_alias=True, indent=1)
 
 
 def as_csv(report: Report) -> str:
-    """One line per check (RFC 4180), with the lab's facts; versions as `name=version` words."""
+    """Return one line per check, with the lab's facts, and its versions as `name=version` words."""
     versions = " ".join(f"{name}={version}" for name, version in report.lab.versions.items())
-    facts = [*(getattr(report.lab, name) for name in LAB), versions]
-    rows = [["chapter", "check", *FIELDS, *(f"lab_{name}" for name in LAB), "versions"]]
+    facts = [*(getattr(report.lab, name) for name in LAB_FACTS), versions]
+    rows = [["chapter", "check", *FIELDS, *(f"lab_{name}" for name in LAB_FACTS), "versions"]]
     for chapter in report.chapters:
         for check in chapter.checks:
             values = [getattr(check, name) for name in FIELDS]
@@ -64,7 +66,7 @@ def as_csv(report: Report) -> str:
 
 
 def as_markdown(report: Report) -> str:
-    """One table per chapter, as GitHub shows them. A message is below the title of its check."""
+    """Return one table per chapter, for GitHub. A message is below the title of its check."""
     lines = []
     for chapter in report.chapters:
         lines += [f"### {chapter.name}: {chapter.score}", ""]
@@ -72,21 +74,21 @@ def as_markdown(report: Report) -> str:
         for check in chapter.checks:
             text = "\n".join(filter(None, (check.title, check.shown_message)))
             verdict = f"{SIGNS[check.verdict]} {check.verdict}"
-            lines.append(f"| {_plain(text)} | {verdict} | {check.score} |")
+            lines.append(f"| {_escape_markdown(text)} | {verdict} | {check.score} |")
         lines += ["", chapter.guard_note, ""] if chapter.guard_note else [""]
     return "\n".join(lines)
 
 
-def _plain(text: str) -> str:
-    """A text of several lines in one cell, without any markup of its own."""
+def _escape_markdown(text: str) -> str:
+    """Escape a text of several lines for one cell of a Markdown table."""
     escaped = MARKUP.sub(r"\\\1", html.escape(text, quote=False))
     return "<br>".join(escaped.splitlines())
 
 
 def as_junit(report: Report) -> str:
-    """One test suite per chapter, one test case per check, as Jenkins and GitLab read JUnit XML."""
+    """Return JUnit XML for Jenkins or GitLab: a test suite per chapter, a test case per check."""
     root = ElementTree.Element("testsuites", name="halab")
-    facts = {name: getattr(report.lab, name) for name in LAB} | report.lab.versions
+    facts = {name: getattr(report.lab, name) for name in LAB_FACTS} | report.lab.versions
     for chapter in report.chapters:
         verdicts = [check.verdict for check in chapter.checks]
         suite = ElementTree.SubElement(

@@ -93,11 +93,13 @@ class ImageShell:
             input=input,
             where=self.name,
         )
-        if not result.stdout:  # not even the empty line, so the status is not the command's
-            raise _broken(result.stderr)
+        # Our `echo` shows that the shell has started. Without it, the status is not the command's.
+        if not result.stdout:
+            raise _make_start_error(result.stderr)
         return replace(result, command=line, stdout=result.stdout[1:])
 
     def _start(self) -> subprocess.Popen[str]:
+        """Start the process that holds the namespaces, and wait until the image is ready."""
         process = subprocess.Popen(
             ["unshare", *NAMESPACES, "--pid", "--fork", "sh", "-c", PREPARE, "sh", self._folder],
             stdin=subprocess.PIPE,
@@ -107,10 +109,11 @@ class ImageShell:
         )
         assert process.stdout
         if not process.stdout.readline():
-            raise _broken(process.communicate()[1])
+            raise _make_start_error(process.communicate()[1])
         return process
 
 
-def _broken(stderr: str) -> LabError:
+def _make_start_error(stderr: str) -> LabError:
+    """Return the error for tools that do not start in the image."""
     why = stderr.strip()[-300:]
     return LabError(f"pacemaker's tools do not run in the image: {why}", fix="halab doctor")

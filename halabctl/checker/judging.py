@@ -1,6 +1,7 @@
-"""The pytest plugin that lets a teacher's `assert` judge like `require` (`halab.core.conditions`).
+"""The pytest plugin that lets a teacher's `assert` judge like `require`.
 
 To Python, `{"pacemaker01": False}` is true. So is `all()` of it, which looks only at the keys.
+So we rewrite a teacher's modules on import, and apply `halab.core.conditions` to such values.
 """
 
 import ast
@@ -19,7 +20,7 @@ from halab import our_checks
 from halab.core.conditions import SelectedDict, SelectedList, is_answer, is_true
 
 #: The teacher's files that this process has imported.
-loaded: list[Path] = []
+loaded_files: list[Path] = []
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -36,7 +37,7 @@ class Finder:
         self.folders = folders
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        """The module's spec, if there is such a module."""
+        """Return the module's spec, if there is such a module."""
         for finder in sys.meta_path:
             if not isinstance(finder, Finder) and (spec := finder.find_spec(name, path, target)):
                 file = Path(spec.origin or "")
@@ -47,11 +48,11 @@ class Finder:
 
 
 class Loader(SourceFileLoader):
-    """Loads a teacher's module."""
+    """Loads a teacher's module, after `Judging` has rewritten it."""
 
     def get_code(self, fullname: str) -> CodeType:
         """The module's code with our changes, and with pytest's messages in a module of checks."""
-        loaded.append(Path(self.path))
+        loaded_files.append(Path(self.path))
         source = self.get_data(self.path)
         tree = ast.fix_missing_locations(Judging().visit(ast.parse(source, self.path)))
         if Path(self.path).name.startswith("test_"):
@@ -60,25 +61,25 @@ class Loader(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         """Run the module with the names that our changes use."""
-        vars(module).update(_judged=judged, _answers=answers)
+        vars(module).update(_judged=judge_value, _answers=unpack_answers)
         vars(module).update(_ListComp=SelectedList, _DictComp=SelectedDict)
         super().exec_module(module)
 
 
 class Judging(ast.NodeTransformer):
-    """Puts a call around each value that may hold several answers."""
+    """Rewrites a module's syntax tree: wraps each value that may hold several answers in a call."""
 
     def visit_Assert(self, node: ast.Assert) -> ast.Assert:
-        """`assert x` becomes `assert _judged(x)`."""
+        """Turn `assert x` into `assert _judged(x)`."""
         self.generic_visit(node)
-        node.test = _judge(node.test)
+        node.test = _wrap_condition(node.test)
         return node
 
     def visit_Call(self, node: ast.Call) -> ast.Call:
-        """`all(x)` becomes `all(_answers(x))`."""
+        """Turn `all(x)` into `all(_answers(x))`, and `any(x)` likewise."""
         self.generic_visit(node)
         if ast.unparse(node.func) in ("all", "any"):
-            node.args = [_call("_answers", one) for one in node.args]
+            node.args = [_make_call("_answers", argument) for argument in node.args]
         return node
 
     def visit_ListComp(self, node: ast.ListComp | ast.DictComp) -> ast.expr:
@@ -94,33 +95,39 @@ class Judging(ast.NodeTransformer):
         filters = "\n".join(ast.unparse(test) for loop in node.generators for test in loop.ifs)
         self.generic_visit(node)
         if re.search(tests_outcome, filters):
-            return _call(f"_{type(node).__name__}", node)
+            return _make_call(f"_{type(node).__name__}", node)
         return node
 
     visit_DictComp = visit_ListComp
 
 
-def _judge(test: ast.expr) -> ast.expr:
+def _wrap_condition(test: ast.expr) -> ast.expr:
+    """Wrap the condition of an `assert`, or each operand of its `and` and `or`, in `_judged`."""
     if isinstance(test, ast.BoolOp):
-        test.values = [_judge(one) for one in test.values]
+        test.values = [_wrap_condition(operand) for operand in test.values]
     # pytest explains a comparison only if it sees it. `getattr` asks whether a function exists.
     is_plain = isinstance(test, ast.BoolOp | ast.Compare | ast.UnaryOp)
-    return test if is_plain or ast.unparse(test).startswith("getattr(") else _call("_judged", test)
+    return (
+        test
+        if is_plain or ast.unparse(test).startswith("getattr(")
+        else _make_call("_judged", test)
+    )
 
 
-def _call(name: str, argument: ast.expr) -> ast.Call:
+def _make_call(name: str, argument: ast.expr) -> ast.Call:
+    """Return the syntax tree of `name(argument)`."""
     return ast.copy_location(ast.Call(ast.Name(name, ast.Load()), [argument], []), argument)
 
 
-def judged(value: object) -> object:
-    """False for a value that only looks true; else the value, which pytest's message shows."""
+def judge_value(value: object) -> object:
+    """Return False for a value that only looks true; else the value, for pytest's message."""
     return value if not value or is_true(value) else False
 
 
-def answers(several: Iterable[object]) -> Iterable[object]:
-    """What `all` and `any` should look at."""
-    if isinstance(several, SelectedList | SelectedDict):
-        return [True] * len(several)
-    if isinstance(several, dict) and all(map(is_answer, several.values())):
-        return several.values()
-    return several
+def unpack_answers(collection: Iterable[object]) -> Iterable[object]:
+    """Return what `all` and `any` should look at, such as a dictionary's values, not its keys."""
+    if isinstance(collection, SelectedList | SelectedDict):
+        return [True] * len(collection)
+    if isinstance(collection, dict) and all(map(is_answer, collection.values())):
+        return collection.values()
+    return collection

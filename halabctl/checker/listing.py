@@ -1,4 +1,7 @@
-"""The pytest plugin that examines and lists checks, and selects all cases of a check."""
+"""The pytest plugin that refuses checks with slips, and lists the checks for `--halab-list`.
+
+A slip is a mistake in a teacher's check (`halabctl.checker.slips`).
+"""
 
 import json
 from collections.abc import Iterator
@@ -8,8 +11,8 @@ import pytest
 
 from halab import our_checks
 from halabctl.checker import judging, markers, plugin, source_slips
-from halabctl.checker.slips import Listing, at
-from halabctl.checker.source_slips import place
+from halabctl.checker.slips import Listing, add_location
+from halabctl.checker.source_slips import locate_check
 
 #: The name of a module that does not load -> why.
 errors: dict[str, str] = {}
@@ -32,60 +35,69 @@ def pytest_exception_interact(node: pytest.Item | pytest.Collector, call: pytest
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Write the list if asked to, or refuse slips. Let `unit` stand for `unit[a]` and `unit[b]`."""
+    """Write the list if asked to; otherwise refuse to run checks with slips.
+
+    Also let `--halab-only unit` stand for the parametrized cases `unit[a]` and `unit[b]`.
+    """
     path = config.getoption("--halab-list")
     modules = [file for file in map(Path, config.args) if not our_checks.is_ours(file)]
-    found = list(in_markers(items))
+    all_slips = list(find_marker_slips(items))
     if not errors:
-        found += source_slips.of(modules, judging.loaded, items)
-    if path and not errors:  # in a run, such a check is skipped: it may need a held-back one
-        found += in_needs(items)
-    slips = list(dict.fromkeys(found))
+        all_slips += source_slips.find_in_modules(modules, judging.loaded_files, items)
+    # Only a listing looks at `needs`. In a run, a needed check may be held back, and so be absent.
+    if path and not errors:
+        all_slips += find_unmet_needs(items)
+    slips = list(dict.fromkeys(all_slips))
     if path:
-        checks = {plugin.id_of(item): plugin.mark_of(item) for item in items}
-        path.write_text(json.dumps(Listing(checks, slips, errors), default=plain))
+        checks = {plugin.get_id(item): plugin.get_marker(item) for item in items}
+        path.write_text(json.dumps(Listing(checks, slips, errors), default=_as_json_value))
         pytest.exit("listed", returncode=0)
     if slips:
         items.clear()  # or the report would still take them
         raise pytest.UsageError("\n".join(slips))
-    for item in items:  # only a run shows what a lambda or a generated check returns
+    # We cannot read what a lambda or a generated check returns, so let pytest refuse a value.
+    for item in items:
         if not getattr(getattr(item, "function", None), "__name__", "").startswith("test"):
             item.add_marker(pytest.mark.filterwarnings("error::pytest.PytestReturnNotNoneWarning"))
-    ids = [plugin.id_of(item) for item in items]
+    ids = [plugin.get_id(item) for item in items]
     wanted = []
     for name in config.option.halab_only:
-        wanted += [one for one in ids if one.startswith(f"{name}[")] or [name]
+        wanted += [check_id for check_id in ids if check_id.startswith(f"{name}[")] or [name]
     config.option.halab_only = wanted
 
 
-def in_markers(items: list[pytest.Item]) -> Iterator[str]:
-    """The slips in the names and markers of these checks, each with its file and line."""
-    first: dict[str, pytest.Item] = {}
+def find_marker_slips(items: list[pytest.Item]) -> Iterator[str]:
+    """Yield the slips in the names and markers of these checks, each with its file and line."""
+    first_by_id: dict[str, pytest.Item] = {}
     for item in items:
-        name, slips = plugin.id_of(item), list(markers.slips(item))
-        if first.setdefault(name, item) is not item:
-            file, line = place(first[name])
-            slips.append(f"two checks have the same name: {name}; see {file.name}, line {line}")
-        yield from (at(*place(item), slip) for slip in slips)
+        check_id, slips = plugin.get_id(item), list(markers.find_slips(item))
+        if first_by_id.setdefault(check_id, item) is not item:
+            file, line = locate_check(first_by_id[check_id])
+            slips.append(f"two checks have the same name: {check_id}; see {file.name}, line {line}")
+        yield from (add_location(*locate_check(item), slip) for slip in slips)
 
 
-def in_needs(items: list[pytest.Item]) -> Iterator[str]:
-    """The checks that never run, because nothing can meet their `needs`."""
-    needs = {plugin.id_of(item): plugin._needs(item) for item in items}
+def find_unmet_needs(items: list[pytest.Item]) -> Iterator[str]:
+    """Yield a slip for each check that never runs, because nothing can meet its `needs`."""
+    needs = {plugin.get_id(item): plugin.list_needed_ids(item) for item in items}
     for item in items:
-        name = plugin.id_of(item)
-        known = [one for one in needs if one.startswith(name.partition("/")[0])]
-        names = [one.partition("/")[2].removeprefix("held-back/") for one in known]
-        for needed in plugin.mark_of(item).get("needs", ()):
+        check_id = plugin.get_id(item)
+        chapter_ids = [
+            other_id for other_id in needs if other_id.startswith(check_id.partition("/")[0])
+        ]
+        names = [other_id.partition("/")[2].removeprefix("held-back/") for other_id in chapter_ids]
+        for needed in plugin.get_marker(item).get("needs", ()):
             if needed not in names:
                 slip = f'{item.name} needs "{needed}", but the checks are {", ".join(names)}'
-                yield at(*place(item), slip)
+                yield add_location(*locate_check(item), slip)
         # A held-back check may need the public one of its own name.
-        needed_ids = (needs[name] - {name}) or needs[name]
-        if name in plugin._reached(needed_ids, needs):
-            yield at(*place(item), f"{item.name} needs itself, directly or not, so it never runs")
+        needed_ids = (needs[check_id] - {check_id}) or needs[check_id]
+        if check_id in plugin.find_reachable(needed_ids, needs):
+            yield add_location(
+                *locate_check(item), f"{item.name} needs itself, directly or not, so it never runs"
+            )
 
 
-def plain(value: object) -> object:
-    """A value of a marker that JSON has no form for."""
+def _as_json_value(value: object) -> object:
+    """Convert a marker's value that JSON has no form for."""
     return list(value) if isinstance(value, (set, frozenset)) else str(value)

@@ -66,13 +66,13 @@ from halabctl.checker.failure_evidence.hidden_causes import HiddenCause
 from halabctl.checker.image_shell import ImageShell
 
 #: Seconds that one check may take: several of the longest named waits, on a busy machine.
-LIMIT = 400
+TIME_LIMIT = 400
 #: The report of this run. It is written after each verdict.
 REPORT = pytest.StashKey[Report]()
 #: Sends a step to whoever started this run; None if nobody listens there.
 _PARENT = pytest.StashKey[progress_events.Listener | None]()
 #: The verdict of a needed check in plain words.
-ENDED = {
+VERDICT_PHRASES = {
     "failed": "failed",
     "skipped": "was skipped",
     "error": "ended in an error",
@@ -88,14 +88,14 @@ class Progress:
     #: A check that failed or was skipped -> the failed check that explains it, which may be
     #: itself; "" if there is none.
     causes: dict[str, str] = field(default_factory=dict)
-    #: The checks that have seen what later checks need, whatever their verdict is.
+    #: The checks that have called `needs_met`, whatever their verdict is.
     met: set[str] = field(default_factory=set)
     #: The evidence that this run has shown, each with its chapter.
     shown: set[str] = field(default_factory=set)
 
 
 _PROGRESS = pytest.StashKey[Progress]()
-#: The id of each guard, also of those that do not run now -> its partial points.
+#: The id of each guard, even one that does not run now -> its points before they are scaled.
 _GUARDS = pytest.StashKey[dict[str, float]]()
 
 
@@ -132,25 +132,25 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     The checks of an exercise run in the order in which they are given: the first one that fails
     explains the others.
     """
-    config.stash[_GUARDS] = {id_of(item): 0.0 for item in items if mark_of(item).get("guard")}
+    config.stash[_GUARDS] = {get_id(item): 0.0 for item in items if get_marker(item).get("guard")}
     wanted = config.getoption("--halab-only")
-    asked = [item for item in items if not wanted or id_of(item) in wanted]
+    asked = [item for item in items if not wanted or get_id(item) in wanted]
     if wanted and not config.getoption("--halab-separately"):
-        asked.sort(key=lambda item: wanted.index(id_of(item)))
-    items[:] = _after_their_needs(asked, items)
+        asked.sort(key=lambda item: wanted.index(get_id(item)))
+    items[:] = _order_by_needs(asked, items)
 
 
-def _after_their_needs(asked: list[pytest.Item], known: list[pytest.Item]) -> list[pytest.Item]:
-    """Return these checks and the known ones that they need, each after all that it needs."""
-    ids = {item: id_of(item) for item in known}
-    seen: set[pytest.Item] = set()
+def _order_by_needs(asked: list[pytest.Item], known: list[pytest.Item]) -> list[pytest.Item]:
+    """Return the checks in `asked` and those of `known` that they need, each after its needs."""
+    ids = {item: get_id(item) for item in known}
+    visited: set[pytest.Item] = set()
     ordered: list[pytest.Item] = []
 
     def add(item: pytest.Item) -> None:
-        if item in seen:
+        if item in visited:
             return
-        seen.add(item)
-        needs = _needs(item)
+        visited.add(item)
+        needs = list_needed_ids(item)
         for other in known:
             if ids[other] in needs:
                 add(other)
@@ -161,59 +161,59 @@ def _after_their_needs(asked: list[pytest.Item], known: list[pytest.Item]) -> li
     return ordered
 
 
-def with_dependent(items: list[pytest.Item], wanted: set[str]) -> list[pytest.Item]:
-    """Return these checks, and those that need them, directly or not."""
+def add_dependents(items: list[pytest.Item], wanted: set[str]) -> list[pytest.Item]:
+    """Return the checks with the `wanted` ids, and those that need them, directly or not."""
     needed_by: dict[str, set[str]] = {}
     for item in items:
-        for needed in _needs(item):
-            needed_by.setdefault(needed, set()).add(id_of(item))
-    reached = _reached(wanted, needed_by)
-    return [item for item in items if id_of(item) in reached]
+        for needed in list_needed_ids(item):
+            needed_by.setdefault(needed, set()).add(get_id(item))
+    reached = find_reachable(wanted, needed_by)
+    return [item for item in items if get_id(item) in reached]
 
 
-def _needs(item: pytest.Item) -> set[str]:
-    """The possible ids of the checks that a check needs: public ones and held-back ones."""
-    places = [_chapter(item)]
-    if _held_back(item):
-        places.append(f"{_chapter(item)}/held-back")
-    return {f"{place}/{name}" for place in places for name in mark_of(item).get("needs", ())}
+def list_needed_ids(item: pytest.Item) -> set[str]:
+    """Return the ids that the checks in a check's `needs` may have, public or held back."""
+    places = [_get_chapter(item)]
+    if _is_held_back(item):
+        places.append(f"{_get_chapter(item)}/held-back")
+    return {f"{place}/{name}" for place in places for name in get_marker(item).get("needs", ())}
 
 
-def _rests_on(item: pytest.Function) -> list[str]:
-    """The checks that explain a failure of this one, besides those that it needs.
+def _list_explaining_ids(item: pytest.Function) -> list[str]:
+    """Return the ids of the checks that explain a failure of this one, besides its `needs`.
 
-    The module that defines this check names those of other chapters in RESTS_ON. If other chapters
-    have the same check, it is one of them. In an exercise, they are the checks listed before this.
+    These are the checks that its module names in `RESTS_ON`, the same check in other chapters, and
+    in an exercise the checks that are listed before it.
     """
     if item.config.getoption("--halab-separately"):
         return []
     declared = item.function.__globals__.get("RESTS_ON", {})
-    found = list(declared.get(item.name.removeprefix("test_"), ()))
+    check_ids = list(declared.get(item.name.removeprefix("test_"), ()))
     exercise = item.config.getoption("--halab-only")
-    if id_of(item) in exercise:
-        found += exercise[: exercise.index(id_of(item))]
+    if get_id(item) in exercise:
+        check_ids += exercise[: exercise.index(get_id(item))]
     for other in item.session.items:
-        same = isinstance(other, pytest.Function) and other.function is item.function
-        if same and other.path != item.path:
-            found.append(id_of(other))
-    return found
+        is_same_check = isinstance(other, pytest.Function) and other.function is item.function
+        if is_same_check and other.path != item.path:
+            check_ids.append(get_id(other))
+    return check_ids
 
 
-def _cause(item: pytest.Item) -> str:
-    """The id of the earlier failed check that explains a failure of this one; "" without one."""
+def _find_cause(item: pytest.Item) -> str:
+    """Return the id of an earlier failed check that explains a failure of this one, or ""."""
     assert isinstance(item, pytest.Function)
     progress = item.config.stash[_PROGRESS]
-    earlier = [*sorted(_needs(item) - progress.met), *_rests_on(item)]
+    earlier = [*sorted(list_needed_ids(item) - progress.met), *_list_explaining_ids(item)]
     return next(filter(None, map(progress.causes.get, earlier)), "")
 
 
-def _reached(names: set[str], ways: dict[str, set[str]]) -> set[str]:
-    """These names, and all that the ways lead to from them."""
-    found, new = set(names), set(names)
-    while new:
-        new = {name for start in new for name in ways.get(start, ())} - found
-        found |= new
-    return found
+def find_reachable(names: set[str], edges: dict[str, set[str]]) -> set[str]:
+    """Return these ids, and all that `edges` leads to from them, directly or not."""
+    reached, frontier = set(names), set(names)
+    while frontier:
+        frontier = {name for start in frontier for name in edges.get(start, ())} - reached
+        reached |= frontier
+    return reached
 
 
 @pytest.hookimpl(trylast=True)
@@ -230,12 +230,12 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         report = Report.load(path)
         _restore_progress(progress, report, session.items)
     else:
-        report = _report(path)
-        graded = {_chapter(item) for item in session.items}
+        report = _open_report(path)
+        graded = {_get_chapter(item) for item in session.items}
         report.chapters = [chapter for chapter in report.chapters if chapter.name not in graded]
     session.config.stash[REPORT] = report
     for item in session.items:
-        _enter(report, item, "error", "the checker, not you: it ended before this check")
+        _enter_verdict(report, item, "error", "the checker, not you: it ended before this check")
     _save(report, session.config)
 
 
@@ -245,9 +245,9 @@ def _restore_progress(progress: Progress, report: Report, items: list[pytest.Ite
         progress.verdicts.update({check.id: check.verdict for check in chapter.checks})
     for item in items:
         # If a check was not skipped then, its needs were met.
-        if progress.verdicts.get(id_of(item)) in ("passed", "failed", "warning"):
-            progress.met.update(_needs(item))
-    progress.met.difference_update(map(id_of, items))  # these checks will tell us again
+        if progress.verdicts.get(get_id(item)) in ("passed", "failed", "warning"):
+            progress.met.update(list_needed_ids(item))
+    progress.met.difference_update(map(get_id, items))  # these checks will tell us again
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -264,7 +264,7 @@ def pytest_internalerror(excinfo: pytest.ExceptionInfo[BaseException]) -> None:
 def lab() -> Iterator[Lab]:
     """The lab in which this process runs. All checks share its connections."""
     lab = Lab(answers.ask(lambda: current().settings, Settings, "settings"))
-    image = answers.ask(lambda: _image(lab.host), str, "image")
+    image = answers.ask(lambda: _find_image(lab.host), str, "image")
     shell = ImageShell(Path(image)) if image else None
     settled.watched, scheduler.trusted = lab, shell
     yield lab
@@ -274,17 +274,18 @@ def lab() -> Iterator[Lab]:
     lab.close()
 
 
-def _image(host: Host) -> str:
-    """The folder of the golden image; empty unless this is the machine's side of a lab host."""
-    machines_side = host.inside and host.record.two_sides and not student_side.here()
-    return host.record.image if machines_side else ""
+def _find_image(host: Host) -> str:
+    """Return the golden image's folder; empty unless this is the machine's side of a lab host."""
+    is_machines_side = host.inside and host.record.two_sides and not student_side.here()
+    return host.record.image if is_machines_side else ""
 
 
 @pytest.fixture
 def cib(lab: Lab) -> Element:
     """The CIB of the first node. Whether all nodes have the same CIB is a check of its own."""
     settled.let_transition_end(lab.nodes[0])
-    # What a check compares with the CIB must not be older than it. The image only computes.
+    # Facts that a check compares with this CIB must not be older than it. The image's answers may
+    # stay, because they depend only on their input.
     FACT_CACHE.forget(but=ImageShell.name)
     return require_soon(
         lambda: pacemaker.cib(lab.nodes[0]),
@@ -301,35 +302,36 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     Shorten the waits of a check that is unlikely to pass because an earlier one failed.
     """
     read_only = getattr(getattr(item, "module", None), "READ_ONLY", False)
-    # What a held-back check does to the cluster is in no report, so it is not told either.
-    narrates = item.config.stash[_PARENT] and not _held_back(item)
-    _send(item, progress_events.Step("now", f"checking: {_title(item)}"))
+    # The steps of a held-back check are secret, so they are not passed on.
+    narrates = item.config.stash[_PARENT] and not _is_held_back(item)
+    _send_step(item, progress_events.Step("now", f"checking: {_get_title(item)}"))
     with (
         FACT_CACHE.shared(read_only),
-        short_waits() if _cause(item) else nullcontext(),
-        progress_events.listening(partial(_send, item)) if narrates else nullcontext(),
+        short_waits() if _find_cause(item) else nullcontext(),
+        progress_events.listening(partial(_send_step, item)) if narrates else nullcontext(),
     ):
         yield
 
 
-def _send(item: pytest.Item, step: progress_events.Step) -> None:
+def _send_step(item: pytest.Item, step: progress_events.Step) -> None:
+    """Send a step of progress to whoever started this run, if anybody listens."""
     if parent := item.config.stash[_PARENT]:
         parent(step._replace(of_check=True))
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Skip a check if one that it needs has not seen what it needs."""
+    """Skip a check if one that it needs has neither passed nor called `needs_met`."""
     needs.met.clear()
-    chapter, progress = _chapter(item), item.config.stash[_PROGRESS]
-    for needed in mark_of(item).get("needs", ()):
+    chapter, progress = _get_chapter(item), item.config.stash[_PROGRESS]
+    for needed in get_marker(item).get("needs", ()):
         check = f"{chapter}/{needed}"
         if check not in progress.verdicts:
             check = f"{chapter}/held-back/{needed}"
         verdict = progress.verdicts.get(check, "not run")
         if verdict not in ("passed", "warning") and check not in progress.met:
-            title = _titles(item.session).get(check, needed)
-            pytest.skip(f"needs “{title}”, which {ENDED[verdict]}")
+            title = _list_titles(item.session).get(check, needed)
+            pytest.skip(f"needs “{title}”, which {VERDICT_PHRASES[verdict]}")
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -338,21 +340,21 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
 
     A check that catches the interruption and returns is late all the same.
     """
-    limit = seconds(LIMIT)
+    limit = seconds(TIME_LIMIT)
     overrun = verdict.Overrun(f"this check was still running after {limit:g} s")
-    late = False
+    is_late = False
 
     def interrupt(number: int, frame: object) -> None:
-        nonlocal late
-        late = True
+        nonlocal is_late
+        is_late = True
         raise overrun
 
-    before = signal.signal(signal.SIGALRM, interrupt)
+    old_handler = signal.signal(signal.SIGALRM, interrupt)
     signal.setitimer(signal.ITIMER_REAL, limit, 1)
     outcome = yield
     signal.setitimer(signal.ITIMER_REAL, 0)
-    signal.signal(signal.SIGALRM, before)
-    if late:
+    signal.signal(signal.SIGALRM, old_handler)
+    if is_late:
         outcome.force_exception(overrun)  # type: ignore[attr-defined]
 
 
@@ -363,19 +365,19 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
     if call.when == "teardown" or (call.when == "setup" and call.excinfo is None):
         return  # what happens after a verdict does not change it
     if call.excinfo:
-        call.excinfo = deadlines.judged(settled.watched, call.excinfo)
-    outcome = _final_verdict(item, call)
+        call.excinfo = deadlines.assign_blame(settled.watched, call.excinfo)
+    outcome = _decide_outcome(item, call)
     _update_progress(item, outcome.verdict)
     only = item.config.getoption("--halab-only")
-    is_asked_for = not only or id_of(item) in only  # the others run only because these need them
-    tries, failures = attempts.count(id_of(item), outcome.verdict if is_asked_for else "")
+    is_asked_for = not only or get_id(item) in only  # the others run only because these need them
+    tries, failures = attempts.count(get_id(item), outcome.verdict if is_asked_for else "")
     parts = _compose_parts(item, call.excinfo.value if call.excinfo else None, outcome, failures)
     if outcome.verdict in ("failed", "warning"):
         message = verdict_prose.as_message(parts)
     else:
         message = from_prose(outcome.message)
     if report := item.config.stash.get(REPORT, None):
-        _enter(
+        _enter_verdict(
             report,
             item,
             outcome.verdict,
@@ -390,7 +392,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
 
 def _update_progress(item: pytest.Item, verdict: str) -> None:
     """Note a check's verdict for the later checks, and tell whoever started this run."""
-    check_id, progress = id_of(item), item.config.stash[_PROGRESS]
+    check_id, progress = get_id(item), item.config.stash[_PROGRESS]
     if needs.met.is_set() and verdict != "error":
         progress.met.add(check_id)
     if verdict == "failed":
@@ -398,73 +400,80 @@ def _update_progress(item: pytest.Item, verdict: str) -> None:
         if item.config.getoption("--halab-first-failure"):  # `-x` would end at a warning, too
             item.session.shouldfail = "a check failed"
     elif verdict == "skipped":
-        progress.causes[check_id] = _cause(item)
+        progress.causes[check_id] = _find_cause(item)
     progress.verdicts[check_id] = verdict
-    _send(item, progress_events.Step("verdict", f"{SIGNS[verdict]} {verdict}: {_title(item)}"))
+    _send_step(
+        item, progress_events.Step("verdict", f"{SIGNS[verdict]} {verdict}: {_get_title(item)}")
+    )
 
 
 def _compose_parts(
     item: pytest.Item, error: BaseException | None, outcome: verdict.Outcome, failures: int
 ) -> Parts:
     """Return a check's message as fields, with advice and evidence if it has failed."""
-    parts = verdict.parts(error, outcome.verdict, outcome.message)
+    parts = verdict.make_parts(error, outcome.verdict, outcome.message)
     parts.crash = outcome.crash
     hint = getattr(error, "hint", "")
     if outcome.verdict in ("failed", "warning"):
-        parts.hint, parts.more, parts.read = verdict.help_for(mark_of(item), failures, hint)
+        parts.hint, parts.more, parts.read = verdict.choose_advice(get_marker(item), failures, hint)
     if outcome.verdict == "failed":
-        evidence = _evidence(item, parts)
+        evidence = _gather_evidence(item, parts)
         parts = opening.put_cause_first(parts, hint, evidence)
         # A hidden cause is in the first sentence now, or another cause has taken its place.
         evidence = [piece for piece in evidence if not isinstance(piece, HiddenCause)]
-        parts.evidence = [*getattr(error, "further_evidence", ()), *_not_shown_yet(item, evidence)]
+        parts.evidence = [
+            *getattr(error, "further_evidence", ()),
+            *_drop_shown_evidence(item, evidence),
+        ]
     return parts
 
 
 def _save(report: Report, config: pytest.Config) -> None:
+    """Scale the points of the guards, and write the report."""
     guards = config.stash[_GUARDS]
     for chapter in report.chapters:
         chapter.weigh_guards(guards)
     report.save(config.getoption("--halab-report"))
 
 
-def _evidence(item: pytest.Item, parts: Parts) -> list[Evidence]:
-    """What stands out in the cluster."""
+def _gather_evidence(item: pytest.Item, parts: Parts) -> list[Evidence]:
+    """Gather the evidence for a failed check, from the services in its module's `LOOK_AT`."""
     services = str(getattr(getattr(item, "module", None), "LOOK_AT", "")).split()
     if not services or not settled.watched:
         return []
     return gather.gather_evidence(settled.watched, services, parts)
 
 
-def _not_shown_yet(item: pytest.Item, evidence: list[Evidence]) -> list[Evidence]:
-    """Leave out what an earlier check of this chapter shows."""
-    new, progress = [], item.config.stash[_PROGRESS]
-    for one in evidence:
-        key = _chapter(item) + re.sub(r"\d+ s\b", "", one.title)
+def _drop_shown_evidence(item: pytest.Item, evidence: list[Evidence]) -> list[Evidence]:
+    """Leave out the evidence that an earlier check of this chapter has shown."""
+    new_evidence, progress = [], item.config.stash[_PROGRESS]
+    for piece in evidence:
+        # An operation that hangs is the same evidence, however many seconds have passed.
+        key = _get_chapter(item) + re.sub(r"\d+ s\b", "", piece.title)
         if key not in progress.shown:
-            new.append(one)
+            new_evidence.append(piece)
         progress.shown.add(key)
-    return new
+    return new_evidence
 
 
-def _final_verdict(item: pytest.Item, call: pytest.CallInfo) -> verdict.Outcome:
+def _decide_outcome(item: pytest.Item, call: pytest.CallInfo) -> verdict.Outcome:
     """Return a check's outcome. A harmless failure is a warning, and a mere consequence a skip."""
-    outcome = verdict.of(item, call)
+    outcome = verdict.judge_check(item, call)
     error = call.excinfo.value if call.excinfo else None
     if outcome.verdict != "failed" and not isinstance(error, StudentError):
         return outcome
-    is_harmless = mark_of(item).get("level") == "warning" or getattr(error, "harmless", False)
+    is_harmless = get_marker(item).get("level") == "warning" or getattr(error, "harmless", False)
     if outcome.verdict == "failed" and is_harmless:
         return outcome._replace(verdict="warning")
-    cause = _cause(item)
+    cause = _find_cause(item)
     if not cause:
         return outcome
-    title, chapter = _titles(item.session)[cause], cause.partition("/")[0]
-    place = "" if chapter == _chapter(item) else f" of {chapter}"
+    title, chapter = _list_titles(item.session)[cause], cause.partition("/")[0]
+    place = "" if chapter == _get_chapter(item) else f" of {chapter}"
     return outcome._replace(verdict="skipped", message=f"needs “{title}”{place}, which failed")
 
 
-def _enter(
+def _enter_verdict(
     report: Report,
     item: pytest.Item,
     verdict: str,
@@ -476,94 +485,96 @@ def _enter(
     duration: float = 0,
 ) -> None:
     """Enter a verdict in the report, in place of an earlier one of the same check."""
-    new = Check(
-        id=id_of(item),
-        title=_title(item),
+    entry = Check(
+        id=get_id(item),
+        title=_get_title(item),
         verdict=verdict,
-        points=_points(item, verdict, share),
-        max_points=mark_of(item).get("points", 1),
+        points=_calculate_points(item, verdict, share),
+        max_points=get_marker(item).get("points", 1),
         message=message,
         parts=parts if message else None,
         seconds=round(duration, 3),
         attempts=attempts,
-        held_back=_held_back(item),
-        guard=bool(mark_of(item).get("guard")),
+        held_back=_is_held_back(item),
+        guard=bool(get_marker(item).get("guard")),
     )
-    if new.id in item.config.stash[_GUARDS]:
-        item.config.stash[_GUARDS][new.id] = new.points
-    checks = report.chapter(_chapter(item)).checks
+    if entry.id in item.config.stash[_GUARDS]:
+        item.config.stash[_GUARDS][entry.id] = entry.points
+    checks = report.chapter(_get_chapter(item)).checks
     ids = [check.id for check in checks]
-    if new.id in ids:
-        checks[ids.index(new.id)] = new
+    if entry.id in ids:
+        checks[ids.index(entry.id)] = entry
     else:
-        checks.append(new)
+        checks.append(entry)
 
 
-def _report(path: Path) -> Report:
-    """The report at `path`, or an empty one if that is about another instance of the lab."""
-    about = lab_facts(Host(current().settings).record.model_dump())
+def _open_report(path: Path) -> Report:
+    """Load the report at `path`, or make an empty one if that is about another lab instance."""
+    facts = lab_facts(Host(current().settings).record.model_dump())
     if path.exists():
         report = Report.load(path)
-        if report.lab == about:
+        if report.lab == facts:
             return report
-    return Report(schema=1, lab=about)
+    return Report(schema=1, lab=facts)
 
 
-def _points(item: pytest.Item, verdict: str, share: float) -> float:
-    """The points that a verdict earns."""
-    worth = mark_of(item).get("points", 1)
+def _calculate_points(item: pytest.Item, verdict: str, share: float) -> float:
+    """Return the points that a verdict earns."""
+    worth = get_marker(item).get("points", 1)
     if verdict in ("passed", "warning"):
         return worth
-    return round(worth * share, 2) if mark_of(item).get("partial") else 0
+    return round(worth * share, 2) if get_marker(item).get("partial") else 0
 
 
-def mark_of(item: pytest.Item) -> dict:
-    """The arguments of a check's marker."""
+def get_marker(item: pytest.Item) -> dict:
+    """Return the arguments of a check's marker."""
     mark = item.get_closest_marker("check")
-    return markers.arguments(mark) if mark else {}
+    return markers.read_arguments(mark) if mark else {}
 
 
-def _held_back(item: pytest.Item) -> bool:
-    return our_checks.top_of(item.path) not in _public(item.config.rootpath)
+def _is_held_back(item: pytest.Item) -> bool:
+    """Tell whether a check comes from an instructor's folder, which students do not have."""
+    return our_checks.top_of(item.path) not in _list_public_folders(item.config.rootpath)
 
 
 @cache
-def _public(checks: Path) -> list[Path]:
-    """The folders of the checks that students have, too."""
+def _list_public_folders(checks: Path) -> list[Path]:
+    """Return the folders of the checks that students have, too."""
     return [checks, *manifests.own_folders()]
 
 
-def _chapter(item: pytest.Item) -> str:
-    """The chapter with the number of the check's module."""
-    return _chapter_of(item.path, item.config.rootpath)
+def _get_chapter(item: pytest.Item) -> str:
+    """Return the name of the chapter that a check belongs to."""
+    return _find_chapter(item.path, item.config.rootpath)
 
 
 @cache
-def _chapter_of(module: Path, checks: Path) -> str:
+def _find_chapter(module: Path, checks: Path) -> str:
+    """Return the name of the chapter that has the number of this module."""
     stem = module.stem.removeprefix("test_").replace("_", "-")
-    for folder in _public(checks):
+    for folder in _list_public_folders(checks):
         for name in runner.chapters(folder):
             if name[:2] == stem[:2]:
                 return name
     return stem
 
 
-def id_of(item: pytest.Item) -> str:
-    """`02-corosync/members`, or `02-corosync/held-back/members`."""
-    place = _chapter(item)
-    if _held_back(item):
+def get_id(item: pytest.Item) -> str:
+    """Return a check's id, such as `02-corosync/members` or `02-corosync/held-back/members`."""
+    place = _get_chapter(item)
+    if _is_held_back(item):
         place += "/held-back"
     name = item.name.removeprefix("test_")
     return f"{place}/{name}"
 
 
-def _titles(session: pytest.Session) -> dict[str, str]:
-    """id -> title of every check in this run."""
-    return {id_of(item): _title(item) for item in session.items}
+def _list_titles(session: pytest.Session) -> dict[str, str]:
+    """Return id -> title of every check in this run."""
+    return {get_id(item): _get_title(item) for item in session.items}
 
 
-def _title(item: pytest.Item) -> str:
-    """The first line of the docstring, or the name of a check without one."""
+def _get_title(item: pytest.Item) -> str:
+    """Return the first line of a check's docstring, or its name if it has none."""
     doc = item.function.__doc__ if isinstance(item, pytest.Function) else None
     lines = (doc or item.name).strip().splitlines()
     return lines[0].rstrip(".")

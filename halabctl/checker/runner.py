@@ -39,8 +39,8 @@ from halab.drills.drill_notes import IN_DRILL
 from halab.grading.checked_chapters import breaks_cluster, chapters
 from halab.grading.report import Report
 from halab.host.lab_host import Host
-from halabctl.checker.busy import at_work
-from halabctl.checker.redirection import redirections
+from halabctl.checker.busy import mark_busy
+from halabctl.checker.redirection import find_redirections
 from halabctl.root_side.isolation import student_namespaces
 lazy from halab.drills.drill_undo import record_drill, undo_drill
 lazy from halab.lab.lab import Lab
@@ -50,7 +50,7 @@ CHECKER = Path(__file__).parent / "checker.py"
 #: Seconds that the checks of one chapter may take.
 DEADLINE = 600
 #: Seconds that the checks have to repair what they broke when they are interrupted.
-REPAIR = 180
+REPAIR_SECONDS = 180
 #: pytest's exit status when no check has changed, and when it cannot collect the checks
 #: (pytest.ExitCode). pytest itself is slow to import.
 NO_CHECKS, _USAGE_ERROR = 5, 4
@@ -82,7 +82,7 @@ def run(
     """Run the checks of these chapters against the lab; write the report to `path` and return it.
 
     `more`: an instructor's folder, whose checks run too. `only`: run these checks, by their ids,
-    and those that they need. `verbose`: show pytest's output. `keep`: a new file, for `again`.
+    and those that they need. `verbose`: show pytest's output. `keep`: a new file, for `regrade`.
     `separately`: give each chapter the verdicts that it would have alone; `keep` implies this.
     `_first_failure`: end at the first check that fails; the others count as errors.
 
@@ -92,12 +92,16 @@ def run(
     """
     for folder in (CHECKS, *map(our_checks.folder_of, names), *manifests.own_folders()):
         refuse_package(folder)
-    argv = pytest_command(_files(names, more), path, more, only)
+    argv = pytest_command(_list_modules(names, more), path, more, only)
     argv += [f"--halab-keep={keep}"] if keep else []
     argv += ["--halab-separately"] if keep or separately else []
     argv += ["--halab-first-failure"] if _first_failure else []
-    breaking = any(breaks_cluster(name) for name in names)
-    with at_work(load().paths), _undisturbed(), _noted(path) if breaking else nullcontext():
+    is_destructive = any(breaks_cluster(name) for name in names)
+    with (
+        mark_busy(load().paths),
+        _forbid_redirections(),
+        _undo_faults_afterwards(path) if is_destructive else nullcontext(),
+    ):
         status, output = run_pytest(argv, seconds(DEADLINE * len(names)), verbose=verbose)
         fix = "halab check --verbose"
         if status == _USAGE_ERROR:
@@ -110,13 +114,13 @@ def run(
     return report
 
 
-def again(names: list[str], path: Path, kept: Path, *, more: Path | None = None) -> Report:
+def regrade(names: list[str], path: Path, kept: Path, *, more: Path | None = None) -> Report:
     """Grade again without a lab, from the answers in `kept`; update the report at `path`.
 
-    Only checks run whose code has changed since then (`halabctl.checker.evidence`). Raises as
-    `run`.
+    Only those checks run whose code has changed since then (`halabctl.checker.evidence`). Raises
+    the same errors as `run`.
     """
-    argv = pytest_command(_files(names, more), path, more, ())
+    argv = pytest_command(_list_modules(names, more), path, more, ())
     argv += [f"--halab-again={kept}", "--halab-separately"]
     status, output = run_pytest(argv, DEADLINE, verbose=False)
     if status not in (0, 1, NO_CHECKS):
@@ -125,12 +129,12 @@ def again(names: list[str], path: Path, kept: Path, *, more: Path | None = None)
 
 
 @contextmanager
-def _noted(report: Path) -> Iterator[None]:
-    """Let no fault of the checks in the block outlive them."""
+def _undo_faults_afterwards(report: Path) -> Iterator[None]:
+    """Undo the faults that the checks in this block cause, even if they are killed."""
     is_outermost = IN_DRILL not in os.environ
     with closing(Lab(load())) as lab, record_drill(lab, "a check"):
         yield
-        checks = [check for one in Report.load(report).chapters for check in one.checks]
+        checks = [check for chapter in Report.load(report).chapters for check in chapter.checks]
         # A check's time limit may have hit its repair.
         if is_outermost and any(check.verdict == "error" for check in checks):
             with suppress(HalabError):
@@ -138,7 +142,7 @@ def _noted(report: Path) -> Iterator[None]:
 
 
 @contextmanager
-def _undisturbed() -> Iterator[None]:
+def _forbid_redirections() -> Iterator[None]:
     """Make sure that the nodes themselves answer the checks in the block, and no notebook.
 
     Notebooks are root in the network of a private lab host. Raises StudentError when a rule there
@@ -155,10 +159,10 @@ def _undisturbed() -> Iterator[None]:
 
 
 def _refuse_redirections(host: Host) -> None:
-    if found := redirections(host):
+    if rules := find_redirections(host):
         raise StudentError(
             "no rule in the lab host's network redirects packets",
-            "; ".join(found),
+            "; ".join(rules),
             "remove these rules, then run the checks again",
         )
 
@@ -173,7 +177,7 @@ def refuse_package(folder: Path) -> None:
 def pytest_command(
     files: list[Path], report: Path, more: Path | None, only: Iterable[str]
 ) -> list[str]:
-    """The command that runs pytest on these files."""
+    """Return the command that runs pytest on these files."""
     helpers = [] if more is None else [more.resolve()]
     helpers += [*manifests.own_folders(), CHECKS]
     words: list[object] = [
@@ -211,9 +215,9 @@ def run_pytest(argv: list[str], limit: float, *, verbose: bool) -> tuple[int, st
     and they hold the drill's lock until they have ended. Raises LabError at the limit.
     """
     output = None if verbose else subprocess.PIPE
-    held = [int(os.environ[IN_DRILL])] if IN_DRILL in os.environ else []
+    lock_descriptors = [int(os.environ[IN_DRILL])] if IN_DRILL in os.environ else []
     with (
-        progress_events.from_child(_environment(), *held) as inherited,
+        progress_events.from_child(_build_environment(), *lock_descriptors) as inherited,
         subprocess.Popen(
             ["setpriv", "--pdeathsig", "INT", *argv],
             cwd="/",
@@ -230,7 +234,7 @@ def run_pytest(argv: list[str], limit: float, *, verbose: bool) -> tuple[int, st
         except BaseException as error:
             process.send_signal(signal.SIGINT)
             with suppress(subprocess.TimeoutExpired):
-                process.communicate(timeout=seconds(REPAIR))
+                process.communicate(timeout=seconds(REPAIR_SECONDS))
             if isinstance(error, subprocess.TimeoutExpired):
                 raise LabError(
                     f"the checks were still running after {limit:g} s", fix="halab status"
@@ -241,8 +245,8 @@ def run_pytest(argv: list[str], limit: float, *, verbose: bool) -> tuple[int, st
     return process.returncode, ((out or "") + (err or ""))[-2000:]
 
 
-def _environment() -> dict[str, str]:
-    """The lab's settings, and no other variable of a student's shell or kernel."""
+def _build_environment() -> dict[str, str]:
+    """Return the checker's environment: halab's settings, and nothing else of the caller's."""
     settings = {name: value for name, value in os.environ.items() if name.startswith(PREFIX)}
     # Without SUDO_UID, root does not trust this user's halab.toml.
     for name in os.environ.keys() & {"SUDO_UID", IN_DRILL}:
@@ -257,12 +261,12 @@ def _environment() -> dict[str, str]:
     }
 
 
-def _files(names: Iterable[str], more: Path | None) -> list[Path]:
-    """The modules of these chapters: ours, and those with the same number in `more`.
+def _list_modules(names: Iterable[str], more: Path | None) -> list[Path]:
+    """Return the modules of these chapters: ours, and those with the same number in `more`.
 
     Raises UsageError when `more` has no checks at all.
     """
-    files = [module_of(name) for name in names]
+    files = [find_module(name) for name in names]
     if more is None:
         return files
     if not any(more.glob("test_[0-9][0-9]_*.py")):
@@ -270,33 +274,33 @@ def _files(names: Iterable[str], more: Path | None) -> list[Path]:
             f"{more} has no checks: no test_NN_*.py in it",
             fix="name the modules like those in checks/",
         )
-    return files + sorted(path for name in names for path in held_back_modules(name, more))
+    return files + sorted(path for name in names for path in find_held_back_modules(name, more))
 
 
-def held_back_modules(chapter: str, more: Path) -> list[Path]:
-    """The modules in an instructor's folder that have the number of this chapter."""
+def find_held_back_modules(chapter: str, more: Path) -> list[Path]:
+    """Return the modules in an instructor's folder that have the number of this chapter."""
     return sorted(path.resolve() for path in more.glob(f"test_{chapter[:2]}_*.py"))
 
 
-def module_of(chapter: str) -> Path:
-    """The file with the checks of a chapter: ours, or one in a teacher's folder."""
+def find_module(chapter: str) -> Path:
+    """Return the file with the checks of a chapter: a teacher's if there is one, else ours."""
     file = f"test_{chapter.replace('-', '_')}.py"
     folders = [*manifests.own_folders(), CHECKS / our_checks.folder_of(chapter).name]
-    found = [folder / file for folder in folders if (folder / file).exists()]
-    return found[0] if found else CHECKS / file
+    existing = [folder / file for folder in folders if (folder / file).exists()]
+    return existing[0] if existing else CHECKS / file
 
 
 def _count_not_run(report: Report, names: list[str]) -> None:
     """Set how many held-back checks of these chapters were not run."""
-    declared = _declared(CHECKS / "held-back.toml")
+    declared = _read_held_back_counts(CHECKS / "held-back.toml")
     for name in names:
         chapter = report.chapter(name)
         ran = sum(check.held_back for check in chapter.checks)
         chapter.not_run = max(declared.get(name, 0) - ran, 0)
 
 
-def _declared(path: Path) -> dict[str, int]:
-    """chapter -> the number of its held-back checks, from a TOML file; empty without a file.
+def _read_held_back_counts(path: Path) -> dict[str, int]:
+    """Read chapter -> the number of its held-back checks from a TOML file, if that exists.
 
     Raises UsageError when the file is not TOML, or has another name or value.
     """

@@ -31,26 +31,26 @@ def grade(arguments: list[str]) -> Answer:
     chapters = [word for word in arguments if not word.startswith(ONLY)]
     only = [word.removeprefix(ONLY) for word in arguments if word.startswith(ONLY)]
 
-    def verdicts() -> dict:
+    def run_checks() -> dict:
         with runner.temporary_folder() as folder:
             report = runner.run(chapters, folder / "report.json", only=only)
         if not only:
             report.keep(current().settings.paths.report)
         return report.model_dump(mode="json", by_alias=True)
 
-    return answer_of(verdicts)
+    return make_answer(run_checks)
 
 
-def answer_of(work: Callable[[], object]) -> Answer:
-    """The result of some work, or its error."""
+def make_answer(work: Callable[[], object]) -> Answer:
+    """Call `work`, and return its result or its error as an answer for the broker's client."""
     try:
         return Answer(result=work())
     except HalabError as error:
         return Answer(problem=ErrorData.of(error))
     except Exception:
         traceback.print_exc()
-        failed = LabError("the checker failed", fix="read logs/broker.log in the lab's folder")
-        return Answer(problem=ErrorData.of(failed))
+        failure = LabError("the checker failed", fix="read logs/broker.log in the lab's folder")
+        return Answer(problem=ErrorData.of(failure))
 
 
 def _interrupt_without_client() -> None:
@@ -66,7 +66,10 @@ def main() -> None:
 
 
 def serve(answer: Callable[[], Answer], *, of_checks: bool = False) -> None:
-    """Send the steps of some work, then its answer. `of_checks`: also the steps of checks."""
+    """Call `answer`, print its progress meanwhile, and then print what it returns.
+
+    With `of_checks`, the progress includes the steps of each check.
+    """
     write = progress_events.writer(sys.stdout)
 
     def relay(step: progress_events.Step) -> None:

@@ -1,4 +1,7 @@
-"""A slip: a mistake in a teacher's check or chapter, as a sentence that begins with its place."""
+"""What the searches for slips share. A slip is a mistake in a teacher's check or chapter.
+
+We report each slip as one sentence that begins with its file and line.
+"""
 
 from collections.abc import Collection, Iterator
 from difflib import get_close_matches
@@ -22,13 +25,13 @@ class Listing(NamedTuple):
     errors: dict[str, str]
 
 
-def at(file: Path | str, line: int, slip: str) -> str:
-    """The slip with its place."""
+def add_location(file: Path | str, line: int, slip: str) -> str:
+    """Return a slip with its file and line in front."""
     return f"{file}, line {line}: {slip}"
 
 
-def misspelt(given: Collection[str], known: Collection[str]) -> Iterator[str]:
-    """The keys that nearly are known ones. Any other key is its author's own note."""
+def find_misspelt_keys(given: Collection[str], known: Collection[str]) -> Iterator[str]:
+    """Yield a slip for each key that resembles a known one. Any other key is its author's note."""
     for key in given:
-        if key not in known and (near := get_close_matches(key.lower(), known, cutoff=0.75)):
-            yield f'unknown key "{key}"; did you mean "{near[0]}"?'
+        if key not in known and (closest := get_close_matches(key.lower(), known, cutoff=0.75)):
+            yield f'unknown key "{key}"; did you mean "{closest[0]}"?'

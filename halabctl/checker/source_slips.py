@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from halab.core.command import Result
-from halabctl.checker.slips import at
+from halabctl.checker.slips import add_location
 
 #: Calls that raise nothing if the student's cluster is wrong. `node.get` does raise.
 NEVER_RAISING = {"run", "lab", "node", "each", "sleep", "stays", "items", "values", "keys"}
@@ -31,7 +31,9 @@ type Helpers = dict[str, list[ast.stmt]]
 type Slip = tuple[int, str]
 
 
-def of(modules: list[Path], imported: list[Path], items: list[pytest.Item]) -> Iterator[str]:
+def find_in_modules(
+    modules: list[Path], imported: list[Path], items: list[pytest.Item]
+) -> Iterator[str]:
     """Yield the slips in modules of checks and in the files that they have imported.
 
     `items` are the checks that pytest has collected from these modules.
@@ -48,15 +50,15 @@ def of(modules: list[Path], imported: list[Path], items: list[pytest.Item]) -> I
             slips += _find_constant_conditions(node, set(helpers))
             first_line = min(part.lineno for part in [node, *node.decorator_list])
             for item in checks:
-                if place(item) == (file, first_line):
+                if locate_check(item) == (file, first_line):
                     slips += _find_in_check(node, item, helpers)
                     collected.append(node)
         if file in modules:
             slips += _find_uncollected(tree, collected, checks)
-        yield from (at(file, line, slip) for line, slip in sorted(set(slips)))
+        yield from (add_location(file, line, slip) for line, slip in sorted(set(slips)))
 
 
-def of_other_files(folder: Path, modules: Iterable[Path]) -> Iterator[str]:
+def find_in_other_files(folder: Path, modules: Iterable[Path]) -> Iterator[str]:
     """Yield a slip for each file with checks that is not among `modules`, and is not imported."""
     files = sorted({*folder.glob("*.py"), *folder.glob("[!.]*/*.py")})
     texts = {file: file.read_text(errors="replace") for file in files if file.is_file()}
@@ -66,12 +68,12 @@ def of_other_files(folder: Path, modules: Iterable[Path]) -> Iterator[str]:
         marker = re.search(r"(?m)^[ \t]*@(\w+\.)*check\b", texts[file])
         if marker and file.stem not in imported_names:
             slip = "these checks never run; put them into the test_NN_name.py of their chapter"
-            yield at(file, texts[file].count("\n", 0, marker.start()) + 1, slip)
+            yield add_location(file, texts[file].count("\n", 0, marker.start()) + 1, slip)
 
 
-def place(item: pytest.Item) -> tuple[Path, int]:
+def locate_check(item: pytest.Item) -> tuple[Path, int]:
     """Return the file and the first line of a check."""
-    code = getattr(inspect.unwrap(getattr(item, "function", place)), "__code__", None)
+    code = getattr(inspect.unwrap(getattr(item, "function", locate_check)), "__code__", None)
     return (Path(code.co_filename), code.co_firstlineno) if code else (item.path, 1)
 
 

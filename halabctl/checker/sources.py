@@ -23,7 +23,7 @@ class _Statement(NamedTuple):
     text: str
 
 
-def of_check(module: ModuleType, function: str, folders: tuple[Path, ...]) -> list[str]:
+def collect_sources(module: ModuleType, function: str, folders: tuple[Path, ...]) -> list[str]:
     """Return a check's module without the other checks, and what it imports from these folders."""
     needed_names = {"", function, *_list_used_names(module)}
     statements = _list_statements(module)

@@ -1,4 +1,4 @@
-"""From the end of a check to its verdict: the earned share of its points, and the message.
+"""Turn the exception with which a check ends into its verdict and its message.
 
 The class of an error says whose it is (`halab.core.errors`). An error that is not the student's
 never counts against the student.
@@ -40,14 +40,14 @@ class Outcome(NamedTuple):
     crash: str = ""
 
 
-def of(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
+def judge_check(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
     """Return the outcome of a check that has ended, from the exception that it raised."""
     if call.excinfo is None:
         return Outcome("passed", 1, "")
     error = call.excinfo.value
     if isinstance(error, pytest.skip.Exception):
         return Outcome("skipped", 0, str(error.msg))
-    if isinstance(error, (Unreachable, HostKeyRefused)) and (faults := _network_faults()):
+    if isinstance(error, (Unreachable, HostKeyRefused)) and (faults := _find_network_faults()):
         return Outcome("skipped", 0, f"needs the network of chapter 01: {describe(faults)}")
     if isinstance(error, Unobserved):
         return Outcome("skipped", 0, f"could not be checked: {describe(error)}")
@@ -57,7 +57,7 @@ def of(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
         return Outcome("skipped", error.share, f"could not be checked: {observed}")
     if isinstance(error, (StudentError, pytest.fail.Exception)):
         return Outcome("failed", getattr(error, "share", 0), str(error))
-    if isinstance(error, AssertionError) and _from_check(item, call):
+    if isinstance(error, AssertionError) and _is_raised_by_check(item, call):
         return Outcome("failed", 0, str(error))
     if isinstance(error, HalabError):
         return Outcome("error", 0, f"the lab, not you: {error}")
@@ -66,31 +66,37 @@ def of(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
     return _describe_crash(item, call.excinfo)
 
 
-def parts(error: BaseException | None, word: str, message: str) -> Parts:
-    """The fields of a message. They come from the error itself, whatever its texts contain."""
-    if word == "skipped" or not isinstance(error, HalabError):
-        return Parts(sentence=_shown(message))
+def make_parts(error: BaseException | None, verdict: str, message: str) -> Parts:
+    """Return the fields of a check's message, taken from the error that it raised."""
+    if verdict == "skipped" or not isinstance(error, HalabError):
+        return Parts(sentence=_make_printable(message))
     if isinstance(error, Mismatch):
         return Parts(
-            sentence=_shown(error.sentence),
-            expected=_shown(error.expected),
-            observed=[Row(of=_shown(row.of), text=_shown(row.text)) for row in error.as_rows],
+            sentence=_make_printable(error.sentence),
+            expected=_make_printable(error.expected),
+            observed=[
+                Row(of=_make_printable(row.of), text=_make_printable(row.text))
+                for row in error.as_rows
+            ],
             right=list(error.right_nodes),
-            command=_shown(error.fix or ""),
+            command=_make_printable(error.fix or ""),
         )
-    found = Parts(fix=_shown(error.fix or ""))
-    if word == "error":
-        found.sentence = _shown(f"the lab, not you: {error.one_line}")
+    fields = Parts(fix=_make_printable(error.fix or ""))
+    if verdict == "error":
+        fields.sentence = _make_printable(f"the lab, not you: {error.one_line}")
     elif error.seen == "":
-        found.sentence = _shown(error.expected)
+        fields.sentence = _make_printable(error.expected)
     else:
-        seen = error.seen_in_words
-        found.expected, found.observed = _shown(error.expected), [Row(text=_shown(seen))]
-    return found
+        observed = error.seen_in_words
+        fields.expected, fields.observed = (
+            _make_printable(error.expected),
+            [Row(text=_make_printable(observed))],
+        )
+    return fields
 
 
-def _shown(value: object) -> str:
-    """A text without passwords, and without the bytes that JSON cannot hold."""
+def _make_printable(value: object) -> str:
+    """Return a value in words, without passwords, and without bytes that JSON cannot hold."""
     return from_prose(in_words(value)).encode(errors="backslashreplace").decode()
 
 
@@ -111,12 +117,12 @@ def _describe_crash(item: pytest.Item, error: pytest.ExceptionInfo[BaseException
         text = f"halab crashed in a call from {place}: {text}"
     elif place:
         text = f"a check crashed in {place}: {text}"
-        crash = _shown(text).splitlines()[0]
+        crash = _make_printable(text).splitlines()[0]
     return Outcome("error", 0, f"the checker, not you: {text}", crash)
 
 
-def _network_faults() -> dict[str, str]:
-    """name -> what the student did to the network of the lab, for which a node may be unreachable.
+def _find_network_faults() -> dict[str, str]:
+    """Return machine name -> what the student has done that may make a node unreachable.
 
     That is a fault of the bridge, a cable, an address, or a node's own interface or sshd.
     """
@@ -130,18 +136,18 @@ def _network_faults() -> dict[str, str]:
         places = {}
         for node in running:
             # A virtual machine whose kernel hangs tells nothing, and that is no missing address.
-            if (seen := node.seen_addresses) is not None:
-                places[node.name] = seen.get(str(node.address))
+            if (addresses := node.seen_addresses) is not None:
+                places[node.name] = addresses.get(str(node.address))
         for name, place in places.items():
             if not place or not place.up:
                 faults[name] = f"its address {place or 'is missing'}"
-        return faults | _duplicate_addresses(lab) | lab.network.faults(places)
+        return faults | _find_duplicate_addresses(lab) | lab.network.faults(places)
     except HalabError:
         return {}
 
 
-def _duplicate_addresses(lab: Lab) -> dict[str, str]:
-    """The nodes whose address another machine has too: a request may reach the wrong one."""
+def _find_duplicate_addresses(lab: Lab) -> dict[str, str]:
+    """Return node name -> fault, for each node whose address another machine has too."""
     addresses = {"the host": lab.network.addresses}
     addresses |= {node.name: node.seen_addresses or {} for node in lab}
     faults = {}
@@ -152,7 +158,7 @@ def _duplicate_addresses(lab: Lab) -> dict[str, str]:
     return faults
 
 
-def _from_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
+def _is_raised_by_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
     """Whether the check or one of its helpers made the assertion: a library's is no finding."""
     if call.excinfo is None:
         return False
@@ -160,21 +166,22 @@ def _from_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
     return folder in (item.path.parent, item.config.rootpath)
 
 
-def help_for(mark: dict, failures: int, hint: str) -> list[str]:
-    """A hint, more from the second failure on, and what to read. Each may be empty.
+def choose_advice(mark: dict, failures: int, hint: str) -> list[str]:
+    """Return the hint, further help from the second failure on, and what to read.
 
-    `hint` is the finding's own, if it has one (`halab.grading.expect.hinted`).
+    Each may be empty. `mark` has the arguments of the check's marker. `hint` is the finding's own,
+    if it has one (`halab.grading.expect.hinted`), and replaces the marker's.
     """
     if hint:
         hint, _, more = hint.partition("\n")
     else:
         hint, more = mark.get("hint", ""), mark.get("more", "")
     texts = hint, more if failures > 1 else "", mark.get("read", "")
-    return [_shown(_with_values(str(text))) if text else "" for text in texts]
+    return [_make_printable(_fill_in_values(str(text))) if text else "" for text in texts]
 
 
-def _with_values(line: str) -> str:
-    """The line with the lab's values for $VIP and similar names, which a shell does not know."""
+def _fill_in_values(line: str) -> str:
+    """Replace $VIP and similar names by the lab's values, because a shell does not know them."""
     for name, value in current().settings.names.items():
         line = line.replace(f"${name}", str(value))
     return line

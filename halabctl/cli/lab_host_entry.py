@@ -29,7 +29,7 @@ from halab.drills import lab_lock
 from halab.host import saved_clusters, student_side
 from halab.host.lab_host import Host, readable
 from halab.lab.lab import Lab, current
-from halabctl.checker.busy import at_work
+from halabctl.checker.busy import mark_busy
 from halabctl.cli import own_folders, own_session
 from halabctl.jupyter import proxy
 from halabctl.machine import doctor
@@ -454,7 +454,7 @@ def jupyterlab_open(lab: Lab) -> bool:
 @contextmanager
 def only_run(lab: Lab, who: str = "`halab run`", *, nests: bool = False) -> Iterator[None]:
     """Hold the lab, and mark it as busy. Raises UsageError if another command holds it."""
-    with lab_lock.lock_lab(lab, who, reentrant=nests), at_work(lab.settings.paths):
+    with lab_lock.lock_lab(lab, who, reentrant=nests), mark_busy(lab.settings.paths):
         yield
 
 

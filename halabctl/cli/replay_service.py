@@ -104,7 +104,7 @@ def main() -> None:
     """Answer one request."""
     os.umask(0o022)
     line = sys.stdin.buffer.readline(_LINE)
-    service.serve(lambda: service.answer_of(lambda: _outcome(line)))
+    service.serve(lambda: service.make_answer(lambda: _outcome(line)))
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the client hangs up now
 
 

@@ -14,7 +14,7 @@ from halab.core.manifests import Manifest
 from halab.core.paths import NOTEBOOKS
 from halab.course import chapters, exercises, notebook_file, solution_markers
 from halabctl.checker import runner
-from halabctl.checker.slips import FIX, Harmless, misspelt
+from halabctl.checker.slips import FIX, Harmless, find_misspelt_keys
 from halabctl.editions import maximum_points, needed_files, picture_files
 from halabctl.editions.maximum_points import Checks
 lazy from halabctl.checker import source_slips
@@ -55,8 +55,10 @@ def examine_teachers_checks(names: list[str], more: Path | None) -> None:
     """Like `examine_checks`, but save the time for chapters that have only our own checks."""
     own = manifests.own_folders()
     if own or more:
-        added = [name for name in names if more and runner.held_back_modules(name, more)]
-        examine_checks([n for n in names if n in added or runner.module_of(n).parent in own], more)
+        added = [name for name in names if more and runner.find_held_back_modules(name, more)]
+        examine_checks(
+            [n for n in names if n in added or runner.find_module(n).parent in own], more
+        )
 
 
 def examine_checks(names: list[str], more: Path | None = None) -> None:
@@ -67,14 +69,14 @@ def examine_checks(names: list[str], more: Path | None = None) -> None:
 
     def modules(chosen: list[str]) -> list[Path]:
         held_back = [
-            path for name in chosen if more for path in runner.held_back_modules(name, more)
+            path for name in chosen if more for path in runner.find_held_back_modules(name, more)
         ]
-        return [*map(runner.module_of, chosen), *held_back]
+        return [*map(runner.find_module, chosen), *held_back]
 
     slips = list(maximum_points.listed(modules(names)).slips)
     for folder in [*manifests.own_folders(), *([more.resolve()] if more else [])]:
         used = [path for path in modules([*chapters.names(), *names]) if path.parent == folder]
-        slips += source_slips.of_other_files(folder, used)
+        slips += source_slips.find_in_other_files(folder, used)
     if slips:
         raise UsageError("\n".join(slips), fix=FIX)
 
@@ -90,7 +92,7 @@ def in_chapter(manifest: Manifest, checks: Checks) -> Iterator[str]:
     kinds = [cell.metadata.get("halab", {}).get("kind") for cell in notebook.cells]
     graded = [name for name, kind in zip(names, kinds, strict=True) if kind != "practice"]
     if not checks and (any(graded) or ("check", manifest.name) in CALL.findall(code)):
-        file = manifest.code.with_name(runner.module_of(manifest.name).name)
+        file = manifest.code.with_name(runner.find_module(manifest.name).name)
         yield f"{file} {'has no checks' if file.exists() else 'is missing'}"
     for index, cell in enumerate(notebook.cells):
         slips = [doubts[index]] if index in doubts else []
@@ -134,7 +136,7 @@ def in_cell(manifest: Manifest, cell: NotebookNode, names: list[str | None]) -> 
 def in_exercise(manifest: Manifest, cells: list[NotebookNode], checks: Checks) -> Iterator[str]:
     """The slips in the description of the first of these cells; the others follow it."""
     about = cells[0].metadata.halab
-    yield from map(Harmless, misspelt(about, exercises.Marker.model_fields))
+    yield from map(Harmless, find_misspelt_keys(about, exercises.Marker.model_fields))
     try:
         marker = exercises.read_marker(about, "it")
     except UsageError as error:

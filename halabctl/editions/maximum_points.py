@@ -38,7 +38,7 @@ def warn_once(text: str) -> None:
 
 def checks(names: list[str]) -> Checks:
     """The checks of these chapters. Raises UsageError if they do not load, or have no sum."""
-    found = listed([runner.module_of(name) for name in names])
+    found = listed([runner.find_module(name) for name in names])
     if not all(isinstance(mark.get("points", 1), int | float) for mark in found.checks.values()):
         raise UsageError("\n".join(found.slips), fix=FIX)
     return dict(found.checks)

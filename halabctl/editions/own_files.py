@@ -48,7 +48,7 @@ def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
     cells = "\n".join(cell.source for cell in released.cells if cell.cell_type == "code")
     waiting = [
         manifest.notebook.with_suffix(".toml"),
-        runner.module_of(manifest.name),
+        runner.find_module(manifest.name),
         manifest.code,
     ]
     own = set(waiting)  # these have the chapter's name, whatever that is

@@ -273,4 +273,4 @@ def answer(action: str, name: str, seed: str) -> str | dict:
 
 
 if __name__ == "__main__":
-    service.serve(partial(service.answer_of, partial(answer, *sys.argv[1:])))
+    service.serve(partial(service.make_answer, partial(answer, *sys.argv[1:])))

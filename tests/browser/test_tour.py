@@ -6,7 +6,7 @@ import httpx
 import pytest
 from playwright.sync_api import expect
 
-from halabctl.checker.busy import at_work
+from halabctl.checker.busy import mark_busy
 from tests.browser.conftest import started
 from tests.browser.desk import LAPTOP, START, Desk
 from tests.live.livelab import labs, owners_folder
@@ -62,7 +62,7 @@ def test_the_buttons_need_the_login_and_the_key_and_rest_during_a_check(desk, li
     key = {"X-Halab-Key": desk.page.request.get(f"{desk.base}/cluster/now").json()["key"]}
     assert httpx.post(url, headers=key, trust_env=False).status_code == 403
     assert desk.page.request.post(url).status == 403
-    with at_work(live.lab.settings.paths):
+    with mark_busy(live.lab.settings.paths):
         expect(desk.live.locator("button[aria-disabled=false]")).to_have_count(0)
         assert desk.page.request.post(url, headers=key).status == 409
     expect(off.get_by_role("button", name="Power on")).to_be_enabled()

@@ -57,7 +57,7 @@ def test_a_file_imports_under_its_qualified_name_and_uses_no_bare_one(file):
 
 @pytest.mark.lengthy
 def test_the_checker_collects_all_our_checks_and_counts_none_as_held_back(about, path):
-    argv = runner.pytest_command(runner._files(runner.chapters(), None), path, None, ())
+    argv = runner.pytest_command(runner._list_modules(runner.chapters(), None), path, None, ())
     status, output = runner.run_pytest([*argv, "--collect-only"], 200, verbose=False)
     assert status == 0, output
     found = [one for chapter in Report.load(path).chapters for one in chapter.checks]
@@ -70,10 +70,10 @@ def test_the_checker_collects_all_our_checks_and_counts_none_as_held_back(about,
 )
 def test_an_assertion_is_a_finding_in_a_shared_helper_but_not_in_a_library(file, expected):
     item = SimpleNamespace(
-        path=runner.module_of("05-apache"), config=SimpleNamespace(rootpath=CHECKS)
+        path=runner.find_module("05-apache"), config=SimpleNamespace(rootpath=CHECKS)
     )
     call = pytest.CallInfo.from_call(lambda: exec(compile("assert 0", file, "exec")), "call")
-    assert verdict.of(item, call)[0] == expected
+    assert verdict.judge_check(item, call)[0] == expected
 
 
 def test_an_added_folder_or_package_replaces_none_of_our_modules(tmp_path, monkeypatch):

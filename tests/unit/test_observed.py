@@ -42,7 +42,9 @@ def verdict_of(check: str, settings: Settings) -> str:
     chapter, name = check.split("/")
     function = getattr(listing.modules()[chapter], f"test_{name}")
     item: Any = None
-    return verdict.of(item, pytest.CallInfo.from_call(lambda: function(Lab(settings)), "call"))[0]
+    return verdict.judge_check(
+        item, pytest.CallInfo.from_call(lambda: function(Lab(settings)), "call")
+    )[0]
 
 
 @pytest.mark.usefixtures("answers")

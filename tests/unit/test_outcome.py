@@ -340,7 +340,7 @@ def test_each_quiet_check_exists(lab):
     assert {"02-corosync", "07-fencing/enabled"} <= set(lab.checked)
     for name in lab.checked:
         chapter, _, check = name.partition("/")
-        text = runner.module_of(chapter).read_text()
+        text = runner.find_module(chapter).read_text()
         assert not check or f"def test_{check}(" in text
 
 

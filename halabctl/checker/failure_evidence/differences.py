@@ -129,7 +129,7 @@ def _list_significant_lines(file: File | None) -> list[str]:
     """Return a file's lines without layout, comments, and the lines that differ by design."""
     if file is None:
         return []
-    ignored = "|".join(filter(None, ("#", "$", SERVICES[file.service].own)))
+    ignored = "|".join(filter(None, ("#", "$", SERVICES[file.service].per_node_lines)))
     lines = [re.sub(r"[ \t]+", " ", line).strip(" ") for line in file.text.split("\n")]
     return [line for line in lines if not re.match(ignored, line)]
 

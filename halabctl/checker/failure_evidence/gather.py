@@ -68,7 +68,7 @@ def _survey_lab(lab: Lab, services: list[str]) -> tuple[dict[Node, Survey], dict
     def ask_node(node: Node) -> None:
         with suppress(Exception):
             if node.state == "running":
-                surveys[node] = survey.take(node, services, timeout)
+                surveys[node] = survey.take_survey(node, services, timeout)
                 node_rules = surveys[node].filter_rules
                 rules[node.name] = node_rules or lab.engine.packet_filter(node.identity)
 

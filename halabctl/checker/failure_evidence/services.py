@@ -7,17 +7,19 @@ from halab.grading.traffic import HOST, NODE, Flow
 
 
 class Service(NamedTuple):
-    """Its units, patterns for its files and for its keys, and its packets.
+    """What belongs to one service. Several names or glob patterns are separated by blanks.
 
-    `own` matches the lines that differ between nodes by design. The daemon writes `pid_file` each
-    time that it reads its files. `log` has the errors that are not in the journal.
+    `units` are its systemd units, `files` its configuration, and `keys` its secret files. `flows`
+    are its packets. `per_node_lines` matches the lines that differ between nodes by design. The
+    daemon writes `pid_file` each time that it reads its files. `log` has the errors that are not in
+    the journal.
     """
 
     units: str = ""
     files: str = ""
     keys: str = ""
     flows: tuple[Flow, ...] = ()
-    own: str = ""
+    per_node_lines: str = ""
     pid_file: str = ""
     log: str = ""
 
@@ -28,7 +30,7 @@ SERVICES = {
         "/etc/network/interfaces /etc/network/interfaces.d/* /etc/hosts /etc/resolv.conf "
         "/etc/nsswitch.conf /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*",
         flows=(*traffic.PING, *traffic.WAY_OUT, *traffic.DNS, Flow(NODE, HOST, "tcp", 80)),
-        own="(address|netmask|broadcast|network) ",
+        per_node_lines="(address|netmask|broadcast|network) ",
     ),
     "corosync": Service(
         "corosync",
@@ -58,7 +60,7 @@ SERVICES = {
         "keepalived",
         "/etc/keepalived/*.conf /etc/default/keepalived",
         flows=(Flow(NODE, NODE, "vrrp", address="224.0.0.18"),),
-        own=r"(priority|state|router_id|unicast_src_ip) |[\d.]+$",
+        per_node_lines=r"(priority|state|router_id|unicast_src_ip) |[\d.]+$",
     ),
     "postgresql": Service(
         files="/etc/postgresql/*/main/*.conf /etc/postgresql/*/main/conf.d/*.conf",

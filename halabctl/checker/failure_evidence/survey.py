@@ -183,7 +183,7 @@ def parse_unit(output: str) -> Unit:
     return unit
 
 
-def take(node: Node, services: list[str], patience: float) -> Survey:
+def take_survey(node: Node, services: list[str], patience: float) -> Survey:
     """Survey a running node. Raises whatever keeps it from answering within `patience` seconds."""
     if not node.placed:
         return _take_at_console(node)

@@ -21,7 +21,7 @@ lazy import nbgrader.api
 from halab.core.errors import UsageError, unknown
 from halab.grading.export import into_gradebook
 from halab.grading.report import CREDIT
-from halabctl.checker.export import as_sheet, as_text, csv_line
+from halabctl.checker.export import as_sheet, escape_formulas, format_csv_line
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.hand_ins.decoding import plain, words
 from halabctl.classroom.hand_ins.roster_file import Student
@@ -215,17 +215,19 @@ def _worksheet(book: Gradebook, written: dict[int, str], grades: dict[int, Grade
     assert book.column is not None
     # The comments come last, also in languages that halab does not know.
     own = {book.column, comment, len(table.header) - 1}
-    text = csv_line(table.raw_header)
+    text = format_csv_line(table.raw_header)
     for line, row in table.raw.items():
-        row = [c if at in own else as_text(c) for at, c in enumerate(row)]
+        row = [c if at in own else escape_formulas(c) for at, c in enumerate(row)]
         if line in written:
             row[book.column] = written[line]
-            ours = as_text(html.escape(grades[line].decisions))  # Moodle takes this column as HTML
+            ours = escape_formulas(
+                html.escape(grades[line].decisions)
+            )  # Moodle takes this column as HTML
             if comment is not None and (ours not in row[comment] or not ours):
                 parts = [part for part in row[comment].split("<br>") if not _OURS.match(part)]
                 parts = parts if any(parts) else []
                 row[comment] = "<br>".join([*parts, ours] if ours else parts)
-        text += csv_line(row)
+        text += format_csv_line(row)
     return text
 
 

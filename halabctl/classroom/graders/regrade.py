@@ -102,7 +102,7 @@ def _again(report: Report, answers: str, checks: dict[str, str], folder: Path) -
     for file, text in checks.items():
         (held_back / file).write_text(text)
     names = [chapter.name for chapter in report.chapters]
-    return runner.again(names, path, kept, more=held_back if checks else None)
+    return runner.regrade(names, path, kept, more=held_back if checks else None)
 
 
 def _read(archive: tarfile.TarFile, name: str) -> str:

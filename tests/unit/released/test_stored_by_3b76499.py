@@ -73,7 +73,7 @@ def test_results_keep_their_verdicts_their_table_and_their_override(tmp_path, mo
         return Report.load(report)
 
     asked = []
-    monkeypatch.setattr(runner, "again", same_verdicts)
+    monkeypatch.setattr(runner, "regrade", same_verdicts)
     monkeypatch.setattr(class_commands, "as_root", lambda: None)
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-3b76499", tmp_path) / "results"

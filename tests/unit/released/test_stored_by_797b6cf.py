@@ -270,7 +270,7 @@ def test_results_keep_their_points_their_roster_and_their_overrides(tmp_path, mo
         return Report.load(report)
 
     asked = []
-    monkeypatch.setattr(runner, "again", same_verdicts)
+    monkeypatch.setattr(runner, "regrade", same_verdicts)
     monkeypatch.setattr(class_commands, "as_root", lambda: None)
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-797b6cf", tmp_path) / "results"

@@ -21,7 +21,7 @@ def stored(parts, message="a text"):
     [Mismatch.about_value("a page", {"pacemaker01": OUTPUT}, ""), StudentError("a", OUTPUT)],
 )
 def test_output_stays_in_its_row(error):
-    shown = stored(verdict.parts(error, "failed", str(error)), str(error)).as_verdict
+    shown = stored(verdict.make_parts(error, "failed", str(error)), str(error)).as_verdict
     ((_, row),) = shown.rows
     assert row.endswith(OUTPUT)
     assert shown.advice == []
@@ -38,4 +38,6 @@ def test_an_emptied_message_hides_its_parts():
 
 @pytest.mark.parametrize("seen", ["`Password = s3 cr3t`", "passwd='s3 cr3t' a", "http://a:cr3t@b"])
 def test_no_field_has_a_password(seen):
-    assert "cr3t" not in verdict.parts(Mismatch("a", seen, seen), "failed", "").model_dump_json()
+    assert (
+        "cr3t" not in verdict.make_parts(Mismatch("a", seen, seen), "failed", "").model_dump_json()
+    )

@@ -69,7 +69,7 @@ def test_a_wait_in_vain_is_one_sentence():
 def test_require_puts_any_value_into_words(value, words):
     with pytest.raises(Mismatch) as raised:
         require(False, expected=True, observed=value, command="ls")
-    message = verdict_prose.as_message(check_verdict.parts(raised.value, "failed", ""))
+    message = verdict_prose.as_message(check_verdict.make_parts(raised.value, "failed", ""))
     assert message == str(raised.value) == f"expected: yes\nobserved: {words}\nshown by: ls"
 
 

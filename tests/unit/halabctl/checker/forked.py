@@ -20,7 +20,9 @@ def run_checker(argv, limit, *, verbose):
     if verbose:  # a fork has the server's stdout, and not the test's
         return START_CHECKER(argv, limit, verbose=verbose)
     with NamedTemporaryFile("r", errors="replace") as output:
-        process = CONTEXT.Process(target=_check, args=(argv, runner._environment(), output.name))
+        process = CONTEXT.Process(
+            target=_check, args=(argv, runner._build_environment(), output.name)
+        )
         process.start()
         try:
             process.join(limit)

@@ -31,7 +31,7 @@ def wait():
 def judged(lab, action):
     with pytest.raises(DeadlinePassed) as error:
         action()
-    return deadlines.judged(lab, error).value
+    return deadlines.assign_blame(lab, error).value
 
 
 @pytest.fixture(autouse=True)

@@ -43,7 +43,7 @@ def again(
 
     def change(old: str, new: str) -> dict[str, Check]:
         write(text.replace(old, new))
-        report = runner.again(["02-corosync"], path, kept)
+        report = runner.regrade(["02-corosync"], path, kept)
         assert count.read_text() == "x"  # an unchanged check does not run again
         return found(report)
 
@@ -104,7 +104,7 @@ def test_any_change_that_a_check_depends_on_is_noticed(write, path, tmp_path, to
     write_checks(1)
     before = found(runner.run(["02-corosync"], path, keep=kept, more=more))
     write_checks(2)
-    after = found(runner.again(["02-corosync"], path, kept, more=more))
+    after = found(runner.regrade(["02-corosync"], path, kept, more=more))
     assert (before["held-back/it"].verdict, after["held-back/it"].verdict) == ("passed", "failed")
 
 
@@ -118,5 +118,5 @@ def test_a_held_back_check_runs_again_with_the_one_that_it_needs(
     (more / "test_02_corosync.py").write_text(text)
     runner.run(["02-corosync"], path, keep=kept, more=more)
     (more / "test_02_corosync.py").write_text(text.replace('== "pacemaker01"', '== "other"'))
-    report = runner.again(["02-corosync"], path, kept, more=more)
+    report = runner.regrade(["02-corosync"], path, kept, more=more)
     assert found(report)["held-back/after"].verdict == "skipped"

@@ -134,7 +134,7 @@ def test_a_secret_that_differs_is_not_shown(shown, line):
 
 def test_a_key_does_not_leave_its_node(tmp_path):
     (tmp_path / "a").write_text("s3cr3t")
-    (file,) = on_node.files("a", Service(keys=f"{tmp_path}/a")._asdict()).values()
+    (file,) = on_node.describe_files("a", Service(keys=f"{tmp_path}/a")._asdict()).values()
     assert "s3cr3t" not in str(file)
 
 

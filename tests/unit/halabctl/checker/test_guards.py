@@ -61,7 +61,7 @@ def test_a_regrade_weighs_the_guards_that_it_does_not_run_again(write, path, tmp
     write(CHECKS.format(small=0, large=0) + HALF_RIGHT)
     assert points(runner.run([CHAPTER], path, keep=kept)) == [0, 0, 0, 0]
     write(CHECKS.format(small=1, large=0) + HALF_RIGHT)
-    assert points(runner.again([CHAPTER], path, kept)) == [3, 1, 0, 0.5]
+    assert points(runner.regrade([CHAPTER], path, kept)) == [3, 1, 0, 0.5]
 
 
 def test_a_regrade_applies_a_new_marker(write, path, tmp_path):
@@ -69,7 +69,7 @@ def test_a_regrade_applies_a_new_marker(write, path, tmp_path):
     write(text.replace(", guard=True", ""))
     assert points(runner.run([CHAPTER], path, keep=kept)) == [6, 0, 0]
     write(text)
-    assert points(runner.again([CHAPTER], path, kept)) == [0, 0, 0]
+    assert points(runner.regrade([CHAPTER], path, kept)) == [0, 0, 0]
 
 
 def weighed(*good, held_back=()):

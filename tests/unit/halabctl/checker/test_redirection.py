@@ -65,7 +65,7 @@ ROUTES = [
 @pytest.fixture(autouse=True)
 def no_legacy_tables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Ignore this machine's own tables, which only root may list."""
-    monkeypatch.setattr(redirection, "LEGACY", tmp_path / "none")
+    monkeypatch.setattr(redirection, "LEGACY_TABLES", tmp_path / "none")
 
 
 class Network:
@@ -97,7 +97,7 @@ class Network:
 
 @pytest.mark.parametrize("printed", [{}, {"nft": [], "queues": [], "neighbours": []}])
 def test_what_the_chapters_make_redirects_nothing(settings: Settings, printed: dict) -> None:
-    assert redirection.redirections(Network(settings, **printed)) == []
+    assert redirection.find_redirections(Network(settings, **printed)) == []
 
 
 @pytest.mark.parametrize(
@@ -142,12 +142,12 @@ def test_what_the_chapters_make_redirects_nothing(settings: Settings, printed: d
     ],
 )
 def test_a_rule_that_redirects_is_told(settings: Settings, printed: dict, found: str) -> None:
-    assert redirection.redirections(Network(settings, **printed)) == [found]
+    assert redirection.find_redirections(Network(settings, **printed)) == [found]
 
 
 def test_iptables_may_translate_as_the_handbook_does(settings: Settings) -> None:
     host = Network(settings, nft=[BY_IPTABLES], saved="-A POSTROUTING -o eth0 -j MASQUERADE\n")
-    assert redirection.redirections(host) == []
+    assert redirection.find_redirections(host) == []
 
 
 def test_an_address_of_the_lab_host_is_for_the_checks(settings: Settings) -> None:
@@ -156,24 +156,24 @@ def test_an_address_of_the_lab_host_is_for_the_checks(settings: Settings) -> Non
         {"dst": "192.168.100.0/25", "dev": "ubuntu_br"},
         {"type": "local", "dst": "192.168.100.100", "dev": "ubuntu_br", "table": "local"},
     ]
-    assert redirection.redirections(Network(settings, routes=wrong)) == []
+    assert redirection.find_redirections(Network(settings, routes=wrong)) == []
 
 
 def test_an_entry_for_a_node_may_be_permanent(settings: Settings) -> None:
     entry = LEARNT | {"lladdr": settings.identities[0].mac, "state": ["PERMANENT"]}
-    assert redirection.redirections(Network(settings, neighbours=[entry])) == []
+    assert redirection.find_redirections(Network(settings, neighbours=[entry])) == []
 
 
 def test_open_vswitch_may_switch_and_drop_and_nothing_else(settings: Settings) -> None:
     switched = settings.model_copy(update={"bridge_type": "openvswitch"})
     normal = " priority=0 actions=NORMAL\n cookie=0x68, priority=9,dl_src=52:54 actions=drop\n"
-    assert redirection.redirections(Network(switched, flows=normal)) == []
+    assert redirection.find_redirections(Network(switched, flows=normal)) == []
     flows = f"{normal} priority=5,ip actions=mod_nw_dst:10.0.0.1,LOCAL\n"
-    assert redirection.redirections(Network(switched, flows=flows)) == [
+    assert redirection.find_redirections(Network(switched, flows=flows)) == [
         "ovs-ofctl: priority=5,ip actions=mod_nw_dst:10.0.0.1,LOCAL"
     ]
 
 
 def test_an_entry_that_the_kernel_has_just_made_redirects_nothing(settings: Settings) -> None:
     entry = {"dst": "192.168.100.10", "dev": "ubuntu_br"}
-    assert redirection.redirections(Network(settings, neighbours=[entry])) == []
+    assert redirection.find_redirections(Network(settings, neighbours=[entry])) == []

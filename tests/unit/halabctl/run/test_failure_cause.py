@@ -125,7 +125,7 @@ def test_a_hung_kernel_is_the_labs_fault_and_a_missing_address_the_students(
     seen = MagicMock(__iter__=lambda _: iter([node]))
     seen.network.faults.return_value = {}
     monkeypatch.setattr(verdict, "current", lambda: seen)
-    assert bool(verdict._network_faults()) == (code == 1)
+    assert bool(verdict._find_network_faults()) == (code == 1)
 
 
 def test_a_run_says_that_a_cell_ran_out_of_time(world):

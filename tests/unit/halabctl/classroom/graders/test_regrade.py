@@ -55,7 +55,7 @@ def test_the_new_verdicts_replace_the_old_ones(
         assert more and (more / "test_01_more.py").read_text() == "x = 1"
         return report("failed")
 
-    monkeypatch.setattr(runner, "again", again)
+    monkeypatch.setattr(runner, "regrade", again)
     job, new = regrade.regrade(alice, evidence, {"test_01_more.py": "x = 1"})
     assert new and new.digest == job.digest != "old"
     lines = regrade.differences({"alice": alice}, {"alice": new})
@@ -65,7 +65,7 @@ def test_the_new_verdicts_replace_the_old_ones(
 def test_a_check_that_needs_a_cluster_gives_no_outcome(
     evidence: Path, alice: Outcome, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runner, "again", lambda *_, **__: report("error"))
+    monkeypatch.setattr(runner, "regrade", lambda *_, **__: report("error"))
     job, new = regrade.regrade(alice, evidence, {})
     assert new is None and job.notebooks == {ONE: "{}"}
 

@@ -275,7 +275,7 @@ def test_a_regrade_gets_the_answers_of_every_week(term, monkeypatch):
         return Report.load(report)
 
     asked = []
-    monkeypatch.setattr(runner, "again", same_verdicts)
+    monkeypatch.setattr(runner, "regrade", same_verdicts)
     term.week("01", ada={ONE: 10})
     term.week("02", ada={TWO: 20})
     assert "new labs needed: 0" in term.run("--regrade")
@@ -548,7 +548,7 @@ def test_held_back_checks_stay_and_lower_no_classmate(term, monkeypatch):
 
 
 def test_a_regrade_leaves_a_chapter_whose_evidence_is_lost_or_whose_lab_failed(term, monkeypatch):
-    monkeypatch.setattr(runner, "again", lambda names, report, *_, **__: Report.load(report))
+    monkeypatch.setattr(runner, "regrade", lambda names, report, *_, **__: Report.load(report))
     term.week("01", ada={ONE: 10})
     (term.out / "students/ada/evidence.tar.xz").unlink()
     term.week("02", ada={TWO: 20})

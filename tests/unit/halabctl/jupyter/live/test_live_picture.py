@@ -19,7 +19,7 @@ from halab.core.settings import Settings
 from halab.lab.incident_record import Attempt, Result
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halabctl.checker.busy import at_work
+from halabctl.checker.busy import mark_busy
 from halabctl.jupyter.live import live_picture, live_state
 from halabctl.jupyter.live.live_state import NodeView
 from halabctl.jupyter.live.visitor import Visitor
@@ -345,7 +345,7 @@ def test_the_power_needs_the_key_and_rests_during_a_check(page, lab, monkeypatch
     assert page.post(path).status_code == 403
     assert page.post(path, headers={"X-Halab-Key": "other"}).status_code == 403
     assert "unknown node" in page.post("/power/nobody/off", headers=key).text
-    with at_work(lab.settings.paths):
+    with mark_busy(lab.settings.paths):
         assert page.get("/now").json()["busy"]
         assert page.post(path, headers=key).status_code == 409
     assert cut == []
