@@ -15,7 +15,7 @@ from distributed import Worker
 from halab.core.command import python
 from halab.core.errors import HalabError, LabError, UsageError
 from halabctl.classroom.graders import leftovers
-from halabctl.run.other_labs import labs_here
+from halabctl.run.other_labs import count_possible_labs
 
 
 async def dask_setup(worker: Worker) -> None:
@@ -34,9 +34,10 @@ def prove(threads: int) -> None:
     """
     if os.geteuid() != 0:
         raise UsageError("the worker is not root, so it cannot start labs", fix="start it as root")
-    if threads > labs_here():
+    if threads > count_possible_labs():
         raise UsageError(
-            f"this machine cannot hold {threads} labs", fix=f"use --nthreads {labs_here()}"
+            f"this machine cannot hold {threads} labs",
+            fix=f"use --nthreads {count_possible_labs()}",
         )
     leftovers.remove()
     env = {**os.environ, "HALAB_NAME": f"grade-proof-{os.getpid()}"}

@@ -414,7 +414,9 @@ class Grading:
         """Yield the function that submits jobs to this machine, or to a Dask cluster."""
         if not self.request.scheduler:
             leftovers.remove()
-            with pool.this_machine(labs or other_labs.labs_here(), progress.began) as submit:
+            with pool.this_machine(
+                labs or other_labs.count_possible_labs(), progress.began
+            ) as submit:
                 yield submit
             return
         with dask_cluster.connected(self.request.scheduler) as client:

@@ -202,13 +202,13 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         if attempt := record.current(lab.settings.paths):
             fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
-        if confined and snapshots.newest(lab, way) < len(way):
-            snapshots.keep(lab, way, line)  # a hand-in cannot run our chapters
+        if confined and snapshots.count_covered_chapters(lab, way) < len(way):
+            snapshots.take(lab, way, line)  # a hand-in cannot run our chapters
         clusters.begin_practice(lab, line)
-        quick = snapshots.newest(lab, way) == len(way)
+        quick = snapshots.count_covered_chapters(lab, way) == len(way)
         line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
         try:
-            reset.to_end_of(lab, way, (lambda text: None) if quick else line)
+            reset.build_to_end_of(lab, way, (lambda text: None) if quick else line)
             text = _ask(lab, "start", name, seed)
         except BaseException:
             line("the incident has not begun; `halab incident leave` brings your own cluster back")

@@ -138,7 +138,7 @@ def refuse_own_copies(results: Path, names: list[str], notebooks: Path | None) -
 def _outside(lab: Lab, request: Request, names: list[str]) -> int:
     """Run this command again inside the lab host, or its branches side by side."""
     host, options = _started(request)
-    labs = min(request.labs, other_labs.labs_here(host.settings))
+    labs = min(request.labs, other_labs.count_possible_labs(host.settings))
     if not host.settings.capabilities.private_host:  # two such labs would have the same addresses
         labs = 1
     schedule = branching.Schedule(branching.split(names, host.settings, host.record.accel), labs)
@@ -161,7 +161,7 @@ def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
         host, options = _started(request)
         if before := chapter_choice.up_to(request.asked[0])[:-1]:
             users = Host(lab.settings.model_copy(update={"name": beside}))
-            snapshot_cache.borrow(host, users, snapshots.name_of(before))
+            snapshot_cache.borrow(host, users, snapshots.make_name(before))
         code = _run_and_publish(host, *options)
     finally:
         if code == INTERRUPTED or os.getppid() != run:  # a broken pipe may come first
@@ -198,7 +198,7 @@ def _new_folder() -> Path:
     """Make the folder of a run in `runs/`, as the latest. Raises UsageError."""
     try:
         with as_owner():
-            folder = folders.new(RUNS)
+            folder = folders.create(RUNS)
             folders.point_latest(folder, RUNS)
     except OSError as error:
         message = f"cannot make a folder in {RUNS}: {error.strerror}"
@@ -264,7 +264,7 @@ def _execute_and_report(run: Run | SideBySide, host: Host, *, as_json: bool) -> 
         _leave_page(host, run.folder, run.names, error.one_line)
         raise
     _print_report(run.report, run.folder, as_json=as_json)
-    screen.print(f"total: {outcomes.total(run.report, run.names)}")
+    screen.print(f"total: {outcomes.describe_total(run.report, run.names)}")
     failure = f"the run ended with exit status {code}, and its log says why" if code else ""
     _leave_page(host, run.folder, run.names, failure)
     return code
@@ -282,7 +282,7 @@ def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> Non
         try:
             writer = python("halabctl.run.page", str(folder), failure, *names)
             command = host.command_inside(*writer)
-            with other_labs.running(command, line) as process:
+            with other_labs.run_in_background(command, line) as process:
                 process.wait(seconds(PAGE_DEADLINE))
         except (HalabError, OSError, subprocess.TimeoutExpired) as error:
             line(f"could not write {folder / page.INDEX}: {error}")

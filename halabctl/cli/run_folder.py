@@ -80,7 +80,7 @@ def _new_folder() -> Path:
         RUNS.mkdir(0o755)
         with suppress(OSError):  # not every file system has such attributes
             os.setxattr(RUNS, own_folders.MADE, b"")
-    return folders.new(RUNS)
+    return folders.create(RUNS)
 
 
 def _forget(folder: Path, names: list[str]) -> None:
@@ -104,4 +104,4 @@ def _leave_error(folder: Path, names: list[str], failure: str) -> None:
     if UNFINISHED in read_text(folder / page.INDEX):
         page.write_error(folder, names, failure)
     if not os.path.lexists(folder / "report.json"):
-        page.empty_report().save(folder / "report.json")
+        page.make_empty_report().save(folder / "report.json")

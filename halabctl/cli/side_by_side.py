@@ -132,7 +132,7 @@ class SideBySide:
         goes_on = first == self.names[0] or chapters.goes_on(first, self._ended_here)
         self._ended_here = branch.names[-1]
         command = self._part(branch, self.folder, reset=not goes_on)
-        return stack.enter_context(other_labs.running(command, line))
+        return stack.enter_context(other_labs.run_in_background(command, line))
 
     def _begin_elsewhere(
         self, branch: Branch, stack: ExitStack, line: Callable[[str], None]
@@ -149,7 +149,7 @@ class SideBySide:
         bridge = self._host.settings.model_dump(include={"bridge", "bridge_type"})
         env = chapters.as_variables({"name": name, **bridge, **branch.settings})
         command = self._part(branch, folder, reset=True, beside=self._host.settings.name)
-        return stack.enter_context(other_labs.running(command, line, env=env))
+        return stack.enter_context(other_labs.run_in_background(command, line, env=env))
 
     def _part(self, branch: Branch, folder: Path, *, reset: bool, beside: str = "") -> list[str]:
         """The command line of a part."""

@@ -22,7 +22,7 @@ def fill_cache(host: Host, chapter: str) -> None:
     before = chapter_choice.up_to(chapter)[:-1]
     if not before or not host.settings.capabilities.private_host:
         return
-    name = snapshots.name_of(before)
+    name = snapshots.make_name(before)
     if name in snapshot_cache.names(host) or (host.paths.snapshots / name).exists():
         return
     older_image = host.record.image != str(Image(host.settings).folder)
@@ -60,5 +60,7 @@ def _second(host: Host) -> Host:
 def _reset(second: Host, chapter: str) -> bool:
     """Run `halab reset` there, and show its lines. True if it succeeded."""
     command, env = python("halab", "reset", chapter), {"HALAB_NAME": second.settings.name}
-    with other_labs.running(command, lambda text: printer()(f"  {text}"), env=env) as process:
+    with other_labs.run_in_background(
+        command, lambda text: printer()(f"  {text}"), env=env
+    ) as process:
         return not process.wait()

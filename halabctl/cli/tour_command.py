@@ -46,7 +46,7 @@ def tour(end: bool) -> int:
             fix = "solve it first, or run `halab incident leave`"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         clusters.begin_tour(lab, progress_events.say)
-        reset.to_end_of(lab, chapter_choice.up_to(last), progress_events.say)
+        reset.build_to_end_of(lab, chapter_choice.up_to(last), progress_events.say)
         clusters.open_tour(lab)
     click.echo("The cluster is ready.")
     return 0

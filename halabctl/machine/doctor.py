@@ -19,7 +19,7 @@ from halabctl.root_side.images.machine_disk import MachineImage
 from halabctl.root_side.images.root_file_system import Image
 from halabctl.root_side.isolation import cgroups
 from halabctl.root_side.permissions import Permission
-from halabctl.run.other_labs import free_memory
+from halabctl.run.other_labs import read_free_memory
 
 #: Group of programs (`halabctl.machine.programs`) -> the words with which a finding names it.
 NEEDED_BY = {
@@ -263,7 +263,7 @@ def _memory(settings: Settings, wanted: int = MEMORY) -> Iterator[Finding]:
     """Whether `wanted` MiB are free, or more if so many nodes cannot start with that."""
     if not settings.capabilities.makes_nodes:
         return
-    need, free = max(wanted, LEAST + settings.nodes * PER_CONTAINER), free_memory() >> 20
+    need, free = max(wanted, LEAST + settings.nodes * PER_CONTAINER), read_free_memory() >> 20
     fix = "close other programs, or stop another lab; in a container or in WSL, give it more memory"
     yield Finding(f"{need} MiB of memory", free >= need, f"{free} MiB", fix)
 

@@ -1,4 +1,4 @@
-"""The reports that batch runs leave in `runs/checks/LAB` (`halab.course.checking`)."""
+"""Remove the reports that batch runs leave in `runs/checks/LAB` (`halab.course.checking`)."""
 
 import os
 from contextlib import ExitStack, suppress
@@ -7,14 +7,14 @@ from halab.core.paths import RUNS
 
 
 def remove(lab: str) -> None:
-    """Remove those of a lab. Notebooks can write to these folders, so this follows no link."""
+    """Remove a lab's batch reports. Notebooks can write to these folders, so follow no link."""
     with suppress(OSError), ExitStack() as stack:
-        folder = None
+        folder_fd = None
         for name in (str(RUNS), "checks", lab):
-            folder = os.open(name, os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
-            stack.callback(os.close, folder)
-        for name in os.listdir(folder):
-            if name.endswith(".batch"):
+            folder_fd = os.open(name, os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder_fd)
+            stack.callback(os.close, folder_fd)
+        for name in os.listdir(folder_fd):
+            if name.endswith(".batch"):  # this file marks the report beside it
                 with suppress(FileNotFoundError):
-                    os.unlink(f"{name.removesuffix('.batch')}.json", dir_fd=folder)
-                os.unlink(name, dir_fd=folder)
+                    os.unlink(f"{name.removesuffix('.batch')}.json", dir_fd=folder_fd)
+                os.unlink(name, dir_fd=folder_fd)

@@ -19,35 +19,37 @@ lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 lazy from halabctl.migrations import experiments
 
-#: For a node's saved CIB. A node that is late for this short election must not be fenced.
+#: Shortens the election in a node's saved CIB. A node that is late for it must not be fenced.
 SHORT_ELECTION = """crm_attribute --name startup-fencing --update false
 crm_attribute --name dc-deadtime --update 2s"""
-AS_BEFORE = """crm_attribute --name dc-deadtime --update %s &&
+#: Undoes `SHORT_ELECTION`. It takes the old dc-deadtime.
+RESTORE_ELECTION = """crm_attribute --name dc-deadtime --update %s &&
 crm_attribute --name startup-fencing --delete"""
-_SAVED = f"export CIB_file={pacemaker.SAVED}"
-#: Prints the saved CIB's version and dc-deadtime, while a delay at boot holds corosync back.
-_DELAYED = f"""set -e; {_SAVED}; test -z "$(pidof corosync; grep startup-fencing $CIB_file)"
+_USE_SAVED_CIB = f"export CIB_file={pacemaker.SAVED}"
+#: Prints the saved CIB's version and dc-deadtime. It fails unless corosync still waits for its
+#: start after the boot, and startup-fencing is not set.
+_READ_SAVED_CIB = f"""set -e; {_USE_SAVED_CIB}; test -z "$(pidof corosync; grep startup-fencing $CIB_file)"
 systemctl list-jobs --no-legend corosync.service | grep -q start
 head -n 1 $CIB_file | grep -o 'epoch="[0-9]*"'
 crm_attribute --name dc-deadtime --query --quiet"""
 
 
 def resume(lab: Lab, line: Callable[[str], None]) -> bool:
-    """Boot the lab's own disks, if they wait for that. True if all nodes answer afterwards.
+    """Boot the lab's cluster if it was stopped. Return whether all nodes then answer.
 
     The cluster may have been broken before, so only a damaged disk is an error (LabError).
     """
     if not saved_clusters.stopped(lab.settings.paths).exists():
         return False
     line("resuming your lab")
-    done = Client(lab.settings.paths.broker).ask("resume_cluster", Resumed)
-    for note in done.notes:
+    resumed = Client(lab.settings.paths.broker).ask("resume_cluster", Resumed)
+    for note in resumed.notes:
         line(note)
-    nodes = tuple(lab.node(name) for name in done.nodes)
-    answers = lab.each(lambda node: _booted(node, line), nodes)
+    nodes = tuple(lab.node(name) for name in resumed.nodes)
+    answers = lab.each(lambda node: _wait_for_boot(node, line), nodes)
     if sum(answers.values()) < len(lab.nodes):
         return False
-    if not done.recorded:
+    if not resumed.recorded:
         with suppress(FileNotFoundError):
             FenceDevice(lab).start(lab.nodes[0].get(fencing.KEY))
     lab_lock.catch_up(lab)
@@ -55,8 +57,8 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
         progress_events.Step("now", "waiting for pacemaker to start the resources")
     )
     try:
-        with _short_election(lab):
-            until_settled(lab)
+        with _shorten_election(lab):
+            wait_until_settled(lab)
         experiments.migrate(lab)
     except HalabError:
         line("the cluster has not settled yet; `crm_mon -1` on a node shows its state")
@@ -64,25 +66,28 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
 
 
 @contextmanager
-def _short_election(lab: Lab) -> Iterator[None]:
-    """Spare a booting cluster the wait for slow nodes (dc-deadtime): all of them answer already.
+def _shorten_election(lab: Lab) -> Iterator[None]:
+    """Shorten the first DC election (dc-deadtime), because all nodes are known to be up.
 
     Each change raises the version of a node's CIB, so all must have the same one, or an older CIB
     might win. The settings come back after the block, even after a kill.
     """
-    seen = list(lab.each(lambda node: node.run(_DELAYED)).values())
-    if not all(seen) or len({one.stdout for one in seen}) > 1:
+    results = list(lab.each(lambda node: node.run(_READ_SAVED_CIB)).values())
+    if not all(results) or len({result.stdout for result in results}) > 1:
         yield
         return
-    undo = f"pidof pacemaker-based || {_SAVED}\n{AS_BEFORE}"
+    undo = f"pidof pacemaker-based || {_USE_SAVED_CIB}\n{RESTORE_ELECTION}"
     with drill_undo.record_drill(lab, "a boot"), ExitStack() as stack:
         for node in lab:
-            stack.enter_context(undone_by(node, undo, seen[0].stdout.splitlines()[-1]))
-        lab.each(lambda node: node.run(f"pidof corosync && exit; {_SAVED}\n{SHORT_ELECTION}"))
+            stack.enter_context(undone_by(node, undo, results[0].stdout.splitlines()[-1]))
+        lab.each(
+            lambda node: node.run(f"pidof corosync && exit; {_USE_SAVED_CIB}\n{SHORT_ELECTION}")
+        )
         yield
 
 
-def _booted(node: Node, line: Callable[[str], None]) -> bool:
+def _wait_for_boot(node: Node, line: Callable[[str], None]) -> bool:
+    """Wait for a node's SSH, tell `line` the result, and return whether the node answers."""
     try:
         node.wait_for_ssh()
     except HalabError as error:
@@ -93,7 +98,7 @@ def _booted(node: Node, line: Callable[[str], None]) -> bool:
     return True
 
 
-def until_settled(lab: Lab) -> None:
+def wait_until_settled(lab: Lab) -> None:
     """Wait until no service starts and pacemaker has nothing to do. Raises DeadlinePassed."""
     eventually(
         lambda: stays(lambda: settled.views(lab), samples=2),

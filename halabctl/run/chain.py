@@ -39,20 +39,20 @@ lazy from halabctl.run.failure_cause import CellFailure
 
 #: Seconds that one cell may take.
 CELL_DEADLINE = 300
-#: The same for a cell that only runs checks, which may cause one fault after the other.
+#: Seconds for a cell that only runs checks, which may cause one fault after the other.
 CHECKS_DEADLINE = 900
-#: The same for a cell on nodes. It ends itself much earlier, unless an installation goes on.
-_ON_NODES = 1800
+#: Seconds for a `%%node` cell. It ends itself much earlier, unless an installation goes on.
+_NODE_CELL_DEADLINE = 1800
 #: What a kernel imports while it waits for its chapter. A reset or a grading draws no figures.
 _FOR_A_RUN, FOR_A_RESET = "halab.desk.figures", "halab.desk.magics, halab.course.begin"
 #: A run shows so many lines of `CHAPTER.error`.
-_MOST_LINES = 28
+_MAX_ERROR_LINES = 28
 #: What a run says about a chapter, by its exit code.
 VERDICTS = {0: "passed", 1: "falls short", 2: "wrong use", 3: "the lab failed"}
 
 
 class Run:
-    """One run of the chain: a folder, and a report that grows with each chapter."""
+    """One run of chapters, with a folder and a report that grows with each chapter."""
 
     def __init__(
         self,
@@ -66,12 +66,12 @@ class Run:
         self.lab = lab
         self.names = names
         self.notebooks = notebooks
-        self.folder = folder.absolute() if folder else folders.new(RUNS)  # kernels run elsewhere
+        self.folder = folder.absolute() if folder else folders.create(RUNS)  # kernels run elsewhere
         self.path = self.folder / "report.json"
-        #: Keep the disks after each chapter? Only a run that began with an empty lab may do so.
+        #: Whether to take a snapshot after each chapter. The run must begin with an empty lab.
         self.keeps_disks = names[:1] == chapters.names()[:1]
-        #: Run only the cells that build lasting state, as a reset does
-        #: (`halabctl.editions.lessons`)?
+        #: Whether to run only the cells that build lasting state, as a reset does
+        #: (`halabctl.editions.lessons`).
         self.skips_lessons = False
         #: Called before each cell, with the chapter, the cells that are done, and all its cells.
         self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
@@ -104,49 +104,51 @@ class Run:
             is_graded = saved_clusters.is_grading_lab(self.lab.settings.paths)
             imports = FOR_A_RESET if self.skips_lessons or is_graded else _FOR_A_RUN
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
-            for k, name in enumerate(self.names):
-                if k and not chapters.goes_on(name, self.names[k - 1]):
+            for index, name in enumerate(self.names):
+                if index and not chapters.goes_on(name, self.names[index - 1]):
                     self.on_branch(name)
                 line(f"{name} …")
-                code = self._chapter(name, kernels.get(k), halfway=partial(kernels.get, k + 1))
-                line(f"{name}: {self._verdict(name, code)}")
+                code = self._run_chapter(
+                    name, kernels.get(index), halfway=partial(kernels.get, index + 1)
+                )
+                line(f"{name}: {self._describe_result(name, code)}")
                 if code:
-                    for text in self._why(name)[1:_MOST_LINES]:
+                    for text in self._read_error_lines(name)[1:_MAX_ERROR_LINES]:
                         line(f"  {text.strip()[:300]}")
                     return code
-                self._record(name)
-                # `halab reset` promises what the course's own chapters do.
+                self._write_bookmark(name)
+                # A snapshot must come from our own chapters, and never from a student's copies.
                 if self.keeps_disks and not self.notebooks:
-                    snapshots.keep(self.lab, chapter_choice.up_to(name), line)
-                kernels.end(k)
+                    snapshots.take(self.lab, chapter_choice.up_to(name), line)
+                kernels.end(index)
         return 0
 
-    def _record(self, name: str) -> None:
+    def _write_bookmark(self, name: str) -> None:
         """Note how far halab's cluster is, for the student who opens a chapter on it."""
-        paths, record = self.lab.settings.paths, chapters.all_manifests().get(name)
-        if record and saved_clusters.maker(paths):
-            built = record.after if record.anytime else name
+        paths, manifest = self.lab.settings.paths, chapters.all_manifests().get(name)
+        if manifest and saved_clusters.maker(paths):
+            built = manifest.after if manifest.anytime else name
             solved = bookmarks.read(paths).ours if self.notebooks else name
             bookmarks.write(paths, bookmarks.Bookmark(built=built or "", solved=solved))
 
     def _forget_earlier_results(self) -> None:
         """Remove the verdicts and errors that another run of these chapters left in the folder."""
         report = self.report
-        report.chapters = [one for one in report.chapters if one.name not in self.names]
+        report.chapters = [chapter for chapter in report.chapters if chapter.name not in self.names]
         report.save(self.path)
         for name in self.names:
             (self.folder / f"{name}.error").unlink(missing_ok=True)
 
-    def _chapter(
+    def _run_chapter(
         self, name: str, kernel: AsyncKernelManager | None, halfway: Callable[[], object]
     ) -> int:
         """Execute one chapter and return its exit code."""
         settings = self.lab.settings
-        shortened = self._without_lessons(name) if self.skips_lessons else None
+        shortened = self._strip_lessons(name) if self.skips_lessons else None
         try:
             papermill.execute_notebook(
-                shortened or self._notebook(name),
-                _plain(self.folder / f"{name}.ipynb"),
+                shortened or self._choose_notebook(name),
+                _escape_braces(self.folder / f"{name}.ipynb"),
                 km=kernel,
                 kernel_name="python3",
                 language="python",  # a teacher's notebook may name none
@@ -166,42 +168,44 @@ class Run:
                 },
             )
         except PapermillExecutionError as error:
-            return self._cell_failed(name, error)
+            return self._handle_failed_cell(name, error)
         except (DeadKernelError, CellTimeoutError, RuntimeError) as error:
-            why = f"{type(error).__name__}: {str(error).splitlines()[0]}"
-            return self._ended_early(name, LabError, why)
+            reason = f"{type(error).__name__}: {str(error).splitlines()[0]}"
+            return self._record_early_end(name, LabError, reason)
         graded = self.report.chapter(name)
         if graded.checks:
             return graded.exit_code
         if not shortened:
-            return self._ended_early(name, StudentError, "the chapter ended without being graded")
+            return self._record_early_end(
+                name, StudentError, "the chapter ended without being graded"
+            )
         try:
-            health.until_healthy(self.lab, name)
+            health.wait_until_healthy(self.lab, name)
         except HalabError as error:
-            return self._ended_early(name, LabError, error.one_line)
+            return self._record_early_end(name, LabError, error.one_line)
         finally:
             self.lab.close()  # the next chapter may restart a node
         return 0
 
-    def _without_lessons(self, name: str) -> NotebookNode | None:
-        """The cells of a chapter that a reset runs. None if the chapter marks no lesson."""
+    def _strip_lessons(self, name: str) -> NotebookNode | None:
+        """Return a chapter with only the cells that a reset runs; None if it marks no lesson."""
         notebook = student_edition.read_solved(name, self.lab.settings)
         if not any(map(lessons.is_lesson, notebook.cells)):
             return None
         notebook.cells = lessons.building_cells(notebook)
         return notebook
 
-    def _notebook(self, name: str) -> str | NotebookNode:
-        """The notebook of a chapter that this run executes, or its path."""
+    def _choose_notebook(self, name: str) -> str | NotebookNode:
+        """Return the notebook of a chapter that this run executes, or its path."""
         if self.notebooks:
-            return _plain(self.notebooks / f"{name}.ipynb")
+            return _escape_braces(self.notebooks / f"{name}.ipynb")
         settings = self.lab.settings
-        renamed = settings.node_name != Settings.model_fields["node_name"].default
-        if renamed or student_edition.draw_solutions(name, settings):
+        has_other_node_names = settings.node_name != Settings.model_fields["node_name"].default
+        if has_other_node_names or student_edition.draw_solutions(name, settings):
             return student_edition.read_solved(name, self.lab.settings)
-        return _plain(chapters.path(name))
+        return _escape_braces(chapters.path(name))
 
-    def _cell_failed(self, name: str, error: PapermillExecutionError) -> int:
+    def _handle_failed_cell(self, name: str, error: PapermillExecutionError) -> int:
         """Grade a chapter whose cell failed, unless the lab is to blame. Return the exit code."""
         failure = CellFailure(self.lab, name, error.ename, self.folder / f"{name}.ipynb")
         # `halab grade` checks a hand-in itself, and must find the cluster as its notebook left it.
@@ -213,25 +217,27 @@ class Run:
         was_interrupted = error.ename == "KeyboardInterrupt"
         reason = OUT_OF_TIME if was_interrupted else f"{error.ename}: {error.evalue}"
         message = f"{failure.describe_cell()}: {reason}\n{failure.explanation}"
-        return self._ended_early(name, error_class, message.strip())
+        return self._record_early_end(name, error_class, message.strip())
 
-    def _ended_early(self, name: str, kind: type[HalabError], message: str) -> int:
+    def _record_early_end(self, name: str, error_class: type[HalabError], message: str) -> int:
         """Write into the run's folder why a chapter stopped, and return its exit code."""
         (self.folder / f"{name}.error").write_text(message + "\n")
         graded = self.report.chapter(name)
-        return max(kind.exit_code, graded.exit_code) if graded.checks else kind.exit_code
+        return (
+            max(error_class.exit_code, graded.exit_code) if graded.checks else error_class.exit_code
+        )
 
-    def _verdict(self, name: str, code: int) -> str:
-        """One line about a chapter: verdict, points, and why it ended early if it did."""
+    def _describe_result(self, name: str, code: int) -> str:
+        """Return one line about a chapter: verdict, points, and why it ended early if it did."""
         chapter = self.report.chapter(name)
         text = f"{VERDICTS[code]}, {chapter.points:g} of {chapter.max_points:g} points"
         if self.skips_lessons and not chapter.checks:
             text = VERDICTS[code] if code else "built"
-        why = self._why(name)
-        return f"{text} ({why[0]})" if why else text
+        reasons = self._read_error_lines(name)
+        return f"{text} ({reasons[0]})" if reasons else text
 
-    def _why(self, name: str) -> list[str]:
-        """The lines that say why a chapter ended early, if it did."""
+    def _read_error_lines(self, name: str) -> list[str]:
+        """Return the lines that say why a chapter ended early, if it did."""
         error = self.folder / f"{name}.error"
         return error.read_text().splitlines() if error.exists() else []
 
@@ -253,7 +259,7 @@ def get_deadline(cell: NotebookNode) -> int:
     """Return the seconds after which a run interrupts this cell."""
     if re.fullmatch(r'halab\.(check|points)\("[\w-]+"\)', cell.source.strip()):
         return int(seconds(CHECKS_DEADLINE))
-    return int(seconds(_ON_NODES if cell.source.startswith("%%node") else CELL_DEADLINE))
+    return int(seconds(_NODE_CELL_DEADLINE if cell.source.startswith("%%node") else CELL_DEADLINE))
 
 
 class Kernels:
@@ -281,7 +287,10 @@ class Kernels:
 
 
 class _Manager(AsyncKernelManager):
-    """nbclient leaves its client open, which would try to reconnect for the rest of the run."""
+    """A kernel manager that closes its clients with `stack`.
+
+    nbclient leaves its client open, which would try to reconnect for the rest of the run.
+    """
 
     stack: ExitStack
 
@@ -307,7 +316,7 @@ def start_kernel(
         kernel_name="python3", transport="ipc", connection_file=f"{sockets}/kernel.json"
     )
     kernel.stack = stack
-    # Of an installed package the notebooks' folder is no place to write to.
+    # Cells write files, and the notebooks' folder of an installed package is no place for them.
     folder = NOTEBOOKS if IN_CHECKOUT else Path.cwd()
     options = [f"--IPKernelApp.exec_lines=import {imports}"]
     env = dict(os.environ)
@@ -320,6 +329,6 @@ def start_kernel(
     return kernel
 
 
-def _plain(path: Path) -> str:
+def _escape_braces(path: Path) -> str:
     """Escape the braces in a path: papermill formats it."""
     return str(path).replace("{", "{{").replace("}", "}}")

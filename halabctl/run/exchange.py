@@ -21,9 +21,9 @@ def end_practice(lab: Lab, line: Line) -> None:
     by = "halab incident leave"
     if not in_practice(lab):
         line("the lab has your own cluster")
-    elif own := saved_clusters.before_practice(lab.settings.paths):
+    elif own_number := saved_clusters.before_practice(lab.settings.paths):
         progress_events.tell(progress_events.Step("now", "booting your own cluster"))
-        _exchange(lab, own, by, line)
+        _exchange(lab, own_number, by, line)
         booting.resume(lab, lambda text: None)
         line("your own cluster is back")
     else:
@@ -33,7 +33,10 @@ def end_practice(lab: Lab, line: Line) -> None:
 
 
 def choose(lab: Lab, number: int | None) -> int:
-    """The number of a kept cluster; by default the student's newest. Raises UsageError."""
+    """Return the number of the kept cluster to restore. Raises UsageError if there is no such one.
+
+    Without `number`, choose the newest that a person made, or else the newest of all.
+    """
     kept = saved_clusters.replaced(lab.settings.paths)
     if not kept:
         raise UsageError(
@@ -41,9 +44,9 @@ def choose(lab: Lab, number: int | None) -> int:
             fix="`halab status` shows what the lab has",
         )
     if number is None:
-        students = [one for one in kept if not one.maker]
-        return (students or kept)[-1].number
-    if number not in [one.number for one in kept]:
+        made_by_people = [cluster for cluster in kept if not cluster.maker]
+        return (made_by_people or kept)[-1].number
+    if number not in [cluster.number for cluster in kept]:
         raise UsageError(f"there is no cluster {number}", fix="`halab status` lists them")
     return number
 
@@ -56,16 +59,17 @@ def restore(lab: Lab, number: int, line: Line) -> None:
 
 
 def start_from(lab: Lab, number: int, line: Line) -> None:
-    """The same with a copy of that cluster; 0 stands for the present one. Raises LabError."""
-    about = {"number": number, "chapters": close_connections(lab)}
-    for text in broker_of(lab).ask("bring_cluster_copy", list[str], **about):
+    """Boot a copy of a kept cluster; 0 stands for the present one. Raises LabError."""
+    arguments = {"number": number, "chapters": close_connections(lab)}
+    for text in broker_of(lab).ask("bring_cluster_copy", list[str], **arguments):
         line(text)
     booting.resume(lab, line)
 
 
 def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
+    """Let the broker swap the lab's cluster for a kept one. `by` names the command that asks."""
     if made_by_this_command(lab) or on_tour(lab):
         lab.down()
-    about = {"number": number, "chapters": close_connections(lab), "by": by}
-    for text in broker_of(lab).ask("bring_cluster_back", list[str], **about):
+    arguments = {"number": number, "chapters": close_connections(lab), "by": by}
+    for text in broker_of(lab).ask("bring_cluster_back", list[str], **arguments):
         line(text)

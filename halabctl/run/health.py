@@ -11,25 +11,27 @@ lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
 
-def missing_results(lab: Lab, chapter: str) -> list[str]:
-    """What the lab lacks of the results of this chapter, and of those that it builds on."""
-    records = chapters.way_to(chapter)
-    if records[-1].rebuilds:  # it has replaced what the earlier chapters built
-        records = [records[-1]]
-    found = []
-    for record in records:
-        if missing := prerequisites.result_of(record).missing(lab):
-            found.append(f"{record.name} ends with {record.result}, but: {describe(missing)}")
-    return found
+def list_missing_results(lab: Lab, chapter: str) -> list[str]:
+    """Return a sentence for each result of this chapter, or an earlier one, that the lab lacks."""
+    chapter_manifests = chapters.way_to(chapter)
+    if chapter_manifests[-1].rebuilds:  # it has replaced what the earlier chapters built
+        chapter_manifests = [chapter_manifests[-1]]
+    sentences = []
+    for manifest in chapter_manifests:
+        if missing := prerequisites.result_of(manifest).missing(lab):
+            sentences.append(
+                f"{manifest.name} ends with {manifest.result}, but: {describe(missing)}"
+            )
+    return sentences
 
 
-def until_healthy(lab: Lab, chapter: str) -> None:
-    """Wait until the disks are fit to be kept as the end of a chapter. Raises DeadlinePassed.
+def wait_until_healthy(lab: Lab, chapter: str) -> None:
+    """Wait until the lab is fit for a snapshot of the end of a chapter. Raises DeadlinePassed.
 
     This repairs nothing: a failure means that the cells did not build what they should.
     """
     eventually(
-        lambda: _problems(lab, chapter),
+        lambda: _find_problems(lab, chapter),
         lambda problems: not problems,
         within="election",
         retry=(HalabError,),
@@ -37,26 +39,28 @@ def until_healthy(lab: Lab, chapter: str) -> None:
     )
 
 
-def _problems(lab: Lab, chapter: str) -> list[str]:
-    before = settled.views(lab)
-    if not before:
+def _find_problems(lab: Lab, chapter: str) -> list[str]:
+    """Return what keeps the lab from being healthy and settled at the end of a chapter."""
+    views = settled.views(lab)
+    if not views:
         return ["a service or the cluster is still busy"]
-    found = missing_results(lab, chapter)
-    with_pacemaker = tuple(lab.node(name) for name, view in before.items() if view.cib)
-    for name, problems in lab.each(_pacemaker_problems, with_pacemaker).items():
-        found += [f"{name}: {problem}" for problem in problems]
-    if not found and not (settled.nothing_follows(lab, before) and settled.views(lab) == before):
+    problems = list_missing_results(lab, chapter)
+    with_pacemaker = tuple(lab.node(name) for name, view in views.items() if view.cib)
+    for name, node_problems in lab.each(_find_pacemaker_problems, with_pacemaker).items():
+        problems += [f"{name}: {problem}" for problem in node_problems]
+    if not problems and not (settled.nothing_follows(lab, views) and settled.views(lab) == views):
         return ["the cluster is still changing"]
-    return found
+    return problems
 
 
-def _pacemaker_problems(node: Node) -> list[str]:
+def _find_pacemaker_problems(node: Node) -> list[str]:
+    """Return the failures, core files and irregular resources that one node shows."""
     status = pacemaker.status(node)
-    found = [*status.failures, *node.run(f"find {CORES} -name 'core*' -type f").stdout.split()]
-    found += [f"{name} is an orphan" for name in status.orphans]
-    found += [f"{name} is unmanaged" for name in status.unmanaged]
-    found += [f"{name} runs nowhere" for name, places in status.resources.items() if not places]
+    problems = [*status.failures, *node.run(f"find {CORES} -name 'core*' -type f").stdout.split()]
+    problems += [f"{name} is an orphan" for name in status.orphans]
+    problems += [f"{name} is unmanaged" for name in status.unmanaged]
+    problems += [f"{name} runs nowhere" for name, places in status.resources.items() if not places]
     # pacemaker writes its file a moment after a change, and a snapshot has only the file.
     if problem := cib_file_problem(node):
-        found.append(problem)
-    return found
+        problems.append(problem)
+    return problems

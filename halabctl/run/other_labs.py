@@ -1,4 +1,4 @@
-"""Labs that a command starts beside the user's own: how many fit, their processes, their end.
+"""Count, run and remove the labs that a command starts beside the user's own.
 
 `halab grade` has one for each student, and `halab run` one for each branch. The name of such a lab
 ends with the id of the process that is responsible for it.
@@ -26,13 +26,13 @@ MEMORY, CORES = 1_500_000_000, 0.5
 #: The memory limit of a container, with cgroups v2 and v1. psutil sees the whole machine.
 LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 #: Seconds in which an interrupted process must end its notebook and remove its lab.
-CLEAN_UP = 120
+CLEAN_UP_SECONDS = 120
 #: Seconds that `halab down` may take.
-DOWN = 600
+DOWN_SECONDS = 600
 
 
-def free_memory() -> int:
-    """The bytes that new programs can get."""
+def read_free_memory() -> int:
+    """Return the bytes of memory that new programs can get."""
     free = psutil.virtual_memory().available
     for limit in LIMITS:
         with suppress(OSError, ValueError):  # "max" is no limit
@@ -40,18 +40,22 @@ def free_memory() -> int:
     return free
 
 
-def labs_here(settings: Settings | None = None) -> int:
+def count_possible_labs(settings: Settings | None = None) -> int:
     """Return how many labs this machine holds side by side, by default of three containers."""
-    each = MEMORY
+    memory_per_lab = MEMORY
     if settings and settings.capabilities.boots_kernel:
-        each += settings.nodes * settings.memory * 2**20  # the setting is in MiB
-    memory = free_memory() // each
-    cores = len(os.sched_getaffinity(0)) / CORES
-    return int(max(1, min(memory, cores, inotify.labs(settings.nodes if settings else 3))))
+        memory_per_lab += settings.nodes * settings.memory * 2**20  # the setting is in MiB
+    limit_by_memory = read_free_memory() // memory_per_lab
+    limit_by_cores = len(os.sched_getaffinity(0)) / CORES
+    return int(
+        max(
+            1, min(limit_by_memory, limit_by_cores, inotify.labs(settings.nodes if settings else 3))
+        )
+    )
 
 
 @contextmanager
-def running(
+def run_in_background(
     command: list[str],
     line: Callable[[str], None],
     *,
@@ -73,27 +77,27 @@ def running(
         errors="replace",
         start_new_session=True,
     ) as process:
-        reader = Thread(target=_read, args=(process.stdout, line), daemon=True)
+        reader = Thread(target=_forward_lines, args=(process.stdout, line), daemon=True)
         reader.start()
         try:
             yield process
         finally:
             process.terminate()
             try:
-                process.wait(CLEAN_UP)
+                process.wait(CLEAN_UP_SECONDS)
             except subprocess.TimeoutExpired:
                 os.killpg(process.pid, signal.SIGKILL)
             reader.join()
 
 
-def _read(lines: IO[str], line: Callable[[str], None]) -> None:
-    for one in lines:
-        line(one.rstrip())
+def _forward_lines(lines: IO[str], line: Callable[[str], None]) -> None:
+    for text in lines:
+        line(text.rstrip())
 
 
 def remove(name: str) -> None:
     """Remove a lab, even if a signal ends this process meanwhile."""
-    command = ["timeout", f"{seconds(DOWN):g}", *python("halab", "down", "--yes")]
+    command = ["timeout", f"{seconds(DOWN_SECONDS):g}", *python("halab", "down", "--yes")]
     env = os.environ | {"HALAB_NAME": name}
     subprocess.Popen(command, env=env, stdout=subprocess.DEVNULL).wait()
 
@@ -103,17 +107,17 @@ def remove_orphans(pattern: re.Pattern[str]) -> list[str]:
 
     The pattern's first group is the id of that process.
     """
-    found = []
+    removed = []
     for folder in sorted(load().state.glob("*")):
-        ours = pattern.fullmatch(folder.name)
-        if ours and not is_halab(int(ours[1])):
+        match = pattern.fullmatch(folder.name)
+        if match and not is_halab(int(match[1])):
             remove(folder.name)
-            found.append(folder.name)
-    return found
+            removed.append(folder.name)
+    return removed
 
 
 def is_halab(pid: int) -> bool:
-    """True if a process of halab has this id. The kernel may reuse an id."""
+    """Tell whether a process of halab has this id. The kernel may have reused the id."""
     try:
         return "halab" in " ".join(psutil.Process(pid).cmdline())
     except psutil.Error:

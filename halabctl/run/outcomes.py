@@ -1,4 +1,4 @@
-"""What became of each chapter of a run, read from the run's folder."""
+"""Read from a run's folder how each chapter has ended, for the run's page and its JUnit file."""
 
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -56,7 +56,10 @@ class Outcome:
         return "stopped early" if self.error else OUTCOMES[self.chapter.exit_code]
 
     def as_suite(self) -> Chapter:
-        """The verdicts, and one more if the chapter did not end: CI would take none for a pass."""
+        """Return the verdicts as a test suite, with one more check if the chapter did not end.
+
+        Without that check, a CI server would take a chapter without verdicts for a pass.
+        """
         if self.ran and not self.error:
             return self.chapter
         end = Check(
@@ -69,7 +72,10 @@ class Outcome:
 
 
 def read(folder: Path, chapter: Chapter) -> Outcome:
-    """The outcome of a chapter with these verdicts. Points never come from its notebook."""
+    """Read the error and the executed notebook of a chapter whose verdicts are known.
+
+    Points never come from the notebook.
+    """
     outcome = Outcome(chapter)
     with suppress(OSError):
         outcome.error = read_text(folder / f"{chapter.name}.error").strip()
@@ -102,11 +108,14 @@ def _read_cell(cell: nbformat.NotebookNode, outcome: Outcome) -> None:
             outcome.watched.append(Watched(**metadata["watch"], cell=cell.get("id", "")))
 
 
-def total(report: Report, names: list[str]) -> str:
-    """The points of these chapters, in words."""
-    graded = [one for one in report.chapters if one.name in names and one.checks]
+def describe_total(report: Report, names: list[str]) -> str:
+    """Return the points of these chapters, in words."""
+    graded = [chapter for chapter in report.chapters if chapter.name in names and chapter.checks]
     if not graded:
         return "no chapter was graded"
-    points, most = sum(one.points for one in graded), sum(one.max_points for one in graded)
-    some = f", in {len(graded)} of {len(names)} chapters" if len(graded) < len(names) else ""
-    return f"{points:g} of {most:g} points{some}"
+    points, max_points = (
+        sum(chapter.points for chapter in graded),
+        sum(chapter.max_points for chapter in graded),
+    )
+    coverage = f", in {len(graded)} of {len(names)} chapters" if len(graded) < len(names) else ""
+    return f"{points:g} of {max_points:g} points{coverage}"

@@ -21,15 +21,15 @@ from halabctl.run import outcomes
 INDEX, JUNIT = "index.html", "junit.xml"
 
 
-def empty_report() -> Report:
-    """The report of a run that has not reached its lab."""
+def make_empty_report() -> Report:
+    """Return the report of a run that has not reached its lab."""
     facts: dict[str, object] = {**dict.fromkeys(LabFacts.model_fields, ""), "versions": {}}
     return Report(schema=1, lab=LabFacts.model_validate(facts))
 
 
 def write_error(folder: Path, names: list[str], failure: str) -> None:
-    """Write a page and a red `junit.xml` that say only this. It reads nothing. Raises OSError."""
-    report = empty_report()
+    """Write a page and a failing `junit.xml` that show only `failure`. Raises OSError."""
+    report = make_empty_report()
     for name in names or ["run"]:
         report.chapters.append(outcomes.Outcome(Chapter(name=name), failure).as_suite())
     write_text(folder / JUNIT, export.as_junit(report))
@@ -43,17 +43,19 @@ def write(folder: Path, names: list[str], line: Callable[[str], None], failure: 
     """
     try:
         report = Report.model_validate_json(read_text(folder / "report.json"))
-        found = [outcomes.read(folder, report.chapter(name)) for name in names]
-        if failure and not any(one.failed for one in found):  # it happened between two chapters
-            next_chapter = next((one for one in found if not one.ran), found[-1])
+        results = [outcomes.read(folder, report.chapter(name)) for name in names]
+        if failure and not any(
+            result.failed for result in results
+        ):  # it happened between two chapters
+            next_chapter = next((result for result in results if not result.ran), results[-1])
             next_chapter.error = failure
-        suites = report.model_copy(update={"chapters": [one.as_suite() for one in found]})
+        suites = report.model_copy(update={"chapters": [result.as_suite() for result in results]})
         write_text(folder / JUNIT, export.as_junit(suites))
         text = render(
             "run.html.j2",
-            outcomes=sorted(found, key=lambda one: not one.failed),
-            linked=_write_chapters(folder, found, line),
-            total=outcomes.total(report, names),
+            outcomes=sorted(results, key=lambda result: not result.failed),
+            linked=_write_chapters(folder, results, line),
+            total=outcomes.describe_total(report, names),
             run=folder.name,
             lab=report.lab,
             signs=SIGNS,
@@ -66,18 +68,18 @@ def write(folder: Path, names: list[str], line: Callable[[str], None], failure: 
 
 
 def _write_chapters(
-    folder: Path, found: list[outcomes.Outcome], line: Callable[[str], None]
+    folder: Path, results: list[outcomes.Outcome], line: Callable[[str], None]
 ) -> list[str]:
     """Convert the executed notebooks. Returns the names of those that have a page now."""
     template = (APPLICATION / "templates" / "run_chapter.html.j2").read_text()
     exporter = HTMLExporter(raw_template=template)
     written = []
-    for one in found:
-        name = one.chapter.name
-        if not one.notebook:
+    for result in results:
+        name = result.chapter.name
+        if not result.notebook:
             continue
         try:
-            text, _ = exporter.from_notebook_node(one.notebook, {"metadata": {"name": name}})
+            text, _ = exporter.from_notebook_node(result.notebook, {"metadata": {"name": name}})
             write_text(folder / f"{name}.html", text)
             written.append(name)
         except Exception as error:  # the other pages are still of use

@@ -24,12 +24,12 @@ from halabctl.run.outcomes import OUT_OF_TIME
 #: The name under which papermill knows this engine.
 NAME = "halab"
 #: Least seconds between two writes.
-EVERY = 1.0
+SAVE_INTERVAL = 1.0
 HEADING = re.compile(r"(?m)^## +(.+)")
 
 
 class ExecutionManager(NotebookExecutionManager):
-    """papermill's record of an execution, written at most every `EVERY` seconds and at the end."""
+    """papermill's record of an execution, written at most every `SAVE_INTERVAL` seconds and at the end."""
 
     halfway: Callable[[], object] = staticmethod(lambda: None)
     on_cell: Callable[[int, int], object] = staticmethod(lambda done, cells: None)
@@ -62,9 +62,9 @@ class ExecutionManager(NotebookExecutionManager):
         super().cell_complete(cell, cell_index, **kwargs)
 
     def save(self, **kwargs: Any) -> None:
-        """Write the notebook, unless it was written less than `EVERY` seconds ago and goes on."""
+        """Write the notebook, unless it was written less than `SAVE_INTERVAL` seconds ago and goes on."""
         age = (self.now() - self.last_save_time).total_seconds()
-        if self.end_time or age >= EVERY:
+        if self.end_time or age >= SAVE_INTERVAL:
             super().save(**kwargs)
 
 

@@ -14,14 +14,14 @@ from halabctl import chapter_choice
 from halabctl.run import chain, snapshots
 lazy from halab.lab.lab import Lab
 
-#: Bring a machine that halab did not make to the start of chapter 02: with no cluster on it.
-FORGET = (
+#: Removes the cluster from a machine that halab did not make, as at the start of chapter 02.
+REMOVE_CLUSTER = (
     "systemctl stop pacemaker corosync 2> /dev/null; "
     "rm -f /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pacemaker/cib/*"
     " 2> /dev/null; true"
 )
 #: What to do when a reset failed.
-ANEW = f"{RESTART}, then reset again; `halab restore` brings your own cluster back"
+RETRY_ADVICE = f"{RESTART}, then reset again; `halab restore` brings your own cluster back"
 
 
 def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
@@ -39,14 +39,14 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
     with clusters.one_command():
         clusters.make_room(lab, f"halab reset {name}", line)
-        to_end_of(lab, chapter_choice.up_to(name)[:-1], line)
+        build_to_end_of(lab, chapter_choice.up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
     built = chapters.all_manifests()[name].after or ""
     bookmarks.write(lab.settings.paths, bookmarks.Bookmark(built=built, made_for=name))
     write_text(lab.settings.paths.last_reset, name)  # open notebooks look at it
 
 
-def to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
+def build_to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
     """Bring an empty lab to the end of the last of these chapters, given as notebooks.
 
     An interrupt leaves the lab empty, because half a cluster would later pass for the student's.
@@ -61,40 +61,43 @@ def to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
 
 
 def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
-    before = [path.stem for path in way]
+    """Restore the newest snapshot on the way, and run the chapters after it. Raises LabError."""
+    names = [path.stem for path in way]
     if not lab.settings.capabilities.makes_nodes:
-        before = before[1:]  # chapter 01 makes nodes
-        lab.each(lambda node: node.check_output(FORGET))
+        names = names[1:]  # chapter 01 makes nodes
+        lab.each(lambda node: node.check_output(REMOVE_CLUSTER))
     lab.settings.paths.attempts.unlink(missing_ok=True)  # attempts are counted anew
     folder = lab.settings.paths.reset
     shutil.rmtree(folder, ignore_errors=True)
-    done = snapshots.newest(lab, chapter_choice.up_to(before[-1])) if before else 0
-    if done and not _restore(lab, before[done - 1], line):
-        done = 0
-    if not done and before and lab.settings.capabilities.outlives_host:
+    done_count = (
+        snapshots.count_covered_chapters(lab, chapter_choice.up_to(names[-1])) if names else 0
+    )
+    if done_count and not _restore(lab, names[done_count - 1], line):
+        done_count = 0
+    if not done_count and names and lab.settings.capabilities.outlives_host:
         lab.up(line)  # instead of chapter 01, which switches the host's network off
-        done = 1
-    run = chain.Run(lab, before[done:], folder=folder)
+        done_count = 1
+    run = chain.Run(lab, names[done_count:], folder=folder)
     run.keeps_disks = run.skips_lessons = True
-    run.on_cell = _note_cell
+    run.on_cell = _report_cell
     if run.names and run.execute(line):
         raise LabError(
-            f"the lab did not reach the end of {before[-1]}: a chapter failed; see {folder}",
-            fix=ANEW,
+            f"the lab did not reach the end of {names[-1]}: a chapter failed; see {folder}",
+            fix=RETRY_ADVICE,
         )
     if run.names:
         # Replace the last cell's step, because the start of an incident goes on from here.
         progress_events.tell(progress_events.Step("now", "working"))
 
 
-def _note_cell(chapter: str, done: int, cells: int) -> None:
+def _report_cell(chapter: str, done: int, cells: int) -> None:
     progress_events.tell(
         progress_events.Step("now", f"running {chapter}: cell {done + 1} of {cells}")
     )
 
 
 def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
-    """Restore the disks that were kept at the end of `chapter`. False if they are of no use."""
+    """Restore the snapshot of the end of `chapter`, and return whether that has worked."""
     line(f"the end of {chapter}, from a snapshot …")
     # On a busy machine one boot may go wrong. A second one costs far less than the chapters.
     for _ in range(2):

@@ -33,41 +33,42 @@ lazy from halabctl.root_side.broker.verbs import ROOM
 #: (`halabctl.root_side.images.machine_disk`).
 UNPACKED = "/etc/.identity"
 #: Prints dc-deadtime, shortens it and starts the cluster, unless the node has started it already.
-_HURRY = f"""set -e; test "$(systemctl is-active corosync)" = inactive
+_START_NOW = f"""set -e; test "$(systemctl is-active corosync)" = inactive
 export CIB_file={pacemaker.SAVED}
 crm_attribute --name dc-deadtime --query --quiet
 {booting.SHORT_ELECTION}
 systemctl start --job-mode=ignore-dependencies corosync
 systemctl start --job-mode=ignore-dependencies pacemaker"""
 _AUTHKEY = "/etc/corosync/authkey"
-#: A controller that is stopped while it still starts dumps core, which fails the check `no_cores`.
-_IF_STARTED = """! pidof corosync ||
+#: Restarts corosync if it runs. A controller that is stopped while it still starts dumps core,
+#: which would fail the check `no_cores`, so this removes core files too.
+_RESTART_IF_RUNNING = """! pidof corosync ||
 { systemctl restart corosync && rm -f /var/lib/pacemaker/cores/core*; }"""
 
 
-def keep(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
-    """Keep the disks as they are at the end of the last of these chapters (given as notebooks).
+def take(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
+    """Take a snapshot at the end of the last of these chapters, which are given as notebooks.
 
-    When there is no room for them, `line` is called with a sentence that says so.
+    If there is no room for it, `line` is called with a sentence that says so.
     """
     if not lab.settings.capabilities.keeps_disks:
         return
     if not lab.settings.capabilities.boots_kernel:
-        _copy(lab, name_of(done), line)
+        _copy(lab, make_name(done), line)
         return
     lab.each(lambda node: node.check_output("rm -f %s && sync", UNPACKED))
     try:
         lab.each(lambda node: node.suspend())
-        _copy(lab, name_of(done), line)
+        _copy(lab, make_name(done), line)
     finally:
         lab.each(lambda node: node.resume())
     # The nodes' clocks stood still while they were suspended.
-    go_on = "date --utc --set=@%s && touch %s"
-    lab.each(lambda node: node.check_output(go_on, f"{time.time():.3f}", UNPACKED))
+    set_clock = "date --utc --set=@%s && touch %s"
+    lab.each(lambda node: node.check_output(set_clock, f"{time.time():.3f}", UNPACKED))
 
 
 def has_room(host: Host) -> bool:
-    """True if the broker would keep disks in this lab."""
+    """Tell whether the disk has enough free space for the broker to take a snapshot."""
     return shutil.disk_usage(host.settings.state).free >= ROOM
 
 
@@ -78,13 +79,13 @@ def _copy(lab: Lab, name: str, line: Callable[[str], None]) -> None:
         line(f"a reset will run this chapter again: {error.one_line}")
 
 
-def newest(lab: Lab, before: list[Path]) -> int:
+def count_covered_chapters(lab: Lab, before: list[Path]) -> int:
     """Return how many of these chapters the newest snapshot holds; 0 for none."""
     if not lab.settings.capabilities.keeps_disks:
         return 0
-    kept = lab.engine.kept_disks() + _in_cache(lab)
+    available = lab.engine.kept_disks() + _list_cached(lab)
     for count in range(len(before), 0, -1):
-        if name_of(before[:count]) in kept:
+        if make_name(before[:count]) in available:
             return count
     return 0
 
@@ -95,7 +96,7 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     The lab must have no nodes. Raises DeadlinePassed when the lab does not get the results of these
     chapters back.
     """
-    name = name_of(done)
+    name = make_name(done)
     progress_events.say("copying the nodes' disks")
     if name in lab.engine.kept_disks():
         lab.engine.restore_disks(name)
@@ -108,17 +109,17 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     # The chapter's own code may have the hooks `booted` and `restored`.
     code_file = chapter_manifests[-1].code
     code = manifests.code(code_file) if code_file.exists() else None
-    if key := _renew(lab, fencing.KEY):
+    if fence_key := _renew_key(lab, fencing.KEY):
         progress_events.say("starting the fence device and the cluster")
-        FenceDevice(lab).start(key)
+        FenceDevice(lab).start(fence_key)
         # A new key can split a running cluster for a moment, and this one would then fence a node.
         # Its nodes wait after a boot, so corosync has seldom started yet.
-        _renew(lab, _AUTHKEY)
-        lab.each(lambda node: node.check_output(_IF_STARTED))
+        _renew_key(lab, _AUTHKEY)
+        lab.each(lambda node: node.check_output(_RESTART_IF_RUNNING))
         getattr(code, "booted", _start_at_once)(lab)
     progress_events.say(f"waiting until all is as at the end of {done[-1].stem}")
     eventually(
-        lambda: not health.missing_results(lab, done[-1].stem),
+        lambda: not health.list_missing_results(lab, done[-1].stem),
         within="election",
         retry=(HalabError,),
         what=f"the lab is at the end of {done[-1].stem} again",
@@ -126,20 +127,21 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     getattr(code, "restored", lambda lab: None)(lab)  # a boot may start more than the chapter had
     daemons = {daemon for manifest in chapter_manifests for daemon in manifest.daemons}
     if "pacemaker" in daemons:  # before that, its first election would only cost time
-        booting.until_settled(lab)
-    if "corosync" in daemons and not key and _renew(lab, corosync.key_file(lab.nodes[0])):
+        booting.wait_until_settled(lab)
+    if "corosync" in daemons and not fence_key and _renew_key(lab, corosync.key_file(lab.nodes[0])):
         lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
 
 
 def _start_at_once(lab: Lab) -> None:
     """Spare a cluster with fencing the half minute that it waits for slow nodes after a boot."""
-    before = lab.each(lambda node: node.run(_HURRY).stdout.strip())
-    if deadtime := max(before.values()):
+    deadtimes = lab.each(lambda node: node.run(_START_NOW).stdout.strip())
+    if deadtime := max(deadtimes.values()):
         until.all_ready(lab)
-        lab.nodes[0].check_output(booting.AS_BEFORE, deadtime)
+        lab.nodes[0].check_output(booting.RESTORE_ELECTION, deadtime)
 
 
-def _in_cache(lab: Lab) -> list[str]:
+def _list_cached(lab: Lab) -> list[str]:
+    """Return the names of the snapshots in the machine's cache."""
     return Client(lab.settings.paths.broker).ask("reference_disks", list[str])
 
 
@@ -153,8 +155,11 @@ def _take_from_cache(lab: Lab, name: str) -> None:
     )
 
 
-def _renew(lab: Lab, path: str) -> bytes:
-    """Replace a key that all nodes share, and that other labs know. Empty if there is none."""
+def _renew_key(lab: Lab, path: str) -> bytes:
+    """Replace a key that all nodes share, and return the new one; empty if there is no such key.
+
+    Other labs may have started from the same snapshot, and so know the old key.
+    """
     length = lab.nodes[0].run("stat --format=%%s %s", path).stdout
     key = secrets.token_bytes(int(length or 0))
     if key:
@@ -163,6 +168,9 @@ def _renew(lab: Lab, path: str) -> bytes:
     return key
 
 
-def name_of(done: list[Path]) -> str:
-    """The name of the snapshot. It changes with all that made them, so old ones are not found."""
+def make_name(done: list[Path]) -> str:
+    """Return the name of the snapshot at the end of the last of these chapters.
+
+    It has a digest of the course and the code, so that an outdated snapshot is not found.
+    """
     return f"{done[-1].stem}-{course_digest.of_chapters(done)}"

@@ -241,7 +241,7 @@ def boot(lab: Lab, name: str) -> None:
     lab.up()
     with suppress(FileNotFoundError):
         FenceDevice(lab).start(lab.nodes[0].get(fencing.KEY))
-    booting.until_settled(lab)
+    booting.wait_until_settled(lab)
 
 
 def plan_for(journey: str, chapter: str, asked: argparse.Namespace) -> Plan:

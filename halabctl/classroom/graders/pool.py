@@ -23,7 +23,7 @@ from halabctl.classroom.graders import disk_space, leftovers
 from halabctl.classroom.job import Job, Outcome
 from halabctl.root_side.broker import space_guard
 from halabctl.run import other_labs
-from halabctl.run.other_labs import CLEAN_UP
+from halabctl.run.other_labs import CLEAN_UP_SECONDS
 
 #: Seconds after which the process of one student is killed, for each chapter.
 DEADLINE = 2400
@@ -136,7 +136,7 @@ def require_space() -> None:
     except DiskFull:
         for process in list(_running):  # `_wait` ends them
             with suppress(subprocess.TimeoutExpired):
-                process.wait(CLEAN_UP)
+                process.wait(CLEAN_UP_SECONDS)
         disk_space.refuse_full(state)
 
 
@@ -161,7 +161,7 @@ def _run(command: list[str], deadline: float, line: Callable[[str], None], error
     """
     process = None
     try:
-        with other_labs.running(command, line, errors=errors) as process:
+        with other_labs.run_in_background(command, line, errors=errors) as process:
             _running.add(process)
             _wait(process, deadline)
     finally:

@@ -319,7 +319,7 @@ def test_an_empty_lab_gets_no_cluster_of_an_earlier_incident_back(engine):
 
 
 def test_the_first_incident_runs_the_chapters_and_stays_an_incident(engine, monkeypatch):
-    monkeypatch.setattr(snapshots, "newest", lambda lab, before: 0)
+    monkeypatch.setattr(snapshots, "count_covered_chapters", lambda lab, before: 0)
     ok("incident", "start", "aarhus")
     assert (disks(engine), kept(engine)) == (["ours"] * 3, ["mine"])
 

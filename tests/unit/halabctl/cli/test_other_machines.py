@@ -19,7 +19,7 @@ def test_a_low_limit_of_inotify_is_named_and_respected(settings, tmp_path, monke
     inotify.LIMIT.write_text("128\n")
     assert "enough for 6 labs" in [one.seen for one in doctor.examine(settings)]
     inotify.LIMIT.write_text("20\n")
-    assert other_labs.labs_here() == 1
+    assert other_labs.count_possible_labs() == 1
 
 
 def test_a_failed_build_shows_what_the_packages_script_said():

@@ -15,7 +15,7 @@ from tests.unit.halabctl.cli.invoke import halab
 
 @pytest.fixture
 def earlier(tmp_path):
-    folder = folders.new(run_folder.RUNS)
+    folder = folders.create(run_folder.RUNS)
     fill(folder)
     page.write(folder, NAMES[:1], str)
     folders.point_latest(folder, run_folder.RUNS)

@@ -128,7 +128,7 @@ def test_virtual_machines_and_a_containers_limit_leave_room_for_fewer_labs(
     monkeypatch.setattr(other_labs, "LIMITS", [tmp_path / "limit"])
     monkeypatch.setattr("psutil.virtual_memory", lambda: SimpleNamespace(available=6 * 10**9))
     monkeypatch.setattr("os.sched_getaffinity", lambda pid: range(8))
-    assert other_labs.labs_here(settings.model_copy(update={"engine": engine})) == count
+    assert other_labs.count_possible_labs(settings.model_copy(update={"engine": engine})) == count
 
 
 @pytest.mark.parametrize(("how", "code"), [("1", 1), ("3", 3), ("killed", 3)])

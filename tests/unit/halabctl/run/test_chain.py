@@ -32,7 +32,7 @@ def notebooks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_papermill_does_not_format_the_braces_in_a_path() -> None:
-    assert chain._plain(Path("/a{b}")).format() == "/a{b}"
+    assert chain._escape_braces(Path("/a{b}")).format() == "/a{b}"
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
         report.save(self.path)
         return report.chapter(name).exit_code
 
-    monkeypatch.setattr(chain.Run, "_chapter", chapter)
+    monkeypatch.setattr(chain.Run, "_run_chapter", chapter)
     monkeypatch.setattr(chain.snapshots, "keep", lambda lab, done, line: None)
     monkeypatch.setattr(
         chain,

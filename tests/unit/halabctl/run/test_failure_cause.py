@@ -54,7 +54,7 @@ def world(about, settings, monkeypatch, tmp_path):
 
 def end(world, kind="DeadlinePassed"):
     error = SimpleNamespace(ename=kind, evalue="expected: a move\n  seen: none")
-    return world.run._cell_failed(NAME, error)
+    return world.run._handle_failed_cell(NAME, error)
 
 
 WRONG = {ANSWERED: "failed", LATER: "failed"}
@@ -89,9 +89,12 @@ def test_only_the_effect_of_an_answer_is_graded(world, kind, facts, code):
 
 def test_a_run_names_the_cell_what_it_saw_the_check_and_the_points(world):
     world.verdicts = {LATER: "failed", ANSWERED: "failed", "other": "passed"}
-    verdict = world.run._verdict(NAME, end(world))
+    verdict = world.run._describe_result(NAME, end(world))
     assert verdict.startswith("falls short, 1 of 3 points") and "`crm resource move" in verdict
-    assert world.run._why(NAME)[1:] == ["  seen: none", f"the check {ANSWERED} fails: title"]
+    assert world.run._read_error_lines(NAME)[1:] == [
+        "  seen: none",
+        f"the check {ANSWERED} fails: title",
+    ]
 
 
 def test_no_check_touches_the_cluster_of_a_hand_in(world, settings):
@@ -130,4 +133,4 @@ def test_a_hung_kernel_is_the_labs_fault_and_a_missing_address_the_students(
 
 def test_a_run_says_that_a_cell_ran_out_of_time(world):
     end(world, "KeyboardInterrupt")
-    assert "this cell ran out of time" in world.run._why(NAME)[0]
+    assert "this cell ran out of time" in world.run._read_error_lines(NAME)[0]

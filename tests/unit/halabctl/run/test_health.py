@@ -32,7 +32,7 @@ def wait(monkeypatch):
         monkeypatch.setattr(health, "cib_file_problem", lambda node: saved)
         status = SimpleNamespace(**healthy | facts)
         monkeypatch.setattr(health.pacemaker, "status", lambda node: status)
-        health.until_healthy(lab, "04-virtual-ip")
+        health.wait_until_healthy(lab, "04-virtual-ip")
 
     return wait
 

@@ -85,8 +85,8 @@ def lacks_only_chapter_03(record, lab):
 def reached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots.health.prerequisites, "_missing", lacks_only_chapter_03)
     monkeypatch.setattr(snapshots.booting, "until_settled", lambda lab: None)
-    monkeypatch.setattr(snapshots, "_in_cache", lambda lab: [])
-    monkeypatch.setattr(snapshots, "_renew", lambda lab, path: b"")
+    monkeypatch.setattr(snapshots, "_list_cached", lambda lab: [])
+    monkeypatch.setattr(snapshots, "_renew_key", lambda lab, path: b"")
     monkeypatch.setattr(snapshots.corosync, "key_file", lambda node: "authkey")
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.001")
 
@@ -95,12 +95,15 @@ def test_kept_disks_are_restored_and_the_newest_are_found(
     lab: Any, done: list[Path], said: list[str]
 ) -> None:
     disk = lab.settings.paths.nodes / "disk"
-    assert snapshots.newest(lab, done) == 0
-    snapshots.keep(lab, done[:1], said.append)
+    assert snapshots.count_covered_chapters(lab, done) == 0
+    snapshots.take(lab, done[:1], said.append)
     disk.write_text("of 02")
-    snapshots.keep(lab, done[:2], said.append)
+    snapshots.take(lab, done[:2], said.append)
     disk.write_text("of a student")
-    assert (snapshots.newest(lab, done), snapshots.newest(lab, done[:1])) == (2, 1)
+    assert (
+        snapshots.count_covered_chapters(lab, done),
+        snapshots.count_covered_chapters(lab, done[:1]),
+    ) == (2, 1)
     snapshots.restore(lab, done[:2], said.append)
     assert disk.read_text() == "of 02"
     assert lab.diary[-5:-2] == ["define one", "define two", "up"]
@@ -113,10 +116,10 @@ def test_disks_from_before_an_edit_are_not_used(
     lab: Any, done: list[Path], said: list[str]
 ) -> None:
     for n in (1, 2, 3):
-        snapshots.keep(lab, done[:n], said.append)
-    assert snapshots.newest(lab, done) == 3
+        snapshots.take(lab, done[:n], said.append)
+    assert snapshots.count_covered_chapters(lab, done) == 3
     done[1].write_text("better")
-    assert snapshots.newest(lab, done) == 1
+    assert snapshots.count_covered_chapters(lab, done) == 1
 
 
 def test_without_room_a_line_says_so_the_nodes_go_on_and_no_part_is_left(
@@ -124,13 +127,13 @@ def test_without_room_a_line_says_so_the_nodes_go_on_and_no_part_is_left(
 ) -> None:
     (lab.settings.paths.nodes / "disk").unlink()
     lab.settings.paths.nodes.rmdir()  # cp fails
-    snapshots.keep(lab, done[:1], said.append)
+    snapshots.take(lab, done[:1], said.append)
     assert "resume two" in lab.diary and "will replay" in said[0]
     assert not list(lab.settings.paths.snapshots.iterdir())
 
 
 def test_a_lab_that_does_not_come_back_raises(lab: Any, done: list[Path], said: list[str]) -> None:
-    snapshots.keep(lab, done, said.append)
+    snapshots.take(lab, done, said.append)
     with pytest.raises(DeadlinePassed, match="at the end of 03-pacemaker again"):
         snapshots.restore(lab, done, said.append)
 
@@ -138,8 +141,8 @@ def test_a_lab_that_does_not_come_back_raises(lab: Any, done: list[Path], said: 
 def test_no_disks_of_machines_that_exist_are_kept(done: list[Path], said: list[str]) -> None:
     lab: Any = FakeLab(load())
     lab.settings = SimpleNamespace(capabilities=SSH)
-    snapshots.keep(lab, done, said.append)
-    assert snapshots.newest(lab, done) == 0
+    snapshots.take(lab, done, said.append)
+    assert snapshots.count_covered_chapters(lab, done) == 0
     assert not lab.diary
 
 
@@ -150,7 +153,7 @@ def test_only_code_changes_the_name_of_kept_disks(done):
             {"cell_type": "code", "source": code, "metadata": {}, "outputs": outputs},
         ]
         done[-1].write_text(json.dumps({"cells": cells}))
-        return snapshots.name_of(done)
+        return snapshots.make_name(done)
 
     assert name("a", "x", []) == name("b", "x", ["output"]) != name("a", "y", [])
 
@@ -158,7 +161,7 @@ def test_only_code_changes_the_name_of_kept_disks(done):
 def test_a_cluster_with_fencing_gets_its_new_key_before_it_starts(monkeypatch):
     """A reload with a new key can split the cluster, and then a node is fenced."""
     lab, way = MagicMock(), chapter_choice.up_to("07-fencing")
-    monkeypatch.setattr(snapshots, "_renew", lambda lab, path: lab.renew(path))
+    monkeypatch.setattr(snapshots, "_renew_key", lambda lab, path: lab.renew(path))
     monkeypatch.setattr(snapshots, "_start_at_once", lambda lab: lab.started())
     for name in ("_take_from_cache", "FenceDevice", "eventually", "booting"):
         monkeypatch.setattr(snapshots, name, MagicMock())

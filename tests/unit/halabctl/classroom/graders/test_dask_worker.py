@@ -12,7 +12,7 @@ from halab.core.errors import LabError, UsageError
 @pytest.fixture(autouse=True)
 def root(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
-    monkeypatch.setattr(dask_worker, "labs_here", lambda: 2)
+    monkeypatch.setattr(dask_worker, "count_possible_labs", lambda: 2)
 
 
 def test_more_threads_than_labs_are_refused() -> None:

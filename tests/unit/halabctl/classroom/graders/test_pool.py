@@ -120,4 +120,4 @@ def test_memory_and_cores_say_how_many_labs_fit(
 ) -> None:
     monkeypatch.setattr(psutil, "virtual_memory", lambda: SimpleNamespace(available=memory))
     monkeypatch.setattr("os.sched_getaffinity", lambda pid: range(cores))
-    assert other_labs.labs_here() == labs
+    assert other_labs.count_possible_labs() == labs
