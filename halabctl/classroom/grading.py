@@ -148,9 +148,10 @@ class Grading:
             fix = "correct --only, or name the download of that week"
             raise UsageError(f"{where} chapter {', '.join(missing)}", fix=fix)
         if self.passed_over:
+            all_numbers = format_numbers({*self.assigned, *self.passed_over})
             self._note(
                 f"these results keep their chapters, without {format_numbers(self.passed_over)}; "
-                f"--chapters {format_numbers({*self.assigned, *self.passed_over})} would change that"
+                f"--chapters {all_numbers} would change that"
             )
         unassigned = answered - set(self.assigned)
         if unassigned and not request.names_chapters:

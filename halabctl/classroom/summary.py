@@ -8,7 +8,7 @@ from halabctl.classroom.records.results import Results
 
 
 def describe_outdated_grades(results: Results) -> list[str]:
-    """Return a note about the grades that today's halab might give differently, if there are any."""
+    """Return a note about the grades that today's halab might give differently, if any."""
     present = job._empty(results.held_back_checks)
     assigned = results.record.assigned
     count, needs_labs = 0, False

@@ -3,6 +3,7 @@
 import csv
 import io
 import json
+import os
 import random
 import re
 import shutil
@@ -1086,7 +1087,13 @@ def test_a_command_reads_its_roster_and_its_stored_results_once(term, monkeypatc
             reads.append(Path(file).name)
         return path_open(file, mode, *arguments, **options)
 
+    def counting_os_open(path, flags, *arguments, os_open=os.open, **options):
+        if flags & os.O_ACCMODE == os.O_RDONLY:
+            reads.append(Path(path).name)
+        return os_open(path, flags, *arguments, **options)
+
     monkeypatch.setattr(io, "open", counting_open)
+    monkeypatch.setattr(os, "open", counting_os_open)
     assert "3 of 3 grades written" in term.run(download, "--only", "01", roster=worksheet())
     for name in ("roster.csv", "results.jsonl", "class.json", "held-back.json"):
         assert reads.count(name) == 1, name
