@@ -9,14 +9,17 @@ from pydantic import BaseModel
 
 from halab.course.variant import Variant
 from halabctl.classroom import job
-from halabctl.classroom.hand_ins import choosing, copying, roster
-from halabctl.classroom.hand_ins.choosing import Choice, Found, Seen
+from halabctl.classroom.hand_ins import choosing, roster, warning_signs
+from halabctl.classroom.hand_ins.choosing import Choice, Found
 from halabctl.classroom.hand_ins.hand_in import HandIn
 from halabctl.classroom.hand_ins.layouts import Sender, worksheet_time
 from halabctl.classroom.hand_ins.roster_file import Student
+from halabctl.classroom.hand_ins.student_index import TRAILING_NUMBER, StudentIndex, is_canvas_group
 from halabctl.classroom.records.counting import Attempt
 
 NOTHING = "handed in nothing"
+#: Digits of the longest student number.
+LONGEST_NUMBER = 12
 #: How a note about one attempt begins.
 OF_AN_ATTEMPT = re.compile(r"\d\d-[\w-]+[: ]")
 
@@ -64,19 +67,25 @@ class Entry(BaseModel):
         """The exercises without an answer, as one line."""
         return "; ".join(f"{name[:2]}: {', '.join(left)}" for name, left in self.unanswered.items())
 
-    def showing(self, counts: Mapping[str, Attempt]) -> Entry:
-        """This entry with the files and notes of these attempts, which are by chapter."""
+    def showing(self, attempts: Mapping[str, Attempt]) -> Entry:
+        """Return a copy with the files, notes and time of these attempts: chapter -> attempt."""
         notes = [note for note in self.notes if not OF_AN_ATTEMPT.match(note)]
-        problems = [note for note in self.problems if not OF_AN_ATTEMPT.match(note)]
-        attempts = counts.values()
-        last = max(reversed(list(attempts)), key=_newness, default=self)
+        general_problems = [note for note in self.problems if not OF_AN_ATTEMPT.match(note)]
+        files, unanswered, problems = {}, {}, []
+        for chapter, attempt in attempts.items():
+            files[chapter] = attempt.place
+            if attempt.unanswered:
+                unanswered[chapter] = attempt.unanswered
+            notes += attempt.notes
+            problems += attempt.problems
+        newest = sorted(attempts.values(), key=_newness)[-1] if attempts else self
         update = {
-            "files": {name: one.place for name, one in counts.items()},
-            "unanswered": {name: one.unanswered for name, one in counts.items() if one.unanswered},
-            "notes": notes + [note for one in attempts for note in one.notes],
-            "problems": [note for one in attempts for note in one.problems] + problems,
-            "submitted": last.submitted,
-            "late": last.late,
+            "files": files,
+            "unanswered": unanswered,
+            "notes": notes,
+            "problems": problems + general_problems,
+            "submitted": newest.submitted,
+            "late": newest.late,
         }
         return self.model_copy(update=update)
 
@@ -105,79 +114,100 @@ class Planned:
 
 
 def plan(
-    found: list[HandIn],
+    hand_ins: list[HandIn],
     students: list[Student] | None,
-    graded: list[str],
+    due: list[str],
     sources: Mapping[str, Collection[str]] | None = None,
 ) -> list[Planned]:
-    """Look at all hand-ins, and return the class in the order of the ids.
+    """Look at all hand-ins, and return everybody in them or on the roster, sorted by id.
 
-    `sources`: student -> the names of the uploads that earlier commands gave to that student.
+    `due` are the chapters to grade. `sources` has student -> the names of the uploads that earlier
+    commands gave to that student.
     """
-    listed = {one.id: one for one in students or ()}
-    labels = {file.place: hand_in.student for hand_in in found for file in hand_in.files}
+    on_roster = {student.id: student for student in students or ()}
+    labels = {file.place: hand_in.student for hand_in in hand_ins for file in hand_in.files}
     if students:
-        found, doubts = roster.identify(found, students, sources)
+        hand_ins, doubts = roster.identify(hand_ins, students, sources)
+        conflicts = roster.find_conflicts(hand_ins, students)
     else:
-        doubts = _renumbered(found)
-    conflicts = roster.find_conflicts(found, students) if students else {}
-    choices = {hand_in.student: choosing.choose(hand_in, graded, labels) for hand_in in found}
-    editions = {id: _edition(one, choices.get(id, Choice())) for id, one in listed.items()}
-    owners: dict[str, set[str]] = defaultdict(set)  # settings -> students
+        doubts, conflicts = _renumbered(hand_ins), {}
+    choices = {hand_in.student: choosing.choose(hand_in, due, labels) for hand_in in hand_ins}
+    editions = {
+        id: _edition(student, choices.get(id, Choice())) for id, student in on_roster.items()
+    }
+    edition_owners = _index_editions(editions)
+    teams = _teams(hand_ins, on_roster)
+    warning_signs.note_equal_files(choices, teams, edition_owners)
+    warning_signs.note_copying(choices, teams, editions)
+    planned = {}
+    for hand_in in hand_ins:
+        id = hand_in.student
+        choice, team, student = choices[id], teams[id], on_roster.get(id)
+        entry = _entry(hand_in, student, choice.notes)
+        entry.sources = sorted({labels[file.place] for file in hand_in.files})
+        if id in doubts:
+            entry.notes.append(doubts[id])
+        entry.notes += conflicts.get(id, [])
+        variants = [notebook.variant for notebook, _ in choice.found]
+        owner = _find_edition_owner(id, team, variants, edition_owners)
+        edition = editions.get(owner) if owner is not None else None
+        for notebook, attempt in choice.found:
+            attempt.guessed = id in on_roster and id in doubts
+            attempt.submitted, attempt.late = attempt.when or entry.submitted, entry.late
+            attempt.variant = job.variant_of([notebook.variant, *variants], edition)
+            attempt.problems += job.other_cluster_note(notebook.chapter, notebook.variant, edition)
+            origin = warning_signs.describe_origin(
+                notebook, team, edition_owners, is_on_roster=id in on_roster
+            )
+            attempt.notes = origin + attempt.notes
+        entry = entry.showing({name: chosen.attempt for name, chosen in choice.counts.items()})
+        is_confirmed = id in on_roster and id not in doubts
+        times = _worksheet(student, choice)
+        planned[id] = Planned(entry, hand_in, choice.found, times, is_confirmed, team)
+    for id in on_roster.keys() - planned.keys():
+        planned[id] = Planned(_entry(HandIn(id), on_roster[id], [NOTHING]))
+    for student_plan in planned.values():
+        student_plan.entry.due = due
+    return [planned[id] for id in sorted(planned)]
+
+
+def _index_editions(editions: dict[str, Variant]) -> dict[str, set[str]]:
+    """Return the settings of an edition, as TOML -> the students who may have that edition."""
+    owners: dict[str, set[str]] = defaultdict(set)
     for id, edition in editions.items():
         for variant in (edition, Variant.of(id), Variant(node_name=edition.node_name)):
             owners[variant.toml].add(id)
-    teams = _teams(found, listed)
-    _note_equal_files(choices, teams, owners)
-    _note_copying(choices, teams, editions)
-    planned = {}
-    for hand_in in found:
-        id = hand_in.student
-        choice, team, student = choices[id], teams[id], listed.get(id)
-        entry = _entry(hand_in, student, choice.notes)
-        entry.sources = sorted({labels[file.place] for file in hand_in.files})
-        entry.notes += [doubts[id]] if id in doubts else []
-        entry.notes += conflicts.get(id, [])
-        variants = [one.seen.variant for one in choice.found]
-        used = {min(own) for one in variants if (own := team & owners[one.toml])}
-        # A team works in the edition of one member, or of several.
-        own_edition = editions.get(min(used, default=id)) if len(used) < 2 else None
-        for seen, attempt in choice.found:
-            attempt.guessed = id in listed and id in doubts
-            attempt.submitted, attempt.late = attempt.when or entry.submitted, entry.late
-            attempt.variant = job.variant_of([seen.variant, *variants], own_edition)
-            attempt.problems += job.other_cluster_note(seen.chapter, seen.variant, own_edition)
-            attempt.notes[:0] = _warnings(seen, team, owners, id in listed)
-        entry = entry.showing({name: one.attempt for name, one in choice.counts.items()})
-        confirmed = id in listed and id not in doubts
-        times = _worksheet(student, choice)
-        planned[id] = Planned(entry, hand_in, choice.found, times, confirmed, team)
-    for id in listed.keys() - planned.keys():
-        planned[id] = Planned(_entry(HandIn(id), listed[id], [NOTHING]))
-    for one in planned.values():
-        one.entry.due = graded
-    return [planned[name] for name in sorted(planned)]
+    return owners
+
+
+def _find_edition_owner(
+    id: str, team: set[str], variants: list[Variant], edition_owners: dict[str, set[str]]
+) -> str | None:
+    """Return the teammate in whose edition a student has worked; None if there are several."""
+    owners = set()
+    for variant in variants:
+        if members := team & edition_owners[variant.toml]:
+            owners.add(min(members))
+    return min(owners, default=id) if len(owners) < 2 else None
 
 
 def relisted(entries: list[Entry], students: list[Student]) -> list[Entry]:
-    """The class by another roster, without its downloads: one entry for each student on it.
+    """Return an entry for each student on a new roster, for a command without downloads.
 
-    A row moves to a new id only if it fits that student alone, and no other row does.
+    An old entry moves to a new id only if it fits that student alone, and no other entry does.
     """
-    index, rows = roster._Index(students, []), defaultdict(list)
+    index, entries_by_id = StudentIndex(students, []), defaultdict(list)
     for entry in entries:
-        ids = {entry.student} & index.students.keys()
-        ids = ids or {id for login in entry.logins for id in index._by_login(login)}
-        for name in () if ids else (*entry.sources, entry.name):
-            ids |= index._in(name) or index._named(roster.NUMBER.sub("", name))
+        ids = _find_on_roster(entry, index)
         if len(ids) == 1:
-            rows[min(ids)].append(entry)
-    found = []
+            entries_by_id[min(ids)].append(entry)
+    new_entries = []
     for student in students:
-        own = [one for one in rows[student.id] if one.sources] or rows[student.id]
-        if len(own) != 1:
-            own = [one for one in rows[student.id] if one.student == student.id]
-        entry = own[0] if own else _entry(HandIn(student.id), student, [NOTHING])
+        candidates = entries_by_id[student.id]
+        fitting = [entry for entry in candidates if entry.sources] or candidates
+        if len(fitting) != 1:
+            fitting = [entry for entry in candidates if entry.student == student.id]
+        entry = fitting[0] if fitting else _entry(HandIn(student.id), student, [NOTHING])
         update = {
             # A platform's export comes for its grades, and the overrides have the teacher's ids.
             "student": entry.student if student.platform and entry.logins else student.id,
@@ -185,8 +215,23 @@ def relisted(entries: list[Entry], students: list[Student]) -> list[Entry]:
             "logins": list(dict.fromkeys([*student.logins, *entry.logins])),
             "notes": [note for note in entry.notes if "students on the roster" not in note],
         }
-        found.append(entry.model_copy(update=update))
-    return found
+        new_entries.append(entry.model_copy(update=update))
+    return new_entries
+
+
+def _find_on_roster(entry: Entry, index: StudentIndex) -> set[str]:
+    """Return the students whom an entry fits: by its id, else by its logins, else by its names."""
+    if entry.student in index.students:
+        return {entry.student}
+    ids = set[str]()
+    for login in entry.logins:
+        ids |= index.find_by_login(login)
+    if not ids:
+        for name in (*entry.sources, entry.name):
+            ids |= index.find_by_file_name(name) or index.find_by_name(
+                TRAILING_NUMBER.sub("", name)
+            )
+    return ids
 
 
 def _renumbered(found: list[HandIn]) -> dict[str, str]:
@@ -199,7 +244,7 @@ def _renumbered(found: list[HandIn]) -> dict[str, str]:
     for rows in by_name.values():
         if len({above for _, above in rows}) > 1:
             names = [name for name, _ in rows]
-            note = f"{' and '.join(names)} may be one person; if so, {roster._ONE_BY_ONE}"
+            note = f"{' and '.join(names)} may be one person; if so, {roster.ONE_BY_ONE}"
             notes |= dict.fromkeys(names, note)
     return notes
 
@@ -213,22 +258,26 @@ def _worksheet(student: Student | None, choice: Choice) -> dict[str, str]:
     return dict.fromkeys(teams or [student.number], worksheet_time(student.submitted))
 
 
-def _teams(found: list[HandIn], listed: dict[str, Student]) -> dict[str, set[str]]:
-    """Student -> all who share an upload or a platform's team with that student."""
-    sharing: dict[object, set[str]] = defaultdict(set)
-    for student in listed.values():
+def _teams(hand_ins: list[HandIn], on_roster: dict[str, Student]) -> dict[str, set[str]]:
+    """Return student -> all who share an upload or a platform's team with that student."""
+    groups: dict[object, set[str]] = defaultdict(set)  # whatever students share -> these students
+    for student in on_roster.values():
         if student.platform == "Moodle" and student.team:
-            sharing[student.team].add(student.id)
-    for hand_in in found:
+            groups[student.team].add(student.id)
+    for hand_in in hand_ins:
+        id = hand_in.student
         for file in hand_in.files:
-            sharing[file.place if file.sender else id(hand_in)].add(hand_in.student)
-            above = file.sender.above if file.sender and file.sender.platform == "ILIAS" else ()
-            if above and re.fullmatch(r"(?i)team[ _]\d+", above[-1]):
-                sharing[above].add(hand_in.student)
-            if file.sender and roster.is_canvas_group(file.sender, listed.get(hand_in.student)):
-                sharing[file.sender.above, file.sender.name].add(hand_in.student)
+            if not (sender := file.sender):
+                groups[None, id].add(id)  # a team of one
+                continue
+            groups[file.place].add(id)
+            folder = sender.above[-1] if sender.above else ""
+            if sender.platform == "ILIAS" and re.fullmatch(r"(?i)team[ _]\d+", folder):
+                groups[sender.above].add(id)
+            if is_canvas_group(sender, on_roster.get(id)):
+                groups[sender.above, sender.name].add(id)
     teams: dict[str, set[str]] = defaultdict(set)
-    for members in set(map(frozenset, sharing.values())):
+    for members in set(map(frozenset, groups.values())):
         for member in members:
             teams[member] |= members
     return teams
@@ -260,72 +309,18 @@ def _entry(hand_in: HandIn, student: Student | None, problems: list[str]) -> Ent
 
 
 def _edition(student: Student, choice: Choice) -> Variant:
-    """The edition of a student. The roster for `halab student` may have had another of the ids."""
-    used = [seen.variant for seen, _ in choice.found if seen.variant != Variant()]
+    """Return a student's edition. `halab student` may have made it from another of the ids."""
+    used = [notebook.variant for notebook, _ in choice.found if notebook.variant != Variant()]
+    if not used:
+        return Variant.of(student.id)
     ids = [student.id, *student.logins, *(login.partition("@")[0] for login in student.logins)]
-    ids += [one.removeprefix("#") for one in ids]
-    for variant in map(Variant.of, ids if used else ()):
-        if variant in used or Variant(node_name=variant.node_name) in used:  # without metadata
+    ids += [id.removeprefix("#") for id in ids]
+    for variant in map(Variant.of, ids):
+        # A notebook without metadata tells only the nodes' name.
+        if variant in used or Variant(node_name=variant.node_name) in used:
             return variant
-    padded = [one.zfill(width) for one in ids if one.isdigit() for width in range(len(one), 13)]
-    possible = (Variant.of(one) for one in padded if used)
-    return next((variant for variant in possible if variant in used), Variant.of(student.id))
-
-
-def _warnings(seen: Seen, team: set[str], editions: dict[str, set[str]], listed: bool) -> list[str]:
-    """What suggests that the points are not the student's own. `editions`: settings -> students."""
-    found = ["is the course's own notebook, with our solutions"] if seen.ours else []
-    owners = editions[seen.variant.toml]
-    if owners and team.isdisjoint(owners):
-        # Without metadata, only the names of the nodes are left, and editions share these.
-        bare = seen.variant == Variant(node_name=seen.variant.node_name)
-        whose = " or ".join(sorted(owners)) if len(owners) < 4 else "several others"
-        found.append(f"{'has the node names of' if bare else 'is from'} the edition of {whose}")
-    elif listed and not owners and seen.variant != Variant():
-        found.append("is from the edition of an id that this roster does not have")
-    if shortcuts := [name for name in seen.shortcuts if name not in choosing.ALLOWED]:
-        found.append(f"lets halab do the work: {', '.join(shortcuts)}")
-    if allowed := [name for name in seen.shortcuts if name in choosing.ALLOWED]:
-        found.append(f"calls {' and '.join(allowed)}, as the course suggests")
-    return [f"{seen.chapter} {note}" for note in found]
-
-
-def _note_equal_files(
-    choices: dict[str, Choice], teams: dict[str, set[str]], editions: dict[str, set[str]]
-) -> None:
-    """Tell of students who handed in the very same file, except a team and the edition's owner."""
-    senders: dict[str, dict[str, None]] = defaultdict(dict)
-    for student, choice in choices.items():
-        for seen, _ in choice.found:
-            senders[seen.digest][student] = None
-    for student, choice in choices.items():
-        for seen, attempt in choice.found:
-            if attempt.answered and teams[student].isdisjoint(editions[seen.variant.toml]):
-                others = [one for one in senders[seen.digest] if one not in teams[student]]
-                whose = ", ".join(others[:3]) + (" and others" if len(others) > 3 else "")
-                if others:
-                    attempt.notes.append(f"{seen.chapter} is the same file as that of {whose}")
-
-
-def _note_copying(
-    choices: dict[str, Choice], teams: dict[str, set[str]], editions: dict[str, Variant]
-) -> None:
-    """Tell of a classmate's subnet or comments in the answers, except within a team.
-
-    `editions` has the edition of each student on the roster.
-    """
-    counted = [(id, found) for id, choice in choices.items() for found in choice.counts.values()]
-    in_use = [(id, seen.variant) for id, (seen, _) in counted if seen.variant != Variant()]
-    subnet_owners = defaultdict(set)
-    for id, variant in (editions.items() or in_use) if in_use else ():
-        subnet_owners[variant.subnet].add(id)
-    comments: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)
-    for id, (seen, _) in counted:
-        comments[seen.chapter][id] = seen.traces.comments
-    shared = {name: copying.note_comments(texts, teams) for name, texts in comments.items()}
-    for id, (seen, attempt) in counted:
-        # Another note already names the edition that the whole notebook is from.
-        traces = replace(seen.traces, subnets=seen.traces.subnets - {seen.variant.subnet})
-        notes = copying.note_subnets(traces, teams[id], subnet_owners)
-        notes += [shared[seen.chapter][id]] if id in shared[seen.chapter] else []
-        attempt.notes += [f"{seen.chapter} {note}" for note in notes]
+    for number in filter(str.isdigit, ids):  # a spreadsheet may have dropped leading zeros
+        for width in range(len(number), LONGEST_NUMBER + 1):
+            if (variant := Variant.of(number.zfill(width))) in used:
+                return variant
+    return Variant.of(student.id)
