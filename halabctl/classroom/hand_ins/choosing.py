@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cache
+from itertools import chain
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
@@ -32,6 +33,8 @@ SHORTCUTS = (
     *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
     *("halab.solution(", "exercises.find(", "exercises.known("),
 )
+#: What Blackboard, nbgrader and `halab submit` add to a hand-in.
+ADDED_FILE = re.compile(r"(_attempt_[\d-]+|^timestamp)\.txt$|\.(json|md|toml)$")
 #: What a damaged or edited manifest raises.
 UNREADABLE = (StudentError, ValueError, LookupError, TypeError, RecursionError, OverflowError)
 #: What is only text, in Python or in a shell: a here-document, a string, a comment.
@@ -41,7 +44,7 @@ TEXT = re.compile(
     re.S | re.M,
 )
 #: What runs the text that follows it.
-RUNNER = re.compile(r"(?<![\w.-])(?:(python[\d.]*)|bash|sh)(?: -c| -)? *\Z")
+RUNNER = re.compile(r"(?<![\w.-])(?:(?P<python>python[\d.]*)|bash|sh)(?: -c| -)? *\Z")
 #: halab as a command of a shell, and not as the argument of another one.
 COMMAND = re.compile(r"(?:^|[;&|(])\s*(?:(?:sudo|time|if|then|do) +)*(?:[\w./~-]*/)?(halab +\w+)")
 
@@ -104,33 +107,39 @@ class Choice:
 
 
 def choose(
-    hand_in: HandIn, graded: list[str], labels: Mapping[PurePosixPath, str] | None = None
+    hand_in: HandIn, due: list[str], labels: Mapping[PurePosixPath, str] | None = None
 ) -> Choice:
-    """Look at a student's files. `labels`: place -> the name of its upload."""
-    choice, notebooks, packed = Choice(), _students_own(hand_in), _packed(hand_in)
-    uploads = defaultdict(list)
-    for file in sorted(notebooks, key=lambda one: len(one.place.parts))[:MOST]:
+    """Look at a student's files, and choose the notebook that counts for each `due` chapter.
+
+    `labels` has the place of each file -> the name of its upload.
+    """
+    choice, notebooks, packing_times = Choice(), _students_own(hand_in), _packed(hand_in)
+    uploads = defaultdict(list)  # one chapter in one upload -> its copies there
+    for file in sorted(notebooks, key=lambda file: len(file.place.parts))[:MOST]:
         try:
-            seen = see(file)
+            summary = see(file)
             label = labels[file.place] if labels else ""
-            uploads[seen.chapter, file.place.parts[0], label, file.sender].append(seen)
+            uploads[summary.chapter, file.place.parts[0], label, file.sender].append(summary)
         except StudentError as error:
             choice.notes.append(f"{file.place.name} was refused: {error}")
-    best = [_best(some, packed) for some in uploads.values()]
-    choice.found = [Found(one, _attempt(one, packed)) for one in sorted(best, key=_untimed_order)]
-    for chapter in sorted({one.chapter for one in best}):
-        found = [one for one in choice.found if one.seen.chapter == chapter]
-        attempt = counting([one.attempt for one in found])
-        counts = next(one for one in found if one.attempt is attempt)
-        for other in (one for key, some in uploads.items() if key[0] == chapter for one in some):
-            if other is not counts.seen and other.answered and not other.ours:
-                counts.attempt.problems.append(_ignored(other, counts, packed))
-        counts.attempt.problems += _in_checkpoint(counts.seen)
-        if chapter in graded:
-            choice.counts[chapter] = counts
+    best_copies = [_best(summaries, packing_times) for summaries in uploads.values()]
+    for summary in sorted(best_copies, key=_untimed_order):
+        choice.found.append(Found(summary, _attempt(summary, packing_times)))
+    for chapter in sorted({summary.chapter for summary in best_copies}):
+        candidates = [candidate for candidate in choice.found if candidate.seen.chapter == chapter]
+        attempt = counting([candidate.attempt for candidate in candidates])
+        chosen = next(candidate for candidate in candidates if candidate.attempt is attempt)
+        for other in chain.from_iterable(uploads.values()):
+            is_rival = other.chapter == chapter and other is not chosen.seen
+            if is_rival and other.answered and not other.ours:
+                chosen.attempt.problems.append(_ignored(other, chosen, packing_times))
+        chosen.attempt.problems += _in_checkpoint(chosen.seen)
+        if chapter in due:
+            choice.counts[chapter] = chosen
     if len(notebooks) > MOST:
         choice.notes.append(f"halab read only {MOST} of {len(notebooks)} notebooks")
-    if missing := [chapter[:2] for chapter in graded if chapter not in choice.counts]:
+    if missing := [chapter[:2] for chapter in due if chapter not in choice.counts]:
+        # A few other files may be the missing work. Many are rather a whole checkout.
         others = [file.place.name for file in hand_in.others if not _is_note(file)]
         if others and (not notebooks or len(others) < 5):
             choice.notes.append(f"no notebook, zip or tar file: {', '.join(others[:5])}")
@@ -173,21 +182,25 @@ def _ignored(other: Seen, counts: Found, packed: dict[PurePosixPath, str]) -> st
     return f"{other.chapter}: {other.file.place} is {what}, and was ignored"
 
 
-def _best(same: list[Seen], packed: dict[PurePosixPath, str]) -> Seen:
-    """The copy of a chapter that stands for an upload.
+def _best(summaries: list[Seen], packing_times: dict[PurePosixPath, str]) -> Seen:
+    """Return the copy of a chapter that stands for an upload with several copies of it.
 
     An answered copy beats an untouched one, and that beats ours. A draft in a subfolder does not
     beat the answered copy above it. The times of `halab submit` count only if it packed all copies.
     """
-    answered = {_folder(one, packed) for one in same if one.answered and not one.ours}
-    times = packed if all(one.file.place.parent in packed for one in same) else {}
+    answered = [summary for summary in summaries if summary.answered and not summary.ours]
+    answered_folders = {_folder(summary, packing_times) for summary in answered}
+    are_all_packed = all(summary.file.place.parent in packing_times for summary in summaries)
 
-    def rank(one: Seen) -> tuple:
-        is_draft = not answered.isdisjoint(_folder(one, packed).parents)
-        worth = (not one.ours, one.answered > 0, one.begun, not is_draft)
-        return *worth, times.get(one.file.place.parent, ""), _untimed_order(one)
+    def rank(summary: Seen) -> tuple:
+        is_draft = not answered_folders.isdisjoint(_folder(summary, packing_times).parents)
+        time = packing_times[summary.file.place.parent] if are_all_packed else ""
+        quality = (not summary.ours, summary.answered > 0, summary.begun, not is_draft)
+        return quality, time, _untimed_order(summary)
 
-    return max(sorted(same, key=lambda one: (len(one.file.place.parts), one.file.place)), key=rank)
+    # Among equal ranks, the shortest path wins.
+    by_path = sorted(summaries, key=lambda copy: (len(copy.file.place.parts), copy.file.place))
+    return max(by_path, key=rank)
 
 
 def _untimed_order(seen: Seen) -> tuple:
@@ -221,10 +234,7 @@ def _packed(hand_in: HandIn) -> dict[PurePosixPath, str]:
 
 def _is_note(file: Notebook) -> bool:
     """True for what a platform or halab adds to a hand-in."""
-    return (
-        re.search(r"(_attempt_[\d-]+|^timestamp)\.txt$|\.(json|md|toml)$", file.place.name)
-        is not None
-    )
+    return ADDED_FILE.search(file.place.name) is not None
 
 
 def _folder(seen: Seen, packed: dict[PurePosixPath, str]) -> PurePosixPath:
@@ -306,16 +316,22 @@ def _run_by_us(chapter: str) -> set[str]:
 
 
 def _run_by(source: str) -> set[str]:
-    """The lines of Python and the commands of halab that a cell runs, without mere text."""
-    programs = [(source, re.match(r"\s*%%(?!time|capture)", source) is not None)]
-    for text in TEXT.finditer(source):
+    """Return the lines of Python and the commands of halab that a cell runs, without mere text."""
+    is_shell_cell = re.match(r"\s*%%(?!time|capture)", source) is not None
+    lines = _find_program_lines(source, is_shell=is_shell_cell)
+    for text in TEXT.finditer(source):  # a text is a program if `python -c` or `sh` precedes it
         if runner := RUNNER.search(source, max(text.start() - 30, 0), text.start()):
-            programs.append((text["body"] or text["string"] or "", not runner[1]))
-    found = set()
-    for program, in_shell in programs:
-        for line in map(str.strip, TEXT.sub("", program).splitlines()):
-            if in_shell or line.startswith(("!", "%")):
-                found.update(COMMAND.findall(line.removeprefix("!")))
-            else:
-                found.add(line)
-    return found
+            program = text["body"] or text["string"] or ""
+            lines |= _find_program_lines(program, is_shell=not runner["python"])
+    return lines
+
+
+def _find_program_lines(program: str, *, is_shell: bool) -> set[str]:
+    """Return a program's lines of Python, and from its shell lines only the commands of halab."""
+    lines = set()
+    for line in map(str.strip, TEXT.sub("", program).splitlines()):
+        if is_shell or line.startswith(("!", "%")):
+            lines.update(COMMAND.findall(line.removeprefix("!")))
+        else:
+            lines.add(line)
+    return lines

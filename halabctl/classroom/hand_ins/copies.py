@@ -181,9 +181,11 @@ def _has_other_code(notebook: NotebookNode, release: list[NotebookNode]) -> bool
 
 def _rearrange(cells: list[NotebookNode], like: list[NotebookNode]) -> None:
     """Give the cells that a copy has the order of that copy. The others keep their places."""
-    known = {key: n for n, cell in reversed([*enumerate(like)]) for key in keys_of(cell)}
-    places = [n for n, cell in enumerate(cells) if look_up(known, cell) is not None]
-    ordered = sorted((cells[n] for n in places), key=lambda cell: look_up(known, cell) or 0)
+    order: dict = {}  # what identifies a cell -> its first position in the copy
+    for position, cell in reversed(list(enumerate(like))):
+        order |= dict.fromkeys(keys_of(cell), position)
+    places = [place for place, cell in enumerate(cells) if look_up(order, cell) is not None]
+    ordered = sorted((cells[place] for place in places), key=lambda cell: look_up(order, cell) or 0)
     for place, cell in zip(places, ordered, strict=True):
         cells[place] = cell
 

@@ -24,34 +24,42 @@ from halabctl.migrations import downloads
 def add(
     record: ClassRecord,
     planned: list[Planned],
-    kept: Results | None,
+    results: Results | None,
     only: Collection[str],
     outcomes: Mapping[str, job.Outcome] | None = None,
     *,
     preview: bool,
 ) -> None:
-    """Record each attempt. With `only`, those of other chapters do not count. Raises LabError.
+    """Record each attempt, and store its notebook unless this is a preview. Raises LabError.
 
-    `outcomes`: student -> the grades of earlier commands.
+    With `only`, the attempts at other chapters do not count. `outcomes` has student -> the grades
+    of earlier commands.
     """
-    for one in planned:
-        _date_by_worksheet(one, record.uploads.setdefault(one.entry.student, {}))
-        _name_works(one, record.attempts.setdefault(one.entry.student, {}), kept, preview=preview)
+    files = []  # each new attempt, with the known ones of its student and chapter
+    for plan in planned:
+        _date_by_worksheet(plan, record.uploads.setdefault(plan.entry.student, {}))
+        by_chapter = record.attempts.setdefault(plan.entry.student, {})
+        _name_works(plan, by_chapter, results, preview=preview)
+        files += [(new, by_chapter.get(summary.chapter, [])) for summary, new in plan.found]
     team_changes.mark_attempts_of_other_teams(record.attempts, planned, outcomes or {})
-    files = [(one.entry.student, *found) for one in planned for found in one.found]
-    old = downloads.read_before(
-        (new, record.attempts[student].get(seen.chapter, [])) for student, seen, new in files
-    )
-    graded_from = downloads.graded_from(record.attempts.values())
-    for student, seen, new in files:
-        own = record.attempts[student]
-        known = own.get(seen.chapter, [])
-        left_out = downloads.was_left_out(new, seen.chapter, own, old, graded_from)
-        new.aside = seen.chapter not in only if only else left_out
-        earlier = downloads.came_earlier(new, known, old)
-        record.attempts[student][seen.chapter] = with_attempt(known, new, seen_before=earlier)
-        if kept and not preview:
-            _keep(kept, Found(seen, new))
+    # These two matter only in results that halab 0.4 or earlier has begun.
+    old_downloads = downloads.read_before(files)
+    old_sources = downloads.graded_from(record.attempts.values())
+    for plan in planned:
+        by_chapter = record.attempts[plan.entry.student]
+        for summary, new in plan.found:
+            chapter = summary.chapter
+            known = by_chapter.get(chapter, [])
+            if only:
+                new.aside = chapter not in only
+            else:
+                new.aside = downloads.was_left_out(
+                    new, chapter, by_chapter, old_downloads, old_sources
+                )
+            is_older = downloads.came_earlier(new, known, old_downloads)
+            by_chapter[chapter] = with_attempt(known, new, seen_before=is_older)
+            if results and not preview:
+                _keep(results, Found(summary, new))
     _take_from_wrong_owners(record, planned)
 
 
@@ -67,15 +75,18 @@ def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
     for seen, attempt in one.found:
         if (sender := seen.file.sender) and sender.platform == "Moodle":
             uploads[sender.above, sender.number].append(attempt)
+    numbers = [number for _, number in uploads]
     for (_, number), attempts in uploads.items():
-        digest = job.short_digest(repr([number, sorted((a.notebook, a.changed) for a in attempts)]))
+        files = sorted((attempt.notebook, attempt.changed) for attempt in attempts)
+        upload_digest = job.short_digest(repr([number, files]))
+        content_digest = job.short_digest(repr([number, [notebook for notebook, _ in files]]))
         time = one.worksheet.get(number, "") if len(one.worksheet) == 1 else ""
-        is_in_doubt = time in times.values() or [n for _, n in uploads].count(number) > 1
-        content = job.short_digest(repr([number, sorted(a.notebook for a in attempts)]))
-        times.setdefault(digest, "" if is_in_doubt or times.get(content) == "" else time)
-        times.setdefault(content, times[digest])
+        is_in_doubt = time in times.values() or numbers.count(number) > 1
+        came_without_time = times.get(content_digest) == ""
+        times.setdefault(upload_digest, "" if is_in_doubt or came_without_time else time)
+        times.setdefault(content_digest, times[upload_digest])
         for attempt in attempts:
-            attempt.when = times[digest]
+            attempt.when = times[upload_digest]
 
 
 def _name_works(
@@ -118,9 +129,13 @@ def _take_from_wrong_owners(record: ClassRecord, planned: list[Planned]) -> None
         for seen, new in one.found:
             if one.confirmed and not (seen.file.sender and seen.file.sender.team):
                 owners[new.place, new.notebook].add(one.entry.student)
-    for id in (one.entry.student for one in planned):
-        for attempts in record.attempts[id].values():
-            attempts[:] = [a for a in attempts if id in owners.get((a.place, a.notebook), [id])]
+    for one in planned:
+        student = one.entry.student
+        for attempts in record.attempts[student].values():
+            for attempt in list(attempts):
+                file_owners = owners.get((attempt.place, attempt.notebook))
+                if file_owners and student not in file_owners:
+                    attempts.remove(attempt)
 
 
 # -- the notebooks ---------------------------------------------------------------------------------
@@ -138,7 +153,8 @@ def _keep(kept: Results, found: Found) -> None:
     handed_in = copies.read_copy(found.seen.file.read())
     for cell in handed_in.cells:
         cell.pop("attachments", None)
-        cell.update({"outputs": []} if "outputs" in cell else {})
+        if "outputs" in cell:
+            cell.outputs = []
     try:
         path.parent.mkdir(exist_ok=True)
         write_bytes(path, gzip.compress(json.dumps(handed_in).encode()))

@@ -18,17 +18,20 @@ from dateutil import parser
 from halab.core.errors import StudentError
 from halabctl.classroom.hand_ins.archives import Upload
 
+# The names of each platform's uploads. The docstring of its reader has an example.
 MOODLE = re.compile(r"(.*?)(?:_(\d+))?_assignsubmission_[a-z]+_?")
-CANVAS = re.compile(r"([^\s_]*(?:_[^\s\d_]+)*?)(_late)?_(\d+)_(\d+_|link\.|text\.)", re.I)
-_MONATE = (
-    *("Januar", "Februar", "März", "April", "Mai", "Juni"),
-    *("Juli", "August", "September", "Oktober", "November", "Dezember"),
+CANVAS = re.compile(
+    r"(?i)(?P<name>[^\s_]*(?:_[^\s\d_]+)*?)(_late)?_(?P<user>\d+)_(?P<file>\d+_|link\.|text\.)"
 )
 BLACKBOARD = re.compile(r".*?_([^_]+)_attempt_(\d{4}-\d\d-\d\d)-(\d\d)-(\d\d)-(\d\d)")
 BRIGHTSPACE = re.compile(r"(\d+)-\d+ - (.+?) - (.*?\d{4}),? (\d\d?)[:_]?(\d\d)( ?[AaPp]\.?[Mm])?")
 ILIAS = re.compile(r"(.+)_([^_]+)_(\d+)")
 #: ILIAS names the folder of the submissions in the teacher's language.
 SUBMISSIONS = ("abgaben", "submissions", "soumissions", "entregas", "consegne")
+_GERMAN_MONTHS = (
+    *("Januar", "Februar", "März", "April", "Mai", "Juni"),
+    *("Juli", "August", "September", "Oktober", "November", "Dezember"),
+)
 
 
 @dataclass(frozen=True)
@@ -90,10 +93,11 @@ class Layouts:
         ]
         parts = place.parts
         for at in range(len(parts)):
-            if fit := [reader for reader in readers if reader(parts, at)]:
-                if len(fit) > 1:
-                    fit.sort(key=lambda reader: -self._fitting(reader, parts[:at]))
-                return [replace(sender, above=parts[:at]) for sender in fit[0](parts, at)]
+            fitting, folder = [reader for reader in readers if reader(parts, at)], parts[:at]
+            if len(fitting) > 1:
+                fitting.sort(key=lambda reader: -self._fitting(reader, folder))
+            if fitting:
+                return [replace(sender, above=folder) for sender in fitting[0](parts, at)]
         return []
 
     def _count(self, reader: Reader, above: tuple[str, ...]) -> int:
@@ -124,13 +128,11 @@ class Layouts:
         when = "{} {}:{}:{}".format(*found.groups()[1:])
         return [Sender("Blackboard", logins[0], logins=tuple(logins), when=when)]
 
-    def _blackboard_titles(self, above: tuple[str, ...]) -> Counter[str]:
-        """What stands before the last word of a login in this folder -> before how many."""
-        at, stems = len(above), set()
-        for place in self._files:
-            if place.parts[:-1][:at] == above and BLACKBOARD.match(place.parts[at]):
-                stems.add(place.parts[at].partition("_attempt_")[0])
-        return Counter(stem.rpartition("_")[0] for stem in stems)
+    def _blackboard_titles(self, folder: tuple[str, ...]) -> Counter[str]:
+        """Count a folder's uploads by assignment title, as if no login had an underscore."""
+        uploads = filter(BLACKBOARD.match, self._list_children(folder))
+        titles_with_login = {upload.partition("_attempt_")[0] for upload in uploads}
+        return Counter(text.rpartition("_")[0] for text in titles_with_login)
 
     def _canvas(self, parts: tuple[str, ...], at: int) -> list[Sender]:
         """As `_canvas`, but the ids `cs_101_1007` and `cs_101_1008` stay two students."""
@@ -139,25 +141,43 @@ class Layouts:
             return [replace(found[0], label=found[0].upload[:-1])]
         return found
 
-    def _ends_of_ids(self, above: tuple[str, ...]) -> set[str]:
-        """The beginnings of names in this folder whose second number is not one of Canvas's.
+    def _ends_of_ids(self, folder: tuple[str, ...]) -> set[str]:
+        """Return the prefixes in a folder that look like Canvas's, but are ids such as `cs_101_7`.
 
-        In Canvas, a user has one name, and a file's number is that of one chapter. A download has a
-        user's chapter once, but two downloads may share a folder. So that is the weakest sign.
+        Canvas writes `NAME_USER_FILE_`. There, a user has one name, and a file's number belongs to
+        one chapter. A download also has each user's chapter only once, but that is the weakest
+        sign, because two downloads may share a folder.
         """
-        at = len(above)
-        chapters, names, files = defaultdict(set), defaultdict(set), Counter[tuple[str, str]]()
-        inside = {one.parts[at] for one in self._files if one.parts[:-1][:at] == above}
-        marks = [one for one in map(CANVAS.match, inside) if one and one[4][0].isdigit()]
-        for one in marks:
-            own = one.string[one.end() :]
-            chapters[one[0]].update(re.findall(r"\b(\d\d)-[a-z]", own)[:1])
-            names[one[3]].add(one[1])
-            files[one[3], own] += 1
-        ids = {one[1] for one in marks if len(chapters[one[0]]) > 1 or len(names[one[3]]) > 1}
-        if len({one[1] for one in marks}) == 1 and max(files.values()) > 1:
-            ids = {marks[0][1]}
-        return {one[0] for one in marks if one[1] in ids}
+        chapters_by_prefix, names_by_user = defaultdict(set), defaultdict(set)
+        name_by_prefix = {}
+        copies = Counter[
+            tuple[str, str]
+        ]()  # by user, and by the name that the student gave the file
+        for child in self._list_children(folder):
+            match = CANVAS.match(child)
+            if not (match and match["file"][0].isdigit()):
+                continue
+            prefix, file_name = match[0], child[match.end() :]
+            name_by_prefix[prefix] = match["name"]
+            names_by_user[match["user"]].add(match["name"])
+            copies[match["user"], file_name] += 1
+            if chapter := re.search(r"\b(\d\d)-[a-z]", file_name):
+                chapters_by_prefix[prefix].add(chapter[1])
+        if len(set(name_by_prefix.values())) == 1 and max(copies.values()) > 1:
+            return set(name_by_prefix)
+        false_names = set()
+        for prefix, chapter_numbers in chapters_by_prefix.items():
+            if len(chapter_numbers) > 1:
+                false_names.add(name_by_prefix[prefix])
+        for names in names_by_user.values():
+            if len(names) > 1:
+                false_names |= names
+        return {prefix for prefix, name in name_by_prefix.items() if name in false_names}
+
+    def _list_children(self, folder: tuple[str, ...]) -> set[str]:
+        """Return the names of the files and folders that lie directly in a folder."""
+        depth = len(folder)
+        return {place.parts[depth] for place in self._files if place.parts[:-1][:depth] == folder}
 
     def _nbgrader(self, parts: tuple[str, ...], at: int) -> list[Sender]:
         """`submitted/LOGIN/ASSIGNMENT/…`, with a file timestamp.txt."""
@@ -177,7 +197,8 @@ class Layouts:
             for one in about[":submitters"]:
                 logins = tuple(str(one[key]) for key in (":email", ":sid") if one.get(key))
                 name = str(one.get(":name", ""))
-                found.append(Sender("Gradescope", (*logins, name)[0], name, logins, when=when))
+                label = logins[0] if logins else name
+                found.append(Sender("Gradescope", label, name, logins, when=when))
         return found or [Sender("Gradescope", parts[at])]
 
     def _gradescope_metadata(self, above: tuple[str, ...]) -> dict:
@@ -240,8 +261,9 @@ def worksheet_time(text: str) -> str:
     halab finds this column only in English and German worksheets.
     """
     german = re.fullmatch(r"\w+, (\d\d?)\. (\w+) (\d{4}), (\d\d?:\d\d)", text)
-    if german and german[2] in _MONATE:
-        text = f"{german[3]}-{_MONATE.index(german[2]) + 1:02}-{german[1]:0>2} {german[4]}"
+    if german and german[2] in _GERMAN_MONTHS:  # Dienstag, 3. November 2026, 23:41
+        day, month, year, clock = german.groups()
+        text = f"{year}-{_GERMAN_MONTHS.index(month) + 1:02}-{day:0>2} {clock}"
     has_date = re.search(r"[A-Za-z]{3,} (\d\d?, )?\d{4}|\d{4}-\d\d-\d\d", text)
     return _moment(text) if has_date else ""
 

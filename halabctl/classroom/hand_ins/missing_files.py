@@ -14,6 +14,10 @@ READS = (
     r"(?:(?<![\w-])(?:cp|scp|mv|install|cat|source|bash|sh|python3?|update|replace|push|-f"
     r"|--xml-file|%run|%load) +(?:-\S+ +)*|(?<!<)< *|^ *\. +|(?:open|Path|put)\()[\"']?"
 )
+#: What follows a file's name in `open("name", "w")` and in `Path("name").write_text()`.
+PYTHON_WRITES = r"[\"'], *[\"'][wa]|[\"']\)\.write"
+#: What stands before a file or a folder that a cell makes, with options and a path.
+WRITES = r"(>|\btee|%%writefile|\bmkdir)( +-\w+)* *[\"']?(\S*/)?"
 #: A file in a home or among the temporary files, where a student makes one in a terminal.
 OWN_PATH = r"(?:/root|/home|/tmp|/var/tmp|~|\$HOME)/[\w./-]*\w(?![\w./$*{-])"
 
@@ -22,9 +26,8 @@ def notes(folder: Path, notebooks: dict[str, Path]) -> list[str]:
     """A sentence for each such file. `notebooks`: chapter -> its file."""
     code = {}
     for chapter, path in notebooks.items():
-        code[chapter] = [
-            c for c in copies.read_copy(path.read_bytes()).cells if c.cell_type == "code"
-        ]
+        cells = copies.read_copy(path.read_bytes()).cells
+        code[chapter] = [cell for cell in cells if cell.cell_type == "code"]
     everything = "\n".join(cell.source for cells in code.values() for cell in cells)
     beside = sorted(path for path in folder.iterdir() if not OURS.fullmatch(path.name))
     found = []
@@ -50,7 +53,7 @@ def _given(chapter: str) -> str:
 def _uses(code: str, path: Path, everything: str) -> bool:
     """True if the code names a file or folder beside the notebooks, and no cell writes it."""
     name = re.escape(path.name)
-    if re.search(rf"(>|\btee|%%writefile|\bmkdir)( +-\w+)* *[\"']?(\S*/)?{name}", everything):
+    if re.search(WRITES + name, everything):
         return False
     if path.suffix == ".py" and re.search(rf"(?m)^(import|from) {re.escape(path.stem)}\b", code):
         return True
@@ -62,7 +65,6 @@ def _uses(code: str, path: Path, everything: str) -> bool:
 def _is_only_read(path: str, code: str) -> bool:
     """Any other mention of a file's name may be the command that makes it."""
     name = re.escape(path.rpartition("/")[2])
-    reads = re.findall(
-        rf"(?m){READS}\S*/{name}(?![\w.-])(?![\"'], *[\"'][wa]|[\"']\)\.write)", code
-    )
-    return len(reads) == len(re.findall(rf"(?<![\w.-]){name}(?![\w.-])", code))
+    reads = re.findall(rf"(?m){READS}\S*/{name}(?![\w.-])(?!{PYTHON_WRITES})", code)
+    mentions = re.findall(rf"(?<![\w.-]){name}(?![\w.-])", code)
+    return len(reads) == len(mentions)

@@ -41,6 +41,9 @@ GRADES = {"grade", "bewertung", "note", "nota", "calificacion", "成绩"}
 GERMAN = {"vollstandigername", "bestwertung", "skala", "zuletztgeandertbewertung"}
 #: Moodle's own word marks a worksheet whose titles halab does not know.
 MOODLES_WORD = re.compile(r"(Participante?|Partecipante|Deelnemer|Teilnehmer/in) ?\d+")
+#: What tells a remark from a name such as `Sum Li`: a colon, a number, or its first words.
+REMARK = re.compile(r"(?i):$|:\s|\s\d|^(end of|exported|generated)\s")
+#: How a remark below the last student may begin.
 FOOTER = re.compile(r"(?i)(total|sum|count|end of|exported|generated|source|notes?)\b|# ")
 #: What a spreadsheet or a person writes in place of an id, below the last student.
 SUMMARY = re.compile(
@@ -196,31 +199,51 @@ def _find_aliases(table: Sheet) -> set[str]:
 
 
 def _is_footer(line: dict[str, str], filled: list[str], above: dict[str, Student]) -> bool:
-    """True for a remark or a count. Its first word proves nothing: a student may be called Sum."""
+    """Tell whether a line is a count, a sum or a remark, and no student.
+
+    `line` has meaning -> cell, `filled` the cells that are not empty, and `above` the students so
+    far, by id. The first word alone proves nothing, because a student may be called Sum.
+    """
     id = next((line[meaning] for meaning in IDS if meaning in line), "")
-    has_names = bool(above) and all(one.name for one in above.values())
-    # A formula, or its result. Where ids are numbers, such a line may be a student.
-    is_count = has_names and filled == [str(len(above))] and not any(map(str.isdigit, above))
-    if id.startswith("=") or is_count:
+    return (
+        id.startswith("=")  # a formula
+        or _is_count(filled, above)
+        or _is_summary(id, filled, above)
+        or _is_remark(id, line, filled, above)
+    )
+
+
+def _is_count(filled: list[str], above: dict[str, Student]) -> bool:
+    """Tell whether a line has only the number of the students. Among numeric ids, it may be one."""
+    have_names = bool(above) and all(student.name for student in above.values())
+    return have_names and filled == [str(len(above))] and not any(map(str.isdigit, above))
+
+
+def _is_summary(id: str, filled: list[str], above: dict[str, Student]) -> bool:
+    """Tell whether a line has a word such as `Average` as its id, and no name or address."""
+    has_name_or_address = any(re.match(r"[^\W\d]|.*@", cell) for cell in filled if cell != id)
+    if has_name_or_address or not SUMMARY.fullmatch(id):
+        return False
+    if "total" in id.lower() or any(student.name for student in above.values()):
         return True
-    if SUMMARY.fullmatch(id) and not any(re.match(r"[^\W\d]|.*@", c) for c in filled if c != id):
-        # In a list without names, `max` may be a login like `ada`, and `Max` one like `Ada`.
-        alike = any(one.isalpha() and one.islower() == id.islower() for one in above)
-        named = any(one.name for one in above.values())
-        if named or "total" in id.lower() or (above and not alike):
-            return True
+    # In a list without names, `max` may be a login like `ada`, and `Max` one like `Ada`.
+    is_like_a_login = any(other.isalpha() and other.islower() == id.islower() for other in above)
+    return bool(above) and not is_like_a_login
+
+
+def _is_remark(id: str, line: dict[str, str], filled: list[str], above: dict[str, Student]) -> bool:
+    """Tell whether a line is a short remark, such as `Exported: 3 May` or `# a comment`."""
     if not FOOTER.match(filled[0]) or len(filled) > 2 or any("@" in cell for cell in filled):
         return False
-    names = [line[key] for key in ("first", "last", "name", "email") if line.get(key)]
-    if re.fullmatch(r"# \w*\d", id):  # a number, and no comment
+    if re.fullmatch(r"# \w*\d", id):  # a student number, and no comment
         return False
+    names = [line[key] for key in ("first", "last", "name", "email") if line.get(key)]
     if not id or filled[0].startswith("# ") or any(name[0].isdigit() for name in names):
         return True
-    if FOOTER.fullmatch(filled[0]) and filled[1:] == [str(len(above))]:
+    if FOOTER.fullmatch(filled[0]) and filled[1:] == [str(len(above))]:  # `Count,23`
         return True
-    unlike_the_ids = bool(above) and not any(" " in other for other in above)
-    remark = re.search(r"(?i):$|:\s|\s\d|^(end of|exported|generated)\s", id)  # not `Sum Li`
-    return unlike_the_ids and not names and remark is not None
+    are_ids_single_words = bool(above) and not any(" " in other for other in above)
+    return are_ids_single_words and not names and REMARK.search(id) is not None
 
 
 def _student(line: dict[str, str], filled: list[str], number: int, where: str) -> Student:
@@ -241,7 +264,11 @@ def _student(line: dict[str, str], filled: list[str], number: int, where: str) -
     elif name and not last:
         first, _, last = name.rpartition(" ")
     logins = tuple(line[meaning] for meaning in LOGINS if line.get(meaning))
-    platform = "Moodle" if participant else "Canvas" if "canvas" in line else ""
+    platform = ""
+    if participant:
+        platform = "Moodle"
+    elif "canvas" in line:
+        platform = "Canvas"
     names = frozenset(filter(None, map(plain, (name, first + last, last + first, *logins))))
     return Student(
         id=ids[0],
