@@ -86,7 +86,8 @@ def explain_address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
         return Finding(
             f"{name} has no address in the lab's network, but it needs {want}.",
             f"read {INTERFACES} {console}: a boot gives eth0 its address only with `auto eth0`, "
-            f"`iface eth0 inet static` and `address {own_address}`; reboot the node after a correction",
+            f"`iface eth0 inet static` and `address {own_address}`; reboot the node after a "
+            "correction",
             f"`journalctl -b -u networking --no-pager` {console} shows what the boot refused",
             f"cat {INTERFACES}; ip -4 addr",
         )
@@ -134,7 +135,7 @@ def explain_boot_configuration(
     written = interface.partition("/")[0]
     if written == "no address":
         fault = "gives eth0 no static address that `ifquery` can read"
-        hint = f"give eth0 the method `static`, and the option `explain_address` with {own_address}"
+        hint = f"give eth0 the method `static`, and the option `address` with {own_address}"
     elif interface != own_address:
         fault = f"gives eth0 `{interface}`, but the node needs {own_address}"
         hint = f"write {own_address} as the address"
@@ -288,7 +289,8 @@ def explain_resolver(node: Node, want: str) -> Finding:
         fails = f"{where} names the right server, {want}, but the lookup of www.example.org fails."
         return traffic.filtered(node, traffic.DNS, fails) or Finding(fails)
     if want in servers:
-        fault = f"names {listed(server for server in servers if server != want)} besides the server {want}"
+        others = listed(server for server in servers if server != want)
+        fault = f"names {others} besides the server {want}"
     elif servers:
         fault = (
             f"names {listed(f'`{server}`' for server in servers)}, but the name server is {want}"

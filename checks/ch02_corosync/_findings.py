@@ -162,7 +162,8 @@ def explain_membership(lab: Lab) -> Finding:
         sentence = f"{node.name} sees only {_name_nodes(lab, joined)} as members."
     else:
         return Finding(
-            f"The members have the IDs {listed(joined)}, but the nodes' numbers are {listed(want)}.",
+            f"The members have the IDs {listed(joined)}, but the nodes' numbers are "
+            f"{listed(want)}.",
             f"give each node its number as `nodeid` {RESTART}",
         )
     return _explain_separation(lab, sentence, views)
@@ -367,7 +368,8 @@ def explain_link_down(node: Node, number: int, link: int) -> Finding:
         if key.startswith("nodelist.") and key.endswith(".nodeid") and value == str(number):
             address = cmap.get(key.removesuffix("nodeid") + option, address)
     return Finding(
-        f"{node.name} cannot reach {_name_nodes(node.lab, [number])} at {address}, over link {link}.",
+        f"{node.name} cannot reach {_name_nodes(node.lab, [number])} at {address}, "
+        f"over link {link}.",
         f"make that address reachable, or correct or remove `{option}` {RESTART}",
     )
 

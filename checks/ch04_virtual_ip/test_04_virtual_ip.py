@@ -306,7 +306,10 @@ def _require_clean_stop(lab: Lab, cib: Element) -> None:
         ]
 
     def explain(node: Node, leftovers: list[str]) -> Finding:
-        sentence = f"When {node.name} stops the address, {leftovers[0]}, so a failover would leave two holders."
+        sentence = (
+            f"When {node.name} stops the address, {leftovers[0]}, so a failover would leave two "
+            "holders."
+        )
         state_file = f"/run/resource-agents/{lab.virtual_ip}"
         if "lvs_support" in effective.resources(node, cib, node.name)["ClusterIP"].params:
             hint = (

@@ -134,15 +134,15 @@ def explain_order(cib: Element) -> Finding | None:
     return _explain_group_or_absence(cib, "rsc_order", sentence, hint, ORDER)
 
 
-def explain_timeout(cib: Element, effective: object) -> Finding:
+def explain_timeout(cib: Element, now: object) -> Finding:
     """Explain a default timeout that is missing, too short or too long."""
     written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
-    symptom = f"The task asks for a default timeout of 240 s, but operations get {effective}."
+    symptom = f"The task asks for a default timeout of 240 s, but operations get {now}."
     if written is None:
-        sentence = because(symptom, "`op_defaults` has no `explain_timeout`")
+        sentence = because(symptom, "`op_defaults` has no `timeout`")
         hint = "set it there, not for one resource or operation"
     elif cib.findall(".//op_defaults/*[rule]/nvpair[@name='timeout']"):
-        sentence = f"A rule limits `explain_timeout` in `op_defaults`, so the default is {effective}, not 240 s."
+        sentence = f"A rule limits `timeout` in `op_defaults`, so the default is {now}, not 240 s."
         hint = "remove the rule, so that the value always counts"
     else:
         sentence = because(symptom, f"`op_defaults` has `timeout={written}`")

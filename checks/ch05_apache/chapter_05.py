@@ -44,10 +44,12 @@ def before_try(lab: Lab, exercise: str) -> None:
     """
     if exercise != "website":
         return
-    edit = rf"grep -qE '^\s*Listen\s+{lab.virtual_ip}:80\s*$' {PORTS} && {_build_listen_edit(LISTEN_EVERYWHERE)}"
+    listens_at_virtual_ip = rf"grep -qE '^\s*Listen\s+{lab.virtual_ip}:80\s*$' {PORTS}"
+    edit = f"{listens_at_virtual_ip} && {_build_listen_edit(LISTEN_EVERYWHERE)}"
     if any(lab.each(lambda node: node.run(edit).ok, _list_running_nodes(lab)).values()):
         print(
-            f"Apache may now start on a node without the address, so {PORTS} says `{LISTEN_EVERYWHERE}`."
+            f"Apache may now start on a node without the address, so {PORTS} says "
+            f"`{LISTEN_EVERYWHERE}`."
         )
 
 

@@ -149,8 +149,8 @@ def head_start(node: Node, problem: str) -> Finding | None:
 def lost_race(lab: Lab, problem: str) -> Finding:
     return Finding(
         f"When the link was cut, {problem}.",
-        f"{pair.USE_PRIORITY_DELAY}, whereas a device's delay protects a fixed node; your delays are: "
-        f"{_delays(lab)}",
+        f"{pair.USE_PRIORITY_DELAY}, whereas a device's delay protects a fixed node; "
+        f"your delays are: {_delays(lab)}",
         command=DELAYS,
     )
 

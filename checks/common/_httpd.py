@@ -68,7 +68,7 @@ def _applies_to_page(directive: Directive) -> bool:
 
 
 def _diverts(directive: Directive) -> bool:
-    """Tell whether a directive keeps a request for `/` from getting index.html in `DOCUMENT_ROOT`."""
+    """Tell whether a directive keeps a request for `/` from getting the site's index.html."""
     name, *arguments = directive.text.replace('"', "").split()
     value = " ".join(arguments)
     match name.lower():

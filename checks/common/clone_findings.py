@@ -43,7 +43,8 @@ def explain_ban(lab: Lab, name: str) -> Finding | None:
             and location.get("score", "").startswith("-")
         ):
             return Finding(
-                f"The constraint `{location.get('id')}` keeps {name}Clone off {location.get('node')}.",
+                f"The constraint `{location.get('id')}` keeps {name}Clone off "
+                f"{location.get('node')}.",
                 f"remove that constraint, because every node must run {name}",
                 command="crm configure show",
             )

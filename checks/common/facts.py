@@ -129,8 +129,8 @@ def _report_start_state(node: Node, name: str, state: str) -> Problem:
         setting,
         f"remove that setting from /etc/default/{name}, or from the unit",
         command=f"grep -rs {START_STATE} /etc/default /etc/systemd/system",
-        sentence=f"On {node.name}, `{setting}` keeps the node from running resources after its next "
-        "boot.",
+        sentence=f"On {node.name}, `{setting}` keeps the node from running resources after its "
+        "next boot.",
     )
 
 

@@ -238,7 +238,8 @@ def _require_enough_time(node: Node, cib: Element, resource: str) -> None:
             hasty[operation] = f"{limit} ms"
     require(
         not hasty,
-        expected=f"{resource} may take more than {TOO_SHORT_TIMEOUT / 1000:g} s to start and to stop",
+        expected=f"{resource} may take more than {TOO_SHORT_TIMEOUT / 1000:g} s to start and "
+        "to stop",
         observed=hasty,
         command=f"crm configure show {resource}",
         says=lambda: Finding(

@@ -229,7 +229,7 @@ def _test(lab: Lab, after: str, untouched: bool) -> RepairTest:
 
 def _test_by_crashes(lab: Lab, after: str) -> RepairTest:
     """Crash each node in turn. If the service survives that, run the chapters' quiet checks."""
-    with drill_progress.watched(lab):
+    with drill_progress.record_timeline(lab):
         failure = crash_each(lab, serves)
     outage = "" if failure else _down(lab)
     if outage:

@@ -34,7 +34,7 @@ lazy from halab.lab.node import Node
 
 #: Seconds between two runs of a user's command.
 COMMAND_PAUSE = 0.1
-#: A probe that ends adds its monotonic start and its history to these lists, for `story.py`.
+#: A probe that ends adds its monotonic start and its history to these lists, for the checks.
 collectors: list[list[tuple[float, History]]] = []
 
 

@@ -32,7 +32,7 @@ def configured(lab, *commands):
         first.check_output(command, timeout=90)
     yield
     first.check_output("cibadmin --replace --scope configuration --xml-pipe", input=before.encode())
-    pair().until_whole(lab)
+    pair().wait_until_whole(lab)
 
 
 @mutant("14/login")
@@ -192,7 +192,7 @@ def one_point_for_every_resource(lab):
 @mutant("14/group", f"14/placed {DRILLS}")
 def a_site_that_is_a_dummy(lab):
     """WebSite runs nothing, and somebody has started Apache by hand."""
-    server = pair().serving(lab)
+    server = pair().wait_for_server(lab)
     dummy = "pcs resource create WebSite ocf:pacemaker:Dummy op monitor interval=10s group Site"
     with configured(lab, "pcs resource delete WebSite", f"{dummy} --future"):
         server.check_output("systemctl start apache2")

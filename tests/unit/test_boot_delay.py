@@ -18,7 +18,7 @@ FENCED = Status("two", True, ("three", "two"), (), (), {}, (), (), ())
 
 
 def released(monkeypatch, jobs=JOBS, commands=COMMANDS, status=FENCED):
-    """The commands that `cut_short` runs besides its questions."""
+    """The commands that `release_and_await_boot` runs besides its questions."""
     answers, ran = {boot_delay.JOBS: jobs, boot_delay.COMMANDS: commands}, []
 
     def run(command, *arguments, timeout=None):

@@ -33,7 +33,7 @@ class Cluster:
 
 @pytest.fixture
 def cluster(monkeypatch):
-    monkeypatch.setattr(proxies, "happens", lambda state, *_, **__: bool(state()))
+    monkeypatch.setattr(proxies, "wait_for", lambda state, *_, **__: bool(state()))
     monkeypatch.setattr(proxies, "ask", lambda *_: "a page")
     monkeypatch.setattr(proxies.next_start, "haproxy_copy", lambda _: nullcontext(False))
     return Cluster()

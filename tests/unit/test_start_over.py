@@ -59,7 +59,7 @@ def test_a_yes_and_a_batch_run_start_over(settings, commands, monkeypatch, perso
     ],
 )
 def test_any_sign_of_work_brings_the_question(monkeypatch, tmp_path, chapter, files, asks):
-    def ask_first(lab, has_work):
+    def confirm_start_over(lab, has_work):
         for folder in ("/etc/corosync", "/var/lib/pacemaker/cib"):
             has_work = has_work.replace(folder, str(tmp_path))
         assert (subprocess.run(has_work, shell=True).returncode == 0) == asks
@@ -67,7 +67,7 @@ def test_any_sign_of_work_brings_the_question(monkeypatch, tmp_path, chapter, fi
 
     for name, text in files.items():
         (tmp_path / name).write_text(f"{text}\n")
-    monkeypatch.setattr(halab.tools(chapter), "ask_first", ask_first)
+    monkeypatch.setattr(halab.tools(chapter), "confirm_start_over", confirm_start_over)
     with pytest.raises(UsageError):
         halab.tools(chapter).start_over(None)
 

@@ -35,7 +35,11 @@ def test_the_long_token_keeps_a_fixed_consensus_as_a_comment(monkeypatch, tmp_pa
 
     conf = tmp_path / "corosync.conf"
     conf.write_text(f"totem {{\n{line}}}\n")
-    for name, value in {"CONF": conf, "serving": Mock(), "token_timeout": Mock()}.items():
+    for name, value in {
+        "CONF": conf,
+        "prepare_and_find_holder": Mock(),
+        "token_timeout": Mock(),
+    }.items():
         monkeypatch.setattr(experiments, name, value)
     lab = Mock(settings=Mock(token=1000), each=lambda do: {"a": do(Mock(run=run))})
     experiments._triple_the_token(lab)

@@ -9,7 +9,7 @@ from halab.our_checks.common import pair_findings
 
 @pytest.mark.parametrize("value", ["false\n", "true\n", ""])
 def test_fencing_that_is_off_is_named_beside_the_missing_device(value, monkeypatch):
-    monkeypatch.setattr(pair_findings.stonith, "devices", lambda node: {})
+    monkeypatch.setattr(pair_findings.stonith, "read_devices", lambda node: {})
     node = MagicMock()
     node.run.return_value.stdout = value
     sentence = pair_findings.explain_cannot_fence(node, node, "").sentence

@@ -27,4 +27,4 @@ def test_a_diagnosis_hides_no_cause_in_a_later_chapter(check, monkeypatch):
     lab = MagicMock(nodes=[MagicMock(state="running")])
     lab.nodes[0].run.return_value.stdout = "/var/lib/halab-trouble-forgotten\n"
     monkeypatch.setattr(trouble.answers.recording, "check", check)
-    assert trouble.diagnosis_runs(lab) is check.startswith("03")
+    assert trouble.is_diagnosis_running(lab) is check.startswith("03")

@@ -72,7 +72,7 @@ def test_a_start_that_is_only_slow_passes_but_hides_no_mistake(lab, monkeypatch,
 @pytest.mark.parametrize("planted", [False, True])
 def test_a_diagnosis_keeps_its_cause(lab, monkeypatch, planted):
     for module in (definition_findings, apache_findings):
-        monkeypatch.setattr(module, "diagnosis_runs", lambda lab: planted)
+        monkeypatch.setattr(module, "is_diagnosis_running", lambda lab: planted)
     ip = effective.Resource("ocf:heartbeat:IPaddr2", {"nic": "eth1"}, 0, ())
     assert (
         "eth1" in str(definition_findings.explain_refusal(lab[1], "ClusterIP", ip, "findif"))
@@ -194,7 +194,7 @@ def test_the_port_that_a_status_url_implies_is_named(monkeypatch):
 
 
 def test_listen_is_not_blamed_if_apache_does_not_show_its_configuration(monkeypatch):
-    monkeypatch.setattr(apache_findings._httpd, "directives", lambda *_: [])
+    monkeypatch.setattr(apache_findings._httpd, "read_directives", lambda *_: [])
     assert apache_findings._quote_wrong_listen_lines(None, "127.0.0.1", 80) == ""
 
 

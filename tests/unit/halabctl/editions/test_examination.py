@@ -409,7 +409,7 @@ def test_a_diagnosis_with_the_name_of_ours_belongs_to_its_own_chapter(desk, monk
     node.run.return_value.stdout = node.put.call_args.args[1]
     for check, planted in (("50-motd/warning", True), ("03-pacemaker/unhindered", False)):
         trouble.answers.recording.check = check
-        assert trouble.diagnosis_runs(lab) is planted
+        assert trouble.is_diagnosis_running(lab) is planted
 
 
 @pytest.mark.lengthy
