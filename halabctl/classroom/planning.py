@@ -21,18 +21,23 @@ LONGEST_ANSWER = 4000
 
 
 def to_grade(
-    counts: dict[str, Attempt], outcome: Outcome | None, due: list[str], named: Collection[str]
+    attempts: dict[str, Attempt],
+    outcome: Outcome | None,
+    due: list[str],
+    downloaded: Collection[str],
 ) -> list[str]:
-    """The chapters of `due` whose attempt has no grade.
+    """Return the `due` chapters whose attempt has no grade. `attempts` has chapter -> attempt.
 
-    A chapter whose lab failed gets another one only if it is `named`: in the present download.
+    A chapter whose lab failed gets another one only if it is among the `downloaded` chapters.
     """
     parts, names = outcome.parts if outcome else {}, []
-    for name in filter(counts.__contains__, due):
-        if name not in parts or parts[name].work != counts[name].work:
-            if counts[name].notebook:  # a migrated attempt has none
+    for name in due:
+        if name not in attempts:
+            continue
+        if name not in parts or parts[name].work != attempts[name].work:
+            if attempts[name].notebook:  # a migrated attempt has none
                 names.append(name)
-        elif parts[name].error and name in named:
+        elif parts[name].error and name in downloaded:
             names.append(name)
     return names
 
@@ -48,8 +53,10 @@ def with_followers(names: list[str], graded: Collection[str]) -> list[str]:
 
 def graded_attempts(known: dict[str, list[Attempt]], outcome: Outcome | None) -> dict[str, Attempt]:
     """Chapter -> the attempt that has its grade, which may no longer be the one that counts."""
+    if not outcome:
+        return {}
     found = {}
-    for name, part in outcome.parts.items() if outcome else ():
+    for name, part in outcome.parts.items():
         for attempt in known.get(name, ()):
             if attempt.work == part.work and attempt.notebook and not part.error:
                 found[name] = attempt
@@ -68,31 +75,33 @@ def add_passed(job: Job, graded: dict[str, Attempt], outcome: Outcome, kept: Res
 
 
 def prepare(
-    empty: Job, attempts: dict[str, Attempt], outcome: Outcome | None, kept: Results
+    empty_job: Job, attempts: dict[str, Attempt], outcome: Outcome | None, results: Results
 ) -> list[Job]:
-    """Fill a job with these attempts, which are by chapter: one job for each edition.
+    """Return one student's jobs for these attempts (chapter -> attempt): one for each edition.
 
     Raises LabError if the results have lost a notebook.
     """
     jobs: dict[str, Job] = {}
-    for name, attempt in sorted(attempts.items()):
-        if data := intake.notebook(kept, attempt):
+    for chapter, attempt in sorted(attempts.items()):
+        if data := intake.notebook(results, attempt):
             copy, variant = copies.copy_of(data), attempt.variant
-            text, withheld = nbformat.v4.writes(copy.notebook), copy.withheld
-            notes = [f"{name}: {note}" for note in copy.notes] + attempt.problems
-        else:
-            part = outcome.parts.get(name) if outcome else None
-            stored = term_results.stored_job(term_results.unpacked(kept.evidence(empty.student)))
-            text = stored.notebooks.get(name, "")
+            notes = [f"{chapter}: {note}" for note in copy.notes] + attempt.problems
+        else:  # then only the evidence of its last grading has the notebook
+            part = outcome.parts.get(chapter) if outcome else None
+            evidence = term_results.unpacked(results.evidence(empty_job.student))
+            old_job = term_results.stored_job(evidence)
+            text = old_job.notebooks.get(chapter, "")
             if not (part and text and part.work == attempt.work):
-                raise LabError(f"the results lack the notebook of {name}", fix="name its download")
-            variant, notes = part.variant, [n for n in stored.notes if n.startswith(name)]
-            copy = copies.copy_of_graded(text, name, variant)  # with the given cells of that time
-            text, withheld = nbformat.v4.writes(copy.notebook), copy.withheld
-        job = jobs.setdefault(variant.toml + withheld, empty.model_copy(deep=True))
-        job.variant, job.notes, job.withheld = variant, notes + job.notes, withheld
-        job.notebooks[name], job.attempts[name] = text, _Attempt(work=attempt.work)
-        job.upload += f"{attempt.place or empty.student}\n"
+                message = f"the results lack the notebook of {chapter}"
+                raise LabError(message, fix="name its download")
+            copy, variant = copies.copy_of_graded(text, chapter, part.variant), part.variant
+            notes = [note for note in old_job.notes if note.startswith(chapter)]
+        job = jobs.setdefault(variant.toml + copy.withheld, empty_job.model_copy(deep=True))
+        job.variant, job.withheld = variant, copy.withheld
+        job.notes = notes + job.notes
+        job.notebooks[chapter] = nbformat.v4.writes(copy.notebook)
+        job.attempts[chapter] = _Attempt(work=attempt.work)
+        job.upload += f"{attempt.place or empty_job.student}\n"
     return list(jobs.values())
 
 
@@ -104,26 +113,23 @@ def by_upload(jobs: list[Job]) -> dict[str, list[Job]]:
     return {team[0].digest: team for team in teams.values()}
 
 
-def for_each_member(graded: Iterable[Graded], teams: dict[str, list[Job]]) -> Iterator[Graded]:
-    """Each result once for each member, with the record of its chapters."""
-    for one in graded:
-        first, *_ = team = teams[one.outcome.digest]
-        found = [note for note in one.outcome.notes if note not in first.notes]
-        parts, evidence = first._parts(), term_results.unpacked(one.evidence)
+def for_each_member(results: Iterable[Graded], teams: dict[str, list[Job]]) -> Iterator[Graded]:
+    """Yield each lab's result once for each member of its team, with a record of each chapter."""
+    for outcome, evidence in results:
+        team = teams[outcome.digest]
+        lab_job, files = team[0], term_results.unpacked(evidence)
+        lab_notes = [note for note in outcome.notes if note not in lab_job.notes]
+        parts = lab_job._parts()
         for name, part in parts.items():
-            part.error = one.outcome.error
-            mistakes = _keep_answers(part, first, name, one.outcome)
-            part.failed_cells = failed_cells(
-                evidence.get(f"./executed/{name}.ipynb", b""), mistakes
-            )
-            found += [
-                f"{name}: {cell.name} did not end, so halab had to stop it"
-                for cell in part.failed_cells
-                if cell.timed_out
-            ]
+            part.error = outcome.error
+            mistakes = _keep_answers(part, lab_job, name, outcome)
+            part.failed_cells = failed_cells(files.get(f"./executed/{name}.ipynb", b""), mistakes)
+            for cell in part.failed_cells:
+                if cell.timed_out:
+                    lab_notes.append(f"{name}: {cell.name} did not end, so halab had to stop it")
         for job in team:
-            update = {"student": job.student, "notes": [*job.notes, *found], "parts": parts}
-            yield one._replace(outcome=one.outcome.model_copy(update=update))
+            update = {"student": job.student, "notes": [*job.notes, *lab_notes], "parts": parts}
+            yield Graded(outcome.model_copy(update=update), evidence)
 
 
 def _keep_answers(part: Part, job: Job, name: str, outcome: Outcome) -> dict[str, str]:

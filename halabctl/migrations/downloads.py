@@ -35,7 +35,8 @@ def same_work(data: bytes, known: list[Attempt], ran: Callable[[], str]) -> str:
     hidden = {cell.source.strip() for cell in typed}.intersection(copy.code_texts)
     if hidden and (text := ran()):
         graded = {cell.source.strip() for cell in copies.read_copy(text.encode()).cells}
-        works = works if hidden <= graded else set()
+        if not hidden <= graded:
+            return ""
     return min(works & unmatched, default="")
 
 
@@ -57,7 +58,8 @@ def read_before(files: Iterable[tuple[Attempt, list[Attempt]]]) -> set[str]:
     same, changed = set[str](), set[str]()
     for new, known in files:
         if works := {one.work for one in known if new.place in dict(one.old_files)}:
-            (same if new.work in works else changed).add(_download(new.place))
+            target = same if new.work in works else changed
+            target.add(_download(new.place))
     return same - changed
 
 
@@ -93,7 +95,8 @@ def was_left_out(
     `own` are the student's attempts by chapter, and `sources` is what `graded_from` returns.
     """
     download = _download(new.place)
-    was_read = download in old_downloads and any(download in d for d in graded_from([own]).values())
+    student_downloads = set[str]().union(*graded_from([own]).values())
+    was_read = download in old_downloads and download in student_downloads
     is_alone = all(one.work == new.work for one in own.get(chapter, ()))
     return was_read and is_alone and bool(sources[chapter]) and download not in sources[chapter]
 

@@ -69,23 +69,29 @@ def _outcome(old: Outcome, entry: Entry | None, kept: Results) -> Outcome:
 
 
 def attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> list[Attempt]:
-    """One attempt for each content. The last one counted, and the entry has its notes."""
-    found: dict[str, Attempt] = {}
-    for one in old:
-        before = found.pop(one.work, None)
-        one.old_files = [*(before.old_files if before else ()), (one.place, one.changed)]
-        if before:
-            one.when, one.guessed = max(one.when, before.when), one.guessed and before.guessed
-        one.begun, one.aside = one.answered, one.work != old[-1].work
-        found[one.work] = one
+    """Convert a chapter's old attempts, one for each file, into one for each content.
+
+    The last attempt was the one that counted, so the others are set aside. It also gets the time
+    and the notes that the old format kept in the student's entry.
+    """
+    by_work: dict[str, Attempt] = {}
+    last = old[-1]
+    for attempt in old:
+        attempt.old_files = [(attempt.place, attempt.changed)]
+        if earlier := by_work.pop(attempt.work, None):
+            attempt.old_files = earlier.old_files + attempt.old_files
+            attempt.when = max(attempt.when, earlier.when)
+            attempt.guessed = attempt.guessed and earlier.guessed
+        attempt.begun = attempt.answered
+        attempt.aside = attempt.work != last.work
+        by_work[attempt.work] = attempt
     if entry:
-        last = old[-1]
         last.submitted, last.late = entry.submitted, entry.late
         if entry.number and f"_{entry.number}_assignsubmission_" in last.place:
             last.when = worksheet_time(entry.submitted)  # the worksheet of this very upload
         last.unanswered = entry.unanswered.get(chapter, [])
         last.notes, last.problems = _about(chapter, entry.notes), _about(chapter, entry.problems)
-    return list(found.values())
+    return list(by_work.values())
 
 
 def _about(chapter: str, notes: list[str]) -> list[str]:

@@ -37,23 +37,51 @@ def _fits(
     *,
     first: bool = False,
 ) -> bool | None:
-    """Whether most students sent these chapters under their numbers; None if no upload tells.
+    """Tell whether most students sent these chapters under their numbers; None if nothing tells.
 
-    `first`: only each student's first upload counts.
+    With `first`, only each student's first upload counts.
     """
-    places: dict[str, list[str]] = defaultdict(list)
-    for id, own in record.attempts.items():
-        for old in (one for name in chapters for one in own.get(name, ()) if not one.aside):
-            places[id] += [*(place for place, _ in old.old_files), *old.places, old.place]
-    for one in planned:
-        places[one.entry.student] += [a.place for seen, a in one.found if seen.chapter in chapters]
-    entries = {one.student: one for one in (*record.entries, *(p.entry for p in planned))}
-    lines = _by_line(book, [Grade(Outcome(student=id, digest=""), e) for id, e in entries.items()])
+    if book.platform != "Moodle":
+        return None
+    places = _collect_places(record, planned, chapters)
+    entries = {entry.student: entry for entry in record.entries}
+    entries |= {plan.entry.student: plan.entry for plan in planned}
+    grades = [Grade(Outcome(student=id, digest=""), entry) for id, entry in entries.items()]
+    grades_by_line = _by_line(book, grades)
     votes = []
-    for student in book.students if book.platform == "Moodle" else ():
-        if (grade := lines.get(student.line)) and not grade.entry.team:
-            parts = (part for place in places[grade.entry.student] for part in place.split("/"))
-            folders = filter(None, map(MOODLE.match, parts))
-            if numbers := [m[2] for m in folders if m[2] and _may_be(m[1], student.name)]:
-                votes.append(student.number in (numbers[:1] if first else numbers))
-    return 2 * sum(votes) > len(votes) if votes else None
+    for student in book.students:
+        grade = grades_by_line.get(student.line)
+        if not grade or grade.entry.team:  # a team's upload has the number of its group
+            continue
+        if numbers := _parse_numbers(places[grade.entry.student], student.name):
+            votes.append(student.number == numbers[0] if first else student.number in numbers)
+    return votes.count(True) > len(votes) / 2 if votes else None
+
+
+def _collect_places(
+    record: ClassRecord, planned: list[Planned], chapters: Collection[str]
+) -> dict[str, list[str]]:
+    """Return student -> the paths under which these chapters came, the recorded ones first."""
+    places: dict[str, list[str]] = defaultdict(list)
+    for student, by_chapter in record.attempts.items():
+        for chapter in chapters:
+            for attempt in by_chapter.get(chapter, ()):
+                if not attempt.aside:
+                    places[student] += [place for place, _ in attempt.old_files]
+                    places[student] += [*attempt.places, attempt.place]
+    for plan in planned:
+        for notebook, attempt in plan.found:
+            if notebook.chapter in chapters:
+                places[plan.entry.student].append(attempt.place)
+    return places
+
+
+def _parse_numbers(places: list[str], student_name: str) -> list[str]:
+    """Return the participant numbers that stand beside a student's name in these paths."""
+    numbers = []
+    for place in places:
+        for match in filter(None, map(MOODLE.match, place.split("/"))):
+            name, number = match.groups()
+            if number and _may_be(name, student_name):
+                numbers.append(number)
+    return numbers

@@ -125,11 +125,12 @@ def for_student(grade: Grade, worth: dict[str, float] | None = None) -> str:
     }
     losses = list_losses(grade, worth)
     of_checks = [loss for loss in losses if loss.chapter in chapters.keys() - grade.decided.keys()]
+    candidates = [loss for loss in of_checks if loss.exercise] or of_checks
     return render(
         "feedback.html.j2",
         grade=grade,
         losses=losses,
-        costliest=next(iter([loss for loss in of_checks if loss.exercise] or of_checks), None),
+        costliest=candidates[0] if candidates else None,
         chapters=chapters,
         find_consequences=find_consequences,
         worth=worth,

@@ -193,7 +193,8 @@ def _by_line(book: Gradebook, grades: list[Grade]) -> dict[int, Grade]:
         numbered = known.get(f"{book.platform} {student.number}", [])
         if book.platform == "Moodle":  # its numbers hold for one assignment only
             numbered = [one for one in numbered if _may_be(one.entry.name, student.name)]
-        by_login = next(filter(None, (known.get(one.casefold()) for one in student.logins)), [])
+        logins = [login.casefold() for login in student.logins if login.casefold() in known]
+        by_login = known[logins[0]] if logins else []
         if book.platform == "Moodle" and len(by_login) == 1:
             numbered = []  # in another week, a namesake may have had this number
         fitting = numbered if len(numbered) == 1 else by_login

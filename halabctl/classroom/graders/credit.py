@@ -26,15 +26,18 @@ def judge_by_own_cluster(chapter: Chapter, required: Iterable[RequiredExercise])
         checks = select_checks(chapter, exercise.checks)
         is_right = all(check.is_good for check in checks)
         follows_mistake = any(earlier.verdict != "right" for earlier in chapter.exercises)
-        verdict = ExerciseVerdict(
+        judgement = ExerciseVerdict(
             name=exercise.name,
             checks=[check.id for check in checks],
             weight=max(sum(check.max_points for check in checks if not check.guard), 1),
-            verdict="missing" if not exercise.answer else "right" if is_right else "wrong",
+            verdict="right",
         )
-        if verdict.verdict == "wrong" and follows_mistake:
-            verdict.verdict = "not judged"  # only a second pass can tell whose failure it is
-        chapter.exercises.append(verdict)
+        if not exercise.answer:
+            judgement.verdict = "missing"
+        elif not is_right:
+            # After an earlier mistake, only a second pass can tell whose failure it is.
+            judgement.verdict = "not judged" if follows_mistake else "wrong"
+        chapter.exercises.append(judgement)
 
 
 def can_raise_points(chapter: Chapter) -> bool:

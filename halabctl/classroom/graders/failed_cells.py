@@ -42,7 +42,9 @@ def failed_cells(executed: bytes, mistakes: Mapping[str, str] | None = None) -> 
 
     `mistakes` has the id of each cell of a wrong or missing answer -> the name of its exercise.
     """
-    found, exercise, mistakes, last_mistake = list[FailedCell](), "", mistakes or {}, ""
+    found: list[FailedCell] = []
+    mistakes = mistakes or {}
+    exercise = last_mistake = ""  # the last exercise so far, and the last one with a mistake
     with suppress(StudentError, TypeError, AttributeError):
         for cell in copies.read_copy(executed).cells:
             name = f'a cell after the exercise "{exercise}"' if exercise else "a cell"

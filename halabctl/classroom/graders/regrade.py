@@ -87,9 +87,11 @@ def _carry_over_credit(stored: Outcome, report: Report, job: Job) -> bool:
 
 def changes_a_start(before: Outcome, after: Outcome) -> bool:
     """True if a chapter would now begin on another cluster: on the student's, or on ours."""
-    old, new = ({one.name for one in side.chapters if one.is_full} for side in (before, after))
+    full_before = {chapter.name for chapter in before.chapters if chapter.is_full}
+    full_after = {chapter.name for chapter in after.chapters if chapter.is_full}
+    changed = full_before ^ full_after
     return any(
-        chapters.leading_to(name, old ^ new) for name in chapters.names() if name in after.parts
+        chapters.leading_to(name, changed) for name in chapters.names() if name in after.parts
     )
 
 
@@ -127,10 +129,13 @@ def changed_points(before: dict[str, Outcome], after: dict[str, Outcome]) -> lis
     """One line for each chapter that had points, and has others now."""
     lines = []
     for name, outcome in after.items():
-        new = {chapter.name: chapter.score for chapter in outcome.chapters}
-        for chapter in before[name].chapters if name in before else ():
-            if (now := new.get(chapter.name, "no points")) != chapter.score:
-                lines.append(f"{name}: {chapter.name}: {chapter.score} -> {now}")
+        if name not in before:
+            continue
+        new_scores = {chapter.name: chapter.score for chapter in outcome.chapters}
+        for chapter in before[name].chapters:
+            new_score = new_scores.get(chapter.name, "no points")
+            if new_score != chapter.score:
+                lines.append(f"{name}: {chapter.name}: {chapter.score} -> {new_score}")
     return lines
 
 

@@ -59,9 +59,12 @@ class ClassRecord(BaseModel):
         return sorted({chapter for entry in self.entries for chapter in entry.due})
 
     def counts(self, student: str) -> dict[str, Attempt]:
-        """Chapter -> the student's attempt that counts, also if the chapter is not assigned."""
-        known = sorted(self.attempts.get(student, {}).items())
-        return {name: attempt for name, some in known if (attempt := counting(some))}
+        """Return chapter -> the student's attempt that counts, also for unassigned chapters."""
+        by_chapter = {}
+        for chapter, attempts in sorted(self.attempts.get(student, {}).items()):
+            if attempt := counting(attempts):
+                by_chapter[chapter] = attempt
+        return by_chapter
 
     def shown(self, entry: Entry, due: list[str]) -> Entry:
         """An entry with what counts in these chapters."""
@@ -71,58 +74,76 @@ class ClassRecord(BaseModel):
     def add(
         self, entries: list[Entry], graded: Iterable[str], *, roster: bool
     ) -> list[tuple[str, str]]:
-        """Add the students of a download. Returns each id that the roster corrects, and the new id.
+        """Add the students of a download. A student whom the download lacks stays.
 
-        `graded` are the ids that have results. A student whom the download lacks stays.
+        `graded` are the ids that have results. If the entries come from a `roster`, it may give
+        earlier uploads to another id. Returns the old and the new id of each such correction.
         """
-        now = {entry.student: entry for entry in entries}
+        new_entries = {entry.student: entry for entry in entries}
+        old_entries = {id: Entry(student=id, sources=[id]) for id in graded}
+        old_entries |= {entry.student: entry for entry in self.entries}
         handed_in = {entry.student for entry in entries if entry.sources}
         places = {place for entry in entries for place in entry.files.values()}
-        owners = defaultdict(list)
-        for entry in entries if roster else ():
-            for source in entry.sources:
-                owners[source].append(entry.student)
-        earlier = {name: Entry(student=name, sources=[name]) for name in graded}
-        earlier |= {entry.student: entry for entry in self.entries}
+        owners: dict[str, set[str]] = defaultdict(set)  # the name of an upload -> its students now
+        if roster:
+            for entry in entries:
+                for source in entry.sources:
+                    owners[source].add(entry.student)
         replaced, renamed = set(self.replaced), []
-        for name, old in earlier.items():
-            heirs = {heir for source in old.sources for heir in owners[source]} - {name}
-            if name not in old.sources:  # it was a student's row, and a teammate is no heir
-                heirs -= {one for one in heirs & earlier.keys() if _share(earlier[one], old)}
-                # A team keeps its name when its members change, so that name tells no person.
-                teams = {one for one in heirs if old.team or now[one].team}
-                heirs -= {one for one in teams if not old.name or now[one].name != old.name}
-            moved = heirs and all(owners[source] for source in old.sources)
-            if moved and name not in now:
-                replaced.add(name)
-                for heir in sorted(heirs):
-                    now[heir] = _merged(old, now[heir])
-                    self.inherit(heir, name)
-                    renamed.append((name, heir))
-            elif moved and name not in handed_in and places.issuperset(old.files.values()):
-                replaced.add(name)  # these very files were never this student's
-                self.attempts[name] = {chapter: [] for chapter in self.attempts.get(name, {})}
-            elif name in handed_in:
-                now[name] = _merged(old, now[name])
+        for id, old in old_entries.items():
+            successors = _find_successors(old, owners, old_entries, new_entries)
+            have_all_moved = successors and all(owners[source] for source in old.sources)
+            if have_all_moved and id not in new_entries:
+                replaced.add(id)
+                for successor in successors:
+                    new_entries[successor] = _merged(old, new_entries[successor])
+                    self.inherit(successor, id)
+                    renamed.append((id, successor))
+            elif have_all_moved and id not in handed_in and places.issuperset(old.files.values()):
+                replaced.add(id)  # these very files were never this student's
+                self.attempts[id] = {chapter: [] for chapter in self.attempts.get(id, {})}
+            elif id in handed_in:
+                new_entries[id] = _merged(old, new_entries[id])
             elif old.sources or not roster:
-                now[name] = old
-            if heirs and name not in replaced:
-                note = f"{MOVED} {', '.join(sorted(heirs))}; to correct its owner, name it again"
-                now[name].notes.append(note)
-        self.entries, self.replaced = list(now.values()), sorted(replaced - handed_in)
+                new_entries[id] = old
+            if successors and id not in replaced:
+                note = f"{MOVED} {', '.join(successors)}; to correct its owner, name it again"
+                new_entries[id].notes.append(note)
+        self.entries, self.replaced = list(new_entries.values()), sorted(replaced - handed_in)
         return renamed
 
-    def inherit(self, heir: str, name: str) -> None:
+    def inherit(self, new_id: str, old_id: str) -> None:
         """Give a corrected id the attempts of the wrong one. Its own count as seen later."""
-        own = self.attempts.setdefault(heir, {})
-        for chapter, attempts in self.attempts.get(name, {}).items():
-            works = {one.work for one in own.get(chapter, ())}
-            own[chapter] = [one for one in attempts if one.work not in works] + own.get(chapter, [])
-        self.uploads[heir] = self.uploads.get(name, {}) | self.uploads.get(heir, {})
+        by_chapter = self.attempts.setdefault(new_id, {})
+        for chapter, old_attempts in self.attempts.get(old_id, {}).items():
+            attempts = by_chapter.get(chapter, [])
+            works = {attempt.work for attempt in attempts}
+            by_chapter[chapter] = [old for old in old_attempts if old.work not in works] + attempts
+        self.uploads[new_id] = self.uploads.get(old_id, {}) | self.uploads.get(new_id, {})
 
 
-def _share(one: Entry, other: Entry) -> bool:
-    return not set(one.sources).isdisjoint(other.sources)
+def _find_successors(
+    old: Entry,
+    owners: dict[str, set[str]],
+    old_entries: dict[str, Entry],
+    new_entries: dict[str, Entry],
+) -> list[str]:
+    """Return the other ids to which the roster now gives the uploads of an old entry.
+
+    `owners` has the name of an upload -> its students now. The entries are by id.
+    """
+    ids = {id for source in old.sources for id in owners[source]} - {old.student}
+    if old.student in old.sources:  # the entry had only the name of its upload, and no student
+        return sorted(ids)
+    successors = []
+    for id in sorted(ids):
+        was_teammate = id in old_entries and set(old_entries[id].sources) & set(old.sources)
+        # A team keeps its name when its members change, so only a person's name can tell.
+        is_team_upload = old.team or new_entries[id].team
+        is_same_person = old.name and new_entries[id].name == old.name
+        if not was_teammate and (is_same_person or not is_team_upload):
+            successors.append(id)
+    return successors
 
 
 def _merged(old: Entry, new: Entry) -> Entry:

@@ -63,13 +63,21 @@ def counting(attempts: list[Attempt]) -> Attempt | None:
 
 
 def newest(attempts: list[Attempt]) -> list[Attempt]:
-    """The attempts of the highest standing, without those that are known to be earlier."""
-    left = [one for one in attempts if not one.aside]
-    highest = max((one.standing for one in left), default=None)
-    left = [one for one in left if one.standing == highest]
-    last = [one for one in left if not any(is_earlier(one, other) for other in left)]
+    """Return the attempts of the highest standing, without those that are known to be earlier."""
+    eligible = [attempt for attempt in attempts if not attempt.aside]
+    if not eligible:
+        return []
+    highest = max(attempt.standing for attempt in eligible)
+    best = [attempt for attempt in eligible if attempt.standing == highest]
+    latest = []
+    for attempt in best:
+        if not any(is_earlier(attempt, other) for other in best):
+            latest.append(attempt)
+    if latest:
+        return latest
     # The two clocks can contradict each other in a circle. Then only the platform's counts.
-    return last or [one for one in left if one.when == max(other.when for other in left)]
+    last_time = max(attempt.when for attempt in best)
+    return [attempt for attempt in best if attempt.when == last_time]
 
 
 def is_earlier(one: Attempt, other: Attempt) -> bool:
@@ -80,23 +88,28 @@ def is_earlier(one: Attempt, other: Attempt) -> bool:
 
 
 def with_attempt(known: list[Attempt], new: Attempt, *, seen_before: bool = False) -> list[Attempt]:
-    """Add what a download holds. Known content keeps its position, unless it has a newer time.
+    """Return the known attempts with a new one. Known work moves to the end only if it is newer.
 
-    `seen_before`: the results know this download, so nothing in it is new.
+    `seen_before` says that the results know this download, so nothing in it goes to the end.
     """
-    twins = [one for one in known if one.work == new.work]
-    if not twins:
+    same_work = [attempt for attempt in known if attempt.work == new.work]
+    if not same_work:
         return [new, *known] if seen_before else [*known, new]
-    marks = (new.guessed, new.aside, new.of_other_team)
-    same = next((t for t in twins if (t.guessed, t.aside, t.of_other_team) == marks), None)
-    if same and not _has_newer_time(new, same):
-        at = known.index(same)
-    elif seen_before or not all(_has_newer_time(new, one) for one in twins):
-        at = known.index(twins[-1])
+    # Attempts merge only if they also agree in the marks that can keep them from counting.
+    twin = next((old for old in same_work if _marks(old) == _marks(new)), None)
+    if twin and not _has_newer_time(new, twin):
+        position = known.index(twin) + 1
+    elif seen_before or not all(_has_newer_time(new, old) for old in same_work):
+        position = known.index(same_work[-1]) + 1
     else:
-        at = len(known)
-    attempts = [*known[: at + 1], _merged(same, new) if same else new, *known[at + 1 :]]
-    return [one for one in attempts if one is not same]
+        position = len(known)
+    attempts = list(known)
+    attempts.insert(position, _merged(twin, new) if twin else new)
+    return [attempt for attempt in attempts if attempt is not twin]
+
+
+def _marks(attempt: Attempt) -> tuple[bool, bool, bool]:
+    return attempt.guessed, attempt.aside, attempt.of_other_team
 
 
 def _has_newer_time(new: Attempt, old: Attempt) -> bool:
@@ -115,10 +128,8 @@ def _merged(old: Attempt, new: Attempt) -> Attempt:
         "places": list(dict.fromkeys([*old.places, old.place, new.place])),
     }
     if old.submitted and not (old.notebook and _has_newer_time(new, old)):
-        update |= {
-            "submitted": old.submitted,
-            "late": old.late,
-        }  # the roster may be of another week
+        # The new time comes from the roster, which may be that of another week.
+        update |= {"submitted": old.submitted, "late": old.late}
     return later.model_copy(update=update)
 
 

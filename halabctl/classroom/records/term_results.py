@@ -81,12 +81,17 @@ def without(outcome: Outcome, names: Collection[str]) -> Outcome:
 
 
 def _reports(old: Report | None, new: Report | None, replaced: Collection[str]) -> Report | None:
-    chapters = [one for one in old.chapters if one.name not in replaced] if old else []
-    chapters += [one for one in new.chapters if one.name in replaced] if new else []
+    """Take the `replaced` chapters from the new report, and all others from the old one."""
+    chapters = []
+    if old:
+        chapters += [chapter for chapter in old.chapters if chapter.name not in replaced]
+    if new:
+        chapters += [chapter for chapter in new.chapters if chapter.name in replaced]
     newest = new or old
     if not (newest and chapters):
         return None
-    return newest.model_copy(update={"chapters": sorted(chapters, key=lambda one: one.name)})
+    chapters.sort(key=lambda chapter: chapter.name)
+    return newest.model_copy(update={"chapters": chapters})
 
 
 def notes_merged(old: list[str], new: list[str], replaced: Iterable[str]) -> list[str]:
