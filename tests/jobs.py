@@ -11,10 +11,10 @@ from halabctl.classroom.records.results import Results
 
 def job_of(hand_in, chapters, roster=None):
     """Its notes are all that the student will read about the files."""
-    record, (planned,) = ClassRecord(version=1), matching.plan([hand_in], roster, chapters)
+    record, (planned,) = ClassRecord(version=1), matching.plan_class([hand_in], roster, chapters)
     with tempfile.TemporaryDirectory() as folder:
         kept = Results(Path(folder))
-        intake.add(record, [planned], kept, (), preview=False)
+        intake.record_attempts(record, [planned], kept, (), preview=False)
         counts = {k: one for k, one in record.counts(hand_in.student).items() if k in chapters}
         update = {"student": hand_in.student, "notes": planned.entry.problems}
         (made,) = planning.prepare(job._empty({}).model_copy(update=update), counts, None, kept)

@@ -22,7 +22,7 @@ from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.graders import leftovers, pool, regrade
 from halabctl.classroom.hand_ins import intake, matching, roster, roster_file, search
 from halabctl.classroom.hand_ins.hand_in import HandIn
-from halabctl.classroom.hand_ins.matching import Entry, Planned
+from halabctl.classroom.hand_ins.matching import Entry, StudentPlan
 from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import MOVED, ClassRecord
@@ -91,21 +91,21 @@ class Grading:
         self.request, self.terminal, self.failures = request, terminal, 0
         self.earlier_results = Results(request.out) if request.out and request.has_results else None
         self._take_over(self.earlier_results)
-        self.roster_table = roster_file.sheet(request.roster) if request.roster else None
+        self.roster_table = roster_file.read_table(request.roster) if request.roster else None
         self.roster_lines = self.record.roster
         if self.roster_table:
-            self.roster_lines = roster_file.read_lines(self.roster_table, self._note)
+            self.roster_lines = roster_file.parse_lines(self.roster_table, self._note)
         hand_ins = self._read_downloads() if request.hand_ins else []
         sources = {entry.student: entry.sources for entry in self.record.entries if entry.sources}
-        self.students = roster.without_footers(self.roster_lines, hand_ins, sources)
+        self.students = roster.drop_footers(self.roster_lines, hand_ins, sources)
         if request.roster:
             student_lines = {student.line for student in self.students}
             for line in self.roster_lines:
                 if line.line not in student_lines:
                     self._note(f"{request.roster}, {line.skip_note}")
-        self.planned: list[Planned] = []
+        self.planned: list[StudentPlan] = []
         if request.hand_ins:
-            self.planned = matching.plan(hand_ins, self.students or None, self.due, sources)
+            self.planned = matching.plan_class(hand_ins, self.students or None, self.due, sources)
 
     def _note(self, text: str) -> None:
         self.terminal.warn(f"note: {text}")
@@ -123,7 +123,7 @@ class Grading:
 
     def _read_downloads(self) -> list[HandIn]:
         request = self.request
-        hand_ins = search.find(request.hand_ins, request.pattern, self.record.pattern)
+        hand_ins = search.find_hand_ins(request.hand_ins, request.pattern, self.record.pattern)
         for path in request.hand_ins:
             if not request.roster and path.suffix.lower() in (".csv", ".tsv"):
                 self._note(f"{path} is no hand-in; if it lists the class, write --roster {path}")
@@ -138,7 +138,7 @@ class Grading:
         for outcome in self.outcomes.values():
             available.update(outcome.parts)
         for plan in self.planned:
-            for notebook, attempt in plan.found:
+            for notebook, attempt in plan.candidates:
                 available.add(notebook.chapter)
                 if attempt.answered:
                     answered.add(notebook.chapter)
@@ -163,7 +163,7 @@ class Grading:
 
     # -- the record of the class -------------------------------------------------------------------
 
-    def preview(self) -> list[Planned]:
+    def preview(self) -> list[StudentPlan]:
         """Return what the same command would grade without `--dry-run`. It writes nothing."""
         for old_id, new_id in self._record_downloads(self.earlier_results):
             outcome = self.outcomes.get(new_id)
@@ -180,7 +180,7 @@ class Grading:
             if plan or to_grade[student]:
                 entry.problems = Grade(Outcome(student=student, digest=""), entry).problems
                 hand_in = plan.hand_in if plan else None
-                rows.append(Planned(entry, hand_in, to_grade=to_grade[student]))
+                rows.append(StudentPlan(entry, hand_in, to_grade=to_grade[student]))
         return rows
 
     def save_downloads(self, results: Results) -> None:
@@ -225,9 +225,9 @@ class Grading:
         if request.roster and not request.hand_ins:
             rows = {id: Entry(student=id, sources=[id]) for id in self.outcomes}
             rows |= {entry.student: entry for entry in record.entries}
-            entries = matching.relisted(list(rows.values()), self.students)
+            entries = matching.apply_roster(list(rows.values()), self.students)
         renamed = record.add(entries, self.outcomes, roster=bool(entries and self.students))
-        intake.add(
+        intake.record_attempts(
             record, self.planned, results, request.week, self.outcomes, preview=request.dry_run
         )
         record.entries = [record.shown(entry, self.assigned) for entry in record.entries]
@@ -272,7 +272,7 @@ class Grading:
                 self._print_notes(plan, chapter_names)
             if plan and plan.hand_in:
                 problems = [
-                    note for note in plan.entry.problems if not matching.OF_AN_ATTEMPT.match(note)
+                    note for note in plan.entry.problems if not matching.ATTEMPT_NOTE.match(note)
                 ]
             empty_job = template.model_copy(update={"student": student, "notes": problems})
             jobs += self._fill_jobs(empty_job, chapter_names, results)
@@ -310,7 +310,7 @@ class Grading:
         """Return student -> the chapters that need a lab."""
         downloaded = {}
         for plan in self.planned:
-            downloaded[plan.entry.student] = [notebook.chapter for notebook, _ in plan.found]
+            downloaded[plan.entry.student] = [notebook.chapter for notebook, _ in plan.candidates]
         checks = _read_held_back_checks(self.request)
         if results and not checks:
             checks = results.held_back_checks
@@ -356,7 +356,7 @@ class Grading:
             self.terminal.warn(f"{student} keeps the old grade: {error}")
             self.failures += 1
 
-    def _print_notes(self, plan: Planned, to_grade: list[str]) -> None:
+    def _print_notes(self, plan: StudentPlan, to_grade: list[str]) -> None:
         """Tell the teacher what is unusual about one student's hand-in."""
         student = plan.entry.student
         notes = [*plan.entry.notes, *self._explain_attempts(plan, to_grade)]
@@ -368,11 +368,11 @@ class Grading:
         if not (plan.hand_in or student in self.outcomes):
             self._note(f"{student} handed in nothing")
 
-    def _explain_attempts(self, plan: Planned, to_grade: list[str]) -> list[str]:
+    def _explain_attempts(self, plan: StudentPlan, to_grade: list[str]) -> list[str]:
         """Say which of a student's files do not count, and which only because they came last."""
         student, notes = plan.entry.student, []
         counting = self.record.counts(student)
-        for notebook, attempt in plan.found:
+        for notebook, attempt in plan.candidates:
             chapter = notebook.chapter
             is_counted = chapter in counting and counting[chapter].work == attempt.work
             if chapter in self.assigned and (chapter in to_grade or not is_counted):

@@ -69,8 +69,8 @@ def add_passed(job: Job, graded: dict[str, Attempt], outcome: Outcome, kept: Res
     usable = {name for name in full & graded.keys() if graded[name].variant == job.variant}
     for chapter in job.notebooks:
         for name in chapters.leading_to(chapter, usable - job.notebooks.keys()):
-            data = intake.notebook(kept, graded[name])
-            if data and not (copy := copies.copy_of(data)).withheld:
+            data = intake.read_notebook(kept, graded[name])
+            if data and not (copy := copies.make_copy(data)).withheld:
                 job.passed[name] = nbformat.v4.writes(copy.notebook)
 
 
@@ -83,8 +83,8 @@ def prepare(
     """
     jobs: dict[str, Job] = {}
     for chapter, attempt in sorted(attempts.items()):
-        if data := intake.notebook(results, attempt):
-            copy, variant = copies.copy_of(data), attempt.variant
+        if data := intake.read_notebook(results, attempt):
+            copy, variant = copies.make_copy(data), attempt.variant
             notes = [f"{chapter}: {note}" for note in copy.notes] + attempt.problems
         else:  # then only the evidence of its last grading has the notebook
             part = outcome.parts.get(chapter) if outcome else None
@@ -94,7 +94,7 @@ def prepare(
             if not (part and text and part.work == attempt.work):
                 message = f"the results lack the notebook of {chapter}"
                 raise LabError(message, fix="name its download")
-            copy, variant = copies.copy_of_graded(text, chapter, part.variant), part.variant
+            copy, variant = copies.make_copy_from_results(text, chapter, part.variant), part.variant
             notes = [note for note in old_job.notes if note.startswith(chapter)]
         job = jobs.setdefault(variant.toml + copy.withheld, empty_job.model_copy(deep=True))
         job.variant, job.withheld = variant, copy.withheld

@@ -15,7 +15,7 @@ from halabctl.root_side import lent_folders
 from halabctl.root_side.isolation import student_mounts
 lazy from halab.core.settings import Settings
 lazy from halabctl.classroom.graders import sandbox
-lazy from halabctl.classroom.hand_ins.matching import Planned
+lazy from halabctl.classroom.hand_ins.matching import StudentPlan
 lazy from halabctl.classroom.job import Outcome
 
 
@@ -136,7 +136,7 @@ class Terminal:
 
     say: Callable[[str], None]
     warn: Callable[[str], None]
-    preview: Callable[[list[Planned]], None]
+    preview: Callable[[list[StudentPlan]], None]
     progress: Callable[[], AbstractContextManager[Progress]]
     as_root: Callable[[], None]
     as_owner: Callable[[], AbstractContextManager[None]]

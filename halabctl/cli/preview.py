@@ -4,10 +4,10 @@ import json
 
 import click
 
-lazy from halabctl.classroom.hand_ins.matching import Planned
+lazy from halabctl.classroom.hand_ins.matching import StudentPlan
 
 
-def show(planned: list[Planned], *, as_json: bool) -> None:
+def show(planned: list[StudentPlan], *, as_json: bool) -> None:
     """Print who is who, which file counts for each chapter, and what halab did not understand."""
     if as_json:
         for row in planned:

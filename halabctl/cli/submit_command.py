@@ -15,7 +15,7 @@ from halab.lab.lab import current
 from halabctl import chapter_choice
 lazy from halab.course import chapters
 lazy from halabctl.classroom.hand_ins import archives, choosing, copies, missing_files
-lazy from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
+lazy from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 lazy from halabctl.classroom.records import results
 lazy from halabctl.classroom.records.results import Results
 lazy from halabctl.cli.replay import failed_cells, replay
@@ -103,9 +103,11 @@ def _look(
 ) -> tuple[Manifest, dict[str, Path]]:
     """Choose the notebooks as a teacher's halab will, and print what they lack."""
     backups = filter(Path.is_file, folder.glob(f"{archives.CHECKPOINTS}/*.ipynb"))
-    kept = tuple(Notebook(PurePosixPath(path), path.read_bytes) for path in backups)
+    kept = tuple(HandInFile(PurePosixPath(path), path.read_bytes) for path in backups)
     files = [
-        Notebook(PurePosixPath(path), path.read_bytes, None, path.stat().st_mtime, checkpoints=kept)
+        HandInFile(
+            PurePosixPath(path), path.read_bytes, None, path.stat().st_mtime, checkpoints=kept
+        )
         for path in sorted(folder.glob("[!.]*.ipynb"))  # Jupyter has a hidden copy while it saves
         if path.is_file()
     ]
@@ -131,7 +133,7 @@ def _look(
     unanswered = {name: list(seen.unanswered) for name, seen in begun.items() if seen.unanswered}
     manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
     notebooks = {name: Path(seen.file.place) for name, seen in begun.items()}
-    for note in missing_files.notes(folder, notebooks):
+    for note in missing_files.describe_missing_files(folder, notebooks):
         click.echo(f"warning: {note}")
     return manifest, notebooks
 

@@ -28,7 +28,7 @@ def same_work(data: bytes, known: list[Attempt], ran: Callable[[], str]) -> str:
     unmatched = {one.work for one in known if not one.digests}
     if not unmatched:
         return ""
-    copy = copies.copy_of(data)
+    copy = copies.make_copy(data)
     # halab 0.3 knew only our copy of the notebook, in which no given cell is missing.
     works = {job.work_digest(copy), work(data), work(nbformat.writes(copy.notebook).encode())}
     typed = filter(choosing.is_typed_into, copies.read_copy(data).cells)

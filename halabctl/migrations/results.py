@@ -1,7 +1,7 @@
 """Results of halab 0.4 and earlier: their outcomes have no parts, and their record no version."""
 
-from halabctl.classroom.hand_ins.layouts import worksheet_time
-from halabctl.classroom.hand_ins.matching import OF_AN_ATTEMPT, Entry
+from halabctl.classroom.hand_ins.layouts import parse_worksheet_time
+from halabctl.classroom.hand_ins.matching import ATTEMPT_NOTE, Entry
 from halabctl.classroom.job import Outcome, Part
 from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import ClassRecord
@@ -88,11 +88,11 @@ def attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> list[Atte
     if entry:
         last.submitted, last.late = entry.submitted, entry.late
         if entry.number and f"_{entry.number}_assignsubmission_" in last.place:
-            last.when = worksheet_time(entry.submitted)  # the worksheet of this very upload
+            last.when = parse_worksheet_time(entry.submitted)  # the worksheet of this very upload
         last.unanswered = entry.unanswered.get(chapter, [])
         last.notes, last.problems = _about(chapter, entry.notes), _about(chapter, entry.problems)
     return list(by_work.values())
 
 
 def _about(chapter: str, notes: list[str]) -> list[str]:
-    return [note for note in notes if note.startswith(chapter) and OF_AN_ATTEMPT.match(note)]
+    return [note for note in notes if note.startswith(chapter) and ATTEMPT_NOTE.match(note)]

@@ -5,7 +5,7 @@ from halabctl.classroom.assigned_chapters import format_numbers
 from halabctl.classroom.gradebooks import moodle_worksheets, platforms
 from halabctl.classroom.gradebooks.platforms import Gradebook
 from halabctl.classroom.hand_ins import roster_file
-from halabctl.classroom.hand_ins.matching import Planned
+from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.hand_ins.spreadsheet import Sheet
 from halabctl.classroom.records.class_record import ClassRecord
 from halabctl.classroom.request import Request, Terminal
@@ -21,11 +21,11 @@ def open_export(
     table, export = roster_table, None
     is_demanded = bool(request.fill or request.assignment)
     if request.fill and request.fill != request.roster:
-        table = roster_file.sheet(request.fill)
+        table = roster_file.read_table(request.fill)
         if table.encoding_note:
             terminal.warn(f"note: {table.encoding_note}")
     if table:
-        students = roster_file.students(table)
+        students = roster_file.parse_students(table)
         try:
             export = platforms.parse_export(
                 table, students, request.assignment, request.week, earlier_assignment
@@ -53,7 +53,7 @@ def confirm_assignment(
     request: Request,
     terminal: Terminal,
     record: ClassRecord,
-    planned: list[Planned],
+    planned: list[StudentPlan],
 ) -> Gradebook | None:
     """Return the export, unless it belongs to another assignment than the week's uploads.
 

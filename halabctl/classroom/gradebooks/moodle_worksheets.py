@@ -6,19 +6,19 @@ from collections.abc import Collection
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.gradebooks.platforms import Gradebook, _by_line, _may_be
 from halabctl.classroom.hand_ins.layouts import MOODLE
-from halabctl.classroom.hand_ins.matching import Planned
+from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records.class_record import ClassRecord
 
 
-def fits_the_download(book: Gradebook, planned: list[Planned]) -> bool:
+def fits_the_download(book: Gradebook, planned: list[StudentPlan]) -> bool:
     """False if the students have other numbers in the worksheet than in their uploads."""
-    chapters = {seen.chapter for one in planned for seen, _ in one.found}
+    chapters = {seen.chapter for one in planned for seen, _ in one.candidates}
     return _fits(book, ClassRecord(), planned, chapters) is not False
 
 
 def fits_the_week(
-    book: Gradebook, record: ClassRecord, planned: list[Planned], week: list[str]
+    book: Gradebook, record: ClassRecord, planned: list[StudentPlan], week: list[str]
 ) -> bool:
     """False if these chapters were handed in to another assignment."""
     if _fits(book, record, planned, week, first=True) is not False:
@@ -32,7 +32,7 @@ def fits_the_week(
 def _fits(
     book: Gradebook,
     record: ClassRecord,
-    planned: list[Planned],
+    planned: list[StudentPlan],
     chapters: Collection[str],
     *,
     first: bool = False,
@@ -59,7 +59,7 @@ def _fits(
 
 
 def _collect_places(
-    record: ClassRecord, planned: list[Planned], chapters: Collection[str]
+    record: ClassRecord, planned: list[StudentPlan], chapters: Collection[str]
 ) -> dict[str, list[str]]:
     """Return student -> the paths under which these chapters came, the recorded ones first."""
     places: dict[str, list[str]] = defaultdict(list)
@@ -70,7 +70,7 @@ def _collect_places(
                     places[student] += [place for place, _ in attempt.old_files]
                     places[student] += [*attempt.places, attempt.place]
     for plan in planned:
-        for notebook, attempt in plan.found:
+        for notebook, attempt in plan.candidates:
             if notebook.chapter in chapters:
                 places[plan.entry.student].append(attempt.place)
     return places

@@ -9,8 +9,8 @@ from pathlib import Path
 from halab.core.errors import UsageError
 from halab.course import chapters
 from halabctl.classroom.hand_ins import spreadsheet
-from halabctl.classroom.hand_ins.decoding import plain
 from halabctl.classroom.hand_ins.matching import Entry
+from halabctl.classroom.hand_ins.names import normalize
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.counting import Attempt, counting
@@ -167,9 +167,9 @@ def sorted_out(path: Path, students: Collection[str], max_points: dict[str, floa
     if not path.exists():
         return Overrides()
     table = spreadsheet.read(
-        path, "the overrides", lambda title: plain(title) in COLUMNS, prose_column="comment"
+        path, "the overrides", lambda title: normalize(title) in COLUMNS, prose_column="comment"
     )
-    titles = [plain(title) for title in table.header]
+    titles = [normalize(title) for title in table.header]
     # A misspelt `chapter` would turn the points of a chapter into the total.
     unknown_titles = set(titles) - {*COLUMNS, "name", ""}
     if not {"id", "points"} <= set(titles) or (unknown_titles and "chapter" not in titles):

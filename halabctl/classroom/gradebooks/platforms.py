@@ -23,7 +23,7 @@ from halab.grading.export import into_gradebook
 from halab.grading.report import CREDIT
 from halabctl.checker.export import as_sheet, escape_formulas, format_csv_line
 from halabctl.classroom.gradebooks.overriding import Grade
-from halabctl.classroom.hand_ins.decoding import plain, words
+from halabctl.classroom.hand_ins.names import normalize, split_words
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.spreadsheet import Sheet
 
@@ -177,7 +177,7 @@ def _choose_canvas_column(
 
 
 def _column(table: Sheet, names: tuple[str, ...]) -> int | None:
-    return next((at for at, title in enumerate(table.header) if plain(title) in names), None)
+    return next((at for at, title in enumerate(table.header) if normalize(title) in names), None)
 
 
 def _by_line(book: Gradebook, grades: list[Grade]) -> dict[int, Grade]:
@@ -206,7 +206,10 @@ def _by_line(book: Gradebook, grades: list[Grade]) -> dict[int, Grade]:
 
 def _may_be(name: str, other: str) -> bool:
     """Whether two names may be one person's: one is unknown, or has all words of the other."""
-    one, two = set(words(name)) - {"participant"}, set(words(other))  # anonymous marking
+    one, two = (
+        set(split_words(name)) - {"participant"},
+        set(split_words(other)),
+    )  # anonymous marking
     return one <= two or two <= one
 
 
@@ -235,7 +238,7 @@ def _worksheet(book: Gradebook, written: dict[int, str], grades: dict[int, Grade
 def _canvas(book: Gradebook, written: dict[int, str], worth: float) -> str:
     """Only the students' columns and ours: the others could undo newer grades."""
     table, column = book.table, book.column
-    end = [plain(title) for title in table.header].index("section") + 1
+    end = [normalize(title) for title in table.header].index("section") + 1
     most = book._most([]) or f"{worth:g}"
     rows = [[*table.header[:end], book.title if column is None else table.header[column]]]
     rows.append(["Points Possible", *[""] * (end - 1), most.replace(",", ".")])

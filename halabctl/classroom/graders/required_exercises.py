@@ -33,7 +33,7 @@ class RequiredExercise:
 
 
 def find_required(notebook: NotebookNode, chapter: str, variant: Variant) -> list[RequiredExercise]:
-    """Return the required exercises of a notebook that `copies.copy_of` has made, in order.
+    """Return the required exercises of a notebook that `copies.make_copy` has made, in order.
 
     The exam and the incidents have none.
     """

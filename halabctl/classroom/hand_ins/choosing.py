@@ -1,4 +1,4 @@
-"""Which of a student's notebooks counts for each chapter, and what a teacher should know of it."""
+"""Choose which of a student's notebooks counts for each chapter, without running any of them."""
 
 import hashlib
 import json
@@ -19,16 +19,16 @@ from halab.core.errors import StudentError
 from halab.course import chapters, exercises
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies, copying
-from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 from halabctl.classroom.records.counting import Attempt, counting, is_earlier
 from halabctl.editions import answered_cells, cell_matching
 from halabctl.editions.submission import HELPER, MANIFEST, TOUR
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
-MOST = 200
+MOST_NOTEBOOKS = 200
 #: What the course tells students to call. Neither does anything in the lab of a grading.
 ALLOWED = ("halab.solution", "halab.reset", "halab reset")
-#: What does the work of any chapter. A chapter's record may name more, as `shortcuts`.
+#: What does the work of any chapter. A chapter's manifest may name more, as `shortcuts`.
 SHORTCUTS = (
     *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
     *("halab.solution(", "exercises.find(", "exercises.known("),
@@ -50,8 +50,8 @@ COMMAND = re.compile(r"(?:^|[;&|(])\s*(?:(?:sudo|time|if|then|do) +)*(?:[\w./~-]
 
 
 @dataclass(frozen=True)
-class Seen:
-    """What a notebook is, without running it.
+class NotebookSummary:
+    """What halab can tell about a notebook without running it.
 
     Attributes:
         file: where it is.
@@ -67,7 +67,7 @@ class Seen:
         traces: what could show that its answers are a classmate's.
     """
 
-    file: Notebook
+    file: HandInFile
     chapter: str
     variant: Variant
     answered: int
@@ -81,29 +81,30 @@ class Seen:
     traces: copying.Traces = field(default_factory=copying.Traces)
 
 
-class Found(NamedTuple):
+class Candidate(NamedTuple):
     """The notebook that stands for a chapter in one upload, and the attempt that it is."""
 
-    seen: Seen
+    summary: NotebookSummary
     attempt: Attempt
 
 
 @dataclass
 class Choice:
-    """What a student's files hold.
+    """The notebooks that one student has handed in.
 
-    `found` has all chapters of all uploads. `counts`: graded chapter -> the one that counts among
-    them. `notes` say what was missing or refused.
+    `candidates` has one notebook for each chapter in each upload. `chosen` has each due chapter ->
+    the candidate that counts. `notes` say what was missing or refused.
     """
 
-    found: list[Found] = field(default_factory=list)
-    counts: dict[str, Found] = field(default_factory=dict)
+    candidates: list[Candidate] = field(default_factory=list)
+    chosen: dict[str, Candidate] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
 
     @property
     def problems(self) -> list[str]:
         """The notes about the notebooks that count, and then the others."""
-        return [note for one in self.counts.values() for note in one.attempt.problems] + self.notes
+        attempts = [candidate.attempt for candidate in self.chosen.values()]
+        return [note for attempt in attempts for note in attempt.problems] + self.notes
 
 
 def choose(
@@ -113,114 +114,132 @@ def choose(
 
     `labels` has the place of each file -> the name of its upload.
     """
-    choice, notebooks, packing_times = Choice(), _students_own(hand_in), _packed(hand_in)
+    choice, notebooks, packing_times = (
+        Choice(),
+        _list_student_notebooks(hand_in),
+        _read_packing_times(hand_in),
+    )
     uploads = defaultdict(list)  # one chapter in one upload -> its copies there
-    for file in sorted(notebooks, key=lambda file: len(file.place.parts))[:MOST]:
+    for file in sorted(notebooks, key=lambda file: len(file.place.parts))[:MOST_NOTEBOOKS]:
         try:
-            summary = see(file)
+            summary = summarize(file)
             label = labels[file.place] if labels else ""
             uploads[summary.chapter, file.place.parts[0], label, file.sender].append(summary)
         except StudentError as error:
             choice.notes.append(f"{file.place.name} was refused: {error}")
-    best_copies = [_best(summaries, packing_times) for summaries in uploads.values()]
-    for summary in sorted(best_copies, key=_untimed_order):
-        choice.found.append(Found(summary, _attempt(summary, packing_times)))
+    best_copies = [_choose_best_copy(summaries, packing_times) for summaries in uploads.values()]
+    for summary in sorted(best_copies, key=_rank_without_time):
+        choice.candidates.append(Candidate(summary, _make_attempt(summary, packing_times)))
     for chapter in sorted({summary.chapter for summary in best_copies}):
-        candidates = [candidate for candidate in choice.found if candidate.seen.chapter == chapter]
+        candidates = [
+            candidate for candidate in choice.candidates if candidate.summary.chapter == chapter
+        ]
         attempt = counting([candidate.attempt for candidate in candidates])
         chosen = next(candidate for candidate in candidates if candidate.attempt is attempt)
         for other in chain.from_iterable(uploads.values()):
-            is_rival = other.chapter == chapter and other is not chosen.seen
+            is_rival = other.chapter == chapter and other is not chosen.summary
             if is_rival and other.answered and not other.ours:
-                chosen.attempt.problems.append(_ignored(other, chosen, packing_times))
-        chosen.attempt.problems += _in_checkpoint(chosen.seen)
+                chosen.attempt.problems.append(_explain_ignored(other, chosen, packing_times))
+        chosen.attempt.problems += _describe_better_backup(chosen.summary)
         if chapter in due:
-            choice.counts[chapter] = chosen
-    if len(notebooks) > MOST:
-        choice.notes.append(f"halab read only {MOST} of {len(notebooks)} notebooks")
-    if missing := [chapter[:2] for chapter in due if chapter not in choice.counts]:
+            choice.chosen[chapter] = chosen
+    if len(notebooks) > MOST_NOTEBOOKS:
+        choice.notes.append(f"halab read only {MOST_NOTEBOOKS} of {len(notebooks)} notebooks")
+    if missing := [chapter[:2] for chapter in due if chapter not in choice.chosen]:
         # A few other files may be the missing work. Many are rather a whole checkout.
-        others = [file.place.name for file in hand_in.others if not _is_note(file)]
+        others = [file.place.name for file in hand_in.others if not _is_added_file(file)]
         if others and (not notebooks or len(others) < 5):
             choice.notes.append(f"no notebook, zip or tar file: {', '.join(others[:5])}")
         choice.notes.append(f"not handed in: {', '.join(missing)}")
     return choice
 
 
-def _in_checkpoint(seen: Seen) -> list[str]:
-    """A note if Jupyter's copy of a notebook has more answers than the notebook itself."""
-    name = f"{seen.file.place.stem}-checkpoint.ipynb"
-    for file in seen.file.checkpoints:
+def _describe_better_backup(summary: NotebookSummary) -> list[str]:
+    """Return a note if Jupyter's backup of a notebook has more answers than the notebook."""
+    name = f"{summary.file.place.stem}-checkpoint.ipynb"
+    for file in summary.file.checkpoints:
         with suppress(StudentError):
-            if file.place.name == name and see(file).answered > seen.answered:
+            if file.place.name == name and summarize(file).answered > summary.answered:
                 where = f"{file.place.parent.name}/{name}"
-                return [f"{seen.chapter}: {where} has more answers, but is only Jupyter's backup"]
+                return [
+                    f"{summary.chapter}: {where} has more answers, but is only Jupyter's backup"
+                ]
     return []
 
 
-def _attempt(seen: Seen, packed: dict[PurePosixPath, str]) -> Attempt:
-    file, why = seen.file, "does not run; it needs a cell of its own"
+def _make_attempt(summary: NotebookSummary, packing_times: dict[PurePosixPath, str]) -> Attempt:
+    file, why = summary.file, "does not run; it needs a cell of its own"
     return Attempt(
-        notebook=seen.digest[:24],
+        notebook=summary.digest[:24],
         when=file.sender.when if file.sender else "",
-        packed=packed.get(file.place.parent, ""),
-        answered=bool(seen.answered) and not seen.ours,
-        begun=seen.begun,
-        ours=seen.ours,
+        packed=packing_times.get(file.place.parent, ""),
+        answered=bool(summary.answered) and not summary.ours,
+        begun=summary.begun,
+        ours=summary.ours,
         place=str(file.place),
         changed=file.changed,
-        variant=seen.variant,
-        unanswered=list(seen.unanswered),
-        problems=[f"{seen.chapter}: the code in the locked cell {n} {why}" for n in seen.left_out],
+        variant=summary.variant,
+        unanswered=list(summary.unanswered),
+        problems=[
+            f"{summary.chapter}: the code in the locked cell {id} {why}" for id in summary.left_out
+        ],
     )
 
 
-def _ignored(other: Seen, counts: Found, packed: dict[PurePosixPath, str]) -> str:
-    earlier = is_earlier(_attempt(other, packed), counts.attempt)
-    what = "an earlier attempt" if earlier else "a second copy"
-    what += " with more answers" if other.answered > counts.seen.answered else ""
+def _explain_ignored(
+    other: NotebookSummary, chosen: Candidate, packing_times: dict[PurePosixPath, str]
+) -> str:
+    """Say why another answered copy of a chapter does not count."""
+    is_older = is_earlier(_make_attempt(other, packing_times), chosen.attempt)
+    what = "an earlier attempt" if is_older else "a second copy"
+    what += " with more answers" if other.answered > chosen.summary.answered else ""
     return f"{other.chapter}: {other.file.place} is {what}, and was ignored"
 
 
-def _best(summaries: list[Seen], packing_times: dict[PurePosixPath, str]) -> Seen:
+def _choose_best_copy(
+    summaries: list[NotebookSummary], packing_times: dict[PurePosixPath, str]
+) -> NotebookSummary:
     """Return the copy of a chapter that stands for an upload with several copies of it.
 
     An answered copy beats an untouched one, and that beats ours. A draft in a subfolder does not
     beat the answered copy above it. The times of `halab submit` count only if it packed all copies.
     """
     answered = [summary for summary in summaries if summary.answered and not summary.ours]
-    answered_folders = {_folder(summary, packing_times) for summary in answered}
+    answered_folders = {_find_folder(summary, packing_times) for summary in answered}
     are_all_packed = all(summary.file.place.parent in packing_times for summary in summaries)
 
-    def rank(summary: Seen) -> tuple:
-        is_draft = not answered_folders.isdisjoint(_folder(summary, packing_times).parents)
+    def rank(summary: NotebookSummary) -> tuple:
+        is_draft = not answered_folders.isdisjoint(_find_folder(summary, packing_times).parents)
         time = packing_times[summary.file.place.parent] if are_all_packed else ""
         quality = (not summary.ours, summary.answered > 0, summary.begun, not is_draft)
-        return quality, time, _untimed_order(summary)
+        return quality, time, _rank_without_time(summary)
 
     # Among equal ranks, the shortest path wins.
     by_path = sorted(summaries, key=lambda copy: (len(copy.file.place.parts), copy.file.place))
     return max(by_path, key=rank)
 
 
-def _untimed_order(seen: Seen) -> tuple:
-    """The highest is the latest, if no time tells. Canvas numbers its uploads as they come."""
-    file = seen.file
+def _rank_without_time(summary: NotebookSummary) -> tuple:
+    """Return a sort key for copies without a time: more answers first, then signs of a later one.
+
+    The highest key wins. Canvas numbers its uploads as they come.
+    """
+    file = summary.file
     upload = file.sender.upload if file.sender and file.sender.platform == "Canvas" else ""
     numbers = [int(number) for number in re.findall(r"\d+", upload)]
-    return seen.answered, numbers, file.changed, file.place.stem == seen.chapter
+    return summary.answered, numbers, file.changed, file.place.stem == summary.chapter
 
 
-def _students_own(hand_in: HandIn) -> list[Notebook]:
-    """The notebooks, without those that came with a checkout as data of its tests."""
-    code = [file.place for file in hand_in.others if file.place.match("halab/__init__.py")]
-    foreign = {place.parent.parent / name for place in code for name in ("tests", "build")}
-    notebooks = [one for one in hand_in.notebooks if foreign.isdisjoint(one.place.parents)]
-    return [one for one in notebooks if one.place.name not in (HELPER, TOUR)]
+def _list_student_notebooks(hand_in: HandIn) -> list[HandInFile]:
+    """Return a hand-in's notebooks, without halab's own and the test data of a checkout."""
+    packages = [file.place for file in hand_in.others if file.place.match("halab/__init__.py")]
+    test_folders = {place.parent.parent / name for place in packages for name in ("tests", "build")}
+    notebooks = [file for file in hand_in.notebooks if test_folders.isdisjoint(file.place.parents)]
+    return [file for file in notebooks if file.place.name not in (HELPER, TOUR)]
 
 
-def _packed(hand_in: HandIn) -> dict[PurePosixPath, str]:
-    """Folder -> when `halab submit` packed it."""
+def _read_packing_times(hand_in: HandIn) -> dict[PurePosixPath, str]:
+    """Return each folder that `halab submit` has packed -> that time, or empty if unreadable."""
     times = {}
     for file in hand_in.others:
         if file.place.name == MANIFEST:
@@ -232,90 +251,104 @@ def _packed(hand_in: HandIn) -> dict[PurePosixPath, str]:
     return times
 
 
-def _is_note(file: Notebook) -> bool:
-    """True for what a platform or halab adds to a hand-in."""
+def _is_added_file(file: HandInFile) -> bool:
+    """Tell whether a platform or halab has added this file to a hand-in."""
     return ADDED_FILE.search(file.place.name) is not None
 
 
-def _folder(seen: Seen, packed: dict[PurePosixPath, str]) -> PurePosixPath:
-    """Where a notebook lies. The zip file of `halab submit` is no subfolder."""
-    folder = seen.file.place.parent
-    return folder.parent if folder in packed else folder
+def _find_folder(
+    summary: NotebookSummary, packing_times: dict[PurePosixPath, str]
+) -> PurePosixPath:
+    """Return a notebook's folder. The zip file of `halab submit` does not count as a subfolder."""
+    folder = summary.file.place.parent
+    return folder.parent if folder in packing_times else folder
 
 
-def see(file: Notebook) -> Seen:
-    """Look at a notebook. Raises StudentError if it is none, or no chapter of this course."""
+def summarize(file: HandInFile) -> NotebookSummary:
+    """Summarize a notebook. Raises StudentError if it is none, or no chapter of this course."""
     data = file.read()
     notebook = copies.read_copy(data)
     variant = Variant.in_notebook(notebook)
-    chapter = copies._chapter(notebook, variant.node_name)
+    chapter = copies.identify_chapter(notebook, variant.node_name)
     given = answered_cells.untouched(notebook, chapter, variant.node_name)
-    withheld = copies.in_todays_chapter(notebook, chapter, variant).withheld
+    withheld = copies.upgrade_old_edition(notebook, chapter, variant).withheld
     answers = answered_cells.of(notebook, chapter, variant)
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
-    optional = _optional(chapter, code)
-    return Seen(
+    optional = _find_optional_exercises(chapter, code)
+    return NotebookSummary(
         file=file,
         chapter=chapter,
         variant=variant,
         answered=len(answers.answered),
         unanswered=tuple(name for name in answers.blank if name not in optional),
         ours=answers.ours,
-        shortcuts=_shortcuts(code, chapter, given),
+        shortcuts=_find_shortcuts(code, chapter, given),
         digest=hashlib.sha256(data).hexdigest(),
         begun=bool(answers.answered or answers.own),
-        left_out=_left_out(data) if any(map(is_typed_into, code)) else (),
+        left_out=_find_ignored_code(data) if any(map(is_typed_into, code)) else (),
         withheld=withheld,
         traces=copying.find_traces(answers.own, chapter),
     )
 
 
-def _optional(chapter: str, code: list[NotebookNode]) -> set[str]:
-    """The exercises that may stay blank. A file's text needs the commands of the next one."""
-    optional = {one.name for one in exercises.of_chapter(chapter) if one.optional}
+def _find_optional_exercises(chapter: str, code: list[NotebookNode]) -> set[str]:
+    """Return the exercises that may stay blank. The reload after a file's edit may not."""
+    optional = {exercise.name for exercise in exercises.of_chapter(chapter) if exercise.optional}
     reloads = exercises.reloads(chapter, [cell.source for cell in code])
-    return optional - {one.name for one in reloads.values()}
+    return optional - {exercise.name for exercise in reloads.values()}
 
 
 def is_typed_into(cell: NotebookNode) -> bool:
-    """True for a check with other code than comments. Not every editor keeps a cell locked."""
+    """Tell whether a student has typed code into a check's cell, which some editors allow."""
     if cell.cell_type != "code" or not cell_matching.is_locked(cell):
         return False
     lines = copies.CHECK.sub("", cell.source).splitlines()
     return any(line.partition("#")[0].strip() for line in lines)
 
 
-def _left_out(data: bytes) -> tuple[str, ...]:
-    """The checks whose code does not run. That in the duplicate of a check does."""
-    run = set(copies.copy_of(data).code_texts)
+def _find_ignored_code(data: bytes) -> tuple[str, ...]:
+    """Return the ids of the checks' cells with a student's code that the grader will not run.
+
+    Code in the duplicate of such a cell does run.
+    """
+    run = set(copies.make_copy(data).code_texts)
     typed = filter(is_typed_into, copies.read_copy(data).cells)
     return tuple(cell_matching.grade_id(cell) for cell in typed if cell.source.strip() not in run)
 
 
-def _shortcuts(code: list[NotebookNode], chapter: str, untouched: set[str]) -> tuple[str, ...]:
-    """The helpers in lines that we did not write. The first editions asked for some of them."""
-    older = not any(re.search(r"halab\.tools\(|--exercise ", cell.source) for cell in code)
-    names = SHORTCUTS if older else (*SHORTCUTS, *chapters.all_manifests()[chapter].shortcuts)
+def _find_shortcuts(code: list[NotebookNode], chapter: str, untouched: set[str]) -> tuple[str, ...]:
+    """Return the helpers that do an exercise's work, and that the student's own lines call.
+
+    The first editions asked for the chapter's own helpers, so those do not count there.
+    """
+    is_first_edition = not any(
+        re.search(r"halab\.tools\(|--exercise ", cell.source) for cell in code
+    )
+    names = (
+        SHORTCUTS
+        if is_first_edition
+        else (*SHORTCUTS, *chapters.all_manifests()[chapter].shortcuts)
+    )
     lines = set()
     for cell in code:
         if cell.source not in untouched and any(name in cell.source for name in names):
-            lines |= _run_by(cell.source)
-    text = "\n".join(lines - _run_by_us(chapter))
+            lines |= _find_executed_lines(cell.source)
+    text = "\n".join(lines - _find_given_lines(chapter))
     used = [name for name in names if re.search(rf"\b{re.escape(name)}(\b|(?<=\W))", text)]
     return tuple(name.rstrip("(.") for name in used)
 
 
 @cache
-def _run_by_us(chapter: str) -> set[str]:
-    """The lines that the student edition of a chapter runs itself."""
-    found = set()
+def _find_given_lines(chapter: str) -> set[str]:
+    """Return the lines that the student edition of a chapter runs itself."""
+    lines = set()
     for cell in cell_matching.released_copy(chapter, Variant().node_name).cells:
         if cell.cell_type == "code":
-            found |= _run_by(cell.source)
-    return found
+            lines |= _find_executed_lines(cell.source)
+    return lines
 
 
-def _run_by(source: str) -> set[str]:
+def _find_executed_lines(source: str) -> set[str]:
     """Return the lines of Python and the commands of halab that a cell runs, without mere text."""
     is_shell_cell = re.match(r"\s*%%(?!time|capture)", source) is not None
     lines = _find_program_lines(source, is_shell=is_shell_cell)

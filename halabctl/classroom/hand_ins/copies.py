@@ -76,8 +76,8 @@ class Copy:
         return [cell.source.strip() for cell in cells if cell.source.strip()]
 
 
-def copy_of(data: bytes) -> Copy:
-    """Find out which chapter this notebook is, and return that chapter with the student's code.
+def make_copy(data: bytes) -> Copy:
+    """Find out which chapter a notebook is, and return that chapter with the student's code.
 
     Every cell will run, even after one that fails (nbclient, "raises-exception").
 
@@ -85,73 +85,87 @@ def copy_of(data: bytes) -> Copy:
     """
     handed_in = read_copy(data)
     variant = Variant.in_notebook(handed_in)
-    return _copy(handed_in, _chapter(handed_in, variant.node_name), variant)
+    return _fit_into_release(handed_in, identify_chapter(handed_in, variant.node_name), variant)
 
 
-def copy_of_graded(text: str, chapter: str, variant: Variant) -> Copy:
-    """The same for a notebook in stored results, which may no longer say what it is."""
+def make_copy_from_results(text: str, chapter: str, variant: Variant) -> Copy:
+    """Return a chapter with the student's code, from a notebook in stored results.
+
+    Such a notebook may no longer say which chapter and edition it is, so the caller does.
+    """
     graded = read_copy(text.encode())
     graded.metadata["halab"] = graded.metadata.get("halab", {}) | variant.model_dump()
-    return _copy(graded, chapter, variant)
+    return _fit_into_release(graded, chapter, variant)
 
 
-def _copy(handed_in: NotebookNode, chapter: str, variant: Variant) -> Copy:
+def _fit_into_release(handed_in: NotebookNode, chapter: str, variant: Variant) -> Copy:
+    """Put the code of a handed-in notebook into the release of its chapter."""
     release = released_copy(chapter, variant.node_name)
-    copy = in_todays_chapter(handed_in, chapter, variant)
-    made = deepcopy(release)
+    copy = upgrade_old_edition(handed_in, chapter, variant)
+    result = deepcopy(release)
     if not _is_ours(chapter) and _has_other_code(handed_in, release.cells):
-        _rearrange(made.cells, like=handed_in.cells)
-    own, added = match_cells(copy.notebook.cells, made.cells)
-    newer = set() if _is_ours(chapter) else _added_since(handed_in, release.cells, own)
-    made.cells = [cell for cell in _fitted(made.cells, own, added) if cell.id not in newer]
-    notes = (*copy.notes, *_notes(made.cells, own))
-    notebooks.keep_split_answers(copy.notebook, made)
-    return replace(copy, notebook=_going_on(made), notes=notes)
+        _rearrange(result.cells, like=handed_in.cells)
+    student_code, added = match_cells(copy.notebook.cells, result.cells)
+    newer_ids = (
+        set() if _is_ours(chapter) else _find_newer_cells(handed_in, release.cells, student_code)
+    )
+    result.cells = [
+        cell
+        for cell in _insert_student_code(result.cells, student_code, added)
+        if cell.id not in newer_ids
+    ]
+    notes = (*copy.notes, *_describe_missing_exercises(result.cells, student_code))
+    notebooks.keep_split_answers(copy.notebook, result)
+    return replace(copy, notebook=_allow_errors(result), notes=notes)
 
 
-def in_todays_chapter(handed_in: NotebookNode, chapter: str, variant: Variant) -> Copy:
+def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant) -> Copy:
     """Merge a copy of an older edition of our chapter. Any other notebook stays as it is."""
     unchanged = Copy(chapter, variant, handed_in)
     if not _is_ours(chapter):
         return unchanged
     release, stamp = released_copy(chapter, variant.node_name), Stamp.on(handed_in)
-    about = handed_in.metadata.get("halab")
-    version = about.get("version") if isinstance(about, dict) else None
+    metadata = handed_in.metadata.get("halab")
+    version = metadata.get("version") if isinstance(metadata, dict) else None
     may_be_todays = version in (None, student_edition.SERIES)
     if may_be_todays and stamp and stamp == Stamp.of(release):
         return unchanged
-    given = notebooks.edition(handed_in, release, chapter)
-    today = _todays_code(chapter, variant.node_name)
-    if may_be_todays and not stamp and given == today:
+    edition_code = notebooks.edition(handed_in, release, chapter)
+    todays_code = _digest_todays_code(chapter, variant.node_name)
+    if may_be_todays and not stamp and edition_code == todays_code:
         return unchanged
-    old = _plain(handed_in, stamp)
-    unclear = notebooks.restore_ids(old, given)
-    merged = merge(old, release, _solutions(chapter, variant.node_name), chapter)
-    if any(given[name] != today.get(name) for name in unclear):
+    old = _sanitize(handed_in, stamp)
+    unclear_ids = notebooks.restore_ids(old, edition_code)
+    merged = merge(old, release, _read_solutions(chapter, variant.node_name), chapter)
+    if any(edition_code[name] != todays_code.get(name) for name in unclear_ids):
         merged.problems.append("its cells have lost their ids")
     if merged.problems:
         why = f"no grade for this copy of an older edition, because {'; '.join(merged.problems)}"
         return replace(unchanged, withheld=f"{why}; halab {notebooks.GRADER} can grade it")
-    left = f"the removed cells {', '.join(merged.left)} did not run; they give no points"
-    return Copy(chapter, variant, merged.notebook, (left,) if merged.left else ())
+    removed_note = f"the removed cells {', '.join(merged.left)} did not run; they give no points"
+    return Copy(chapter, variant, merged.notebook, (removed_note,) if merged.left else ())
 
 
 def _is_ours(chapter: str) -> bool:
+    """Tell whether a chapter comes with halab, and not from a teacher."""
     return chapters.all_manifests()[chapter].folder == NOTEBOOKS
 
 
 @cache
-def _todays_code(chapter: str, node_name: str) -> dict[str, str]:
+def _digest_todays_code(chapter: str, node_name: str) -> dict[str, str]:
     return notebooks.code_of(released_copy(chapter, node_name))
 
 
 @cache
-def _solutions(chapter: str, node_name: str) -> dict[str, str]:
+def _read_solutions(chapter: str, node_name: str) -> dict[str, str]:
     return student_edition.solutions_in(student_edition.read(chapter, node_name))
 
 
-def _plain(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
-    """A hand-in with only what the merge reads, because its metadata can be anything."""
+def _sanitize(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
+    """Return a notebook with only the fields that the merge reads, in the types that it expects.
+
+    A student's metadata can be anything.
+    """
     cells = []
     for cell in notebook.cells:
         about = cell.metadata.get("halab")
@@ -163,14 +177,14 @@ def _plain(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
         }
         metadata = {"nbgrader": marks, "halab": {key: value and str(value) for key, value in about}}
         kind = "code" if is_exercise(cell) else cell.cell_type
-        plain = {"id": cell.id, "cell_type": kind, "source": cell.source, "metadata": metadata}
-        cells.append(plain | {"outputs": str(cell.get("outputs"))})
+        fields = {"id": cell.id, "cell_type": kind, "source": cell.source, "metadata": metadata}
+        cells.append(fields | {"outputs": str(cell.get("outputs"))})
     about = Variant.in_notebook(notebook).model_dump() | {"stamp": stamp and stamp.model_dump()}
     return nbformat.from_dict({"cells": cells, "metadata": {"halab": about}})
 
 
 def _has_other_code(notebook: NotebookNode, release: list[NotebookNode]) -> bool:
-    """True if a teacher has changed the chapter's code since this copy was made."""
+    """Tell whether a teacher has changed the chapter's code since this copy was made."""
     code = [cell for cell in release if cell.cell_type == "code" and not is_locked(cell)]
     if stamp := Stamp.on(notebook):
         removed = stamp.cells.keys() - {cell.id for cell in release}
@@ -180,7 +194,7 @@ def _has_other_code(notebook: NotebookNode, release: list[NotebookNode]) -> bool
 
 
 def _rearrange(cells: list[NotebookNode], like: list[NotebookNode]) -> None:
-    """Give the cells that a copy has the order of that copy. The others keep their places."""
+    """Sort a release's cells into the order of a student's copy. Cells that it lacks stay put."""
     order: dict = {}  # what identifies a cell -> its first position in the copy
     for position, cell in reversed(list(enumerate(like))):
         order |= dict.fromkeys(keys_of(cell), position)
@@ -190,27 +204,35 @@ def _rearrange(cells: list[NotebookNode], like: list[NotebookNode]) -> None:
         cells[place] = cell
 
 
-def _added_since(
-    notebook: NotebookNode, release: list[NotebookNode], own: dict[str, str]
+def _find_newer_cells(
+    notebook: NotebookNode, release: list[NotebookNode], student_code: dict[str, str]
 ) -> set[str]:
-    """The ids of the code that a copy of a teacher's chapter never had in today's form."""
+    """Return the ids of the cells that a teacher has added or changed, and that a copy lacks.
+
+    They must not run. A cell that the student has deleted does run. `student_code` has the id of
+    each cell that the copy has -> its text.
+    """
     code = [cell for cell in release if cell.cell_type == "code" and not is_locked(cell)]
-    absent = [cell for cell in code if cell.id not in own]
+    absent = [cell for cell in code if cell.id not in student_code]
     if stamp := Stamp.on(notebook):
         return {cell.id for cell in absent if not as_stamped(cell, stamp)}
-    given = [cell for cell in code if cell.id in own and not is_exercise(cell)]
-    is_other = any(own[cell.id].strip() != cell.source.strip() for cell in given)
-    return {cell.id for cell in absent if is_other}
+    given = [cell for cell in code if cell.id in student_code and not is_exercise(cell)]
+    is_older_copy = any(student_code[cell.id].strip() != cell.source.strip() for cell in given)
+    return {cell.id for cell in absent if is_older_copy}
 
 
-def _fitted(
-    release: list[NotebookNode], own: dict[str, str], added: dict[str, list[str]]
+def _insert_student_code(
+    release: list[NotebookNode], student_code: dict[str, str], added: dict[str, list[str]]
 ) -> list[NotebookNode]:
-    """The release's cells with the student's code, as `match_cells` has found it."""
+    """Return the release's cells with the student's code, and without the locked ones.
+
+    `student_code` has a cell's id -> the student's text, and `added` a cell's id -> the texts of
+    the cells that the student added below it.
+    """
     cells = []
     for cell in release:
         if cell.cell_type == "code":
-            cell.source = own.get(cell.id, cell.source)
+            cell.source = student_code.get(cell.id, cell.source)
         if not is_locked(cell):
             cells.append(cell)
         for number, source in enumerate(added[cell.id], 1):
@@ -218,7 +240,7 @@ def _fitted(
     return cells
 
 
-def _going_on(notebook: NotebookNode) -> NotebookNode:
+def _allow_errors(notebook: NotebookNode) -> NotebookNode:
     """Let every cell of a notebook run, even after one that fails."""
     for cell in notebook.cells:
         if cell.cell_type == "code":
@@ -234,6 +256,7 @@ def read_copy(data: bytes) -> NotebookNode:
 
 
 def _is_injected(cell: NotebookNode) -> bool:
+    """Tell whether papermill has added this cell."""
     tags = cell["metadata"].get("tags")
     tagged = isinstance(tags, list) and any(tag in _PAPERMILL for tag in tags)
     return tagged or _PARAMETERS.fullmatch(cell["source"]) is not None
@@ -273,7 +296,7 @@ def _decode(data: bytes) -> str:
 
 
 def _has_too_many_values(data: bytes) -> bool:
-    """Count the values of a JSON text without making them. Jupyter writes one for each line."""
+    """Tell whether a JSON text has too many values to parse. Jupyter writes one for each line."""
     if sum(map(data.count, b",[{")) <= _MOST_LINES:
         return False
     return any(islice(_VALUE.finditer(data), _MOST_LINES, None))
@@ -286,22 +309,24 @@ def _refuse_malformed(cell: NotebookNode) -> None:
             raise TypeError(field)
 
 
-def _chapter(notebook: NotebookNode, node_name: str) -> str:
+def identify_chapter(notebook: NotebookNode, node_name: str) -> str:
     """Return the chapter with the most cells in common. Raises StudentError when there is none."""
     shares = shares_of(notebook, node_name, chapters.names())
     best = max(shares, key=shares.__getitem__)
     if shares[best] >= SHARE:
         return best
     for cell in reversed(notebook.cells):  # another version ends with the same checks
-        found = CHECK.fullmatch(cell.source.strip())
-        if found and found[1] in shares:
-            return found[1]
+        match = CHECK.fullmatch(cell.source.strip())
+        if match and match[1] in shares:
+            return match[1]
     raise StudentError("the notebook is not a chapter of this course")
 
 
-def _notes(release: list[NotebookNode], own: dict[str, str]) -> Iterator[str]:
-    """Say which exercises are missing."""
+def _describe_missing_exercises(
+    release: list[NotebookNode], student_code: dict[str, str]
+) -> Iterator[str]:
+    """Yield a sentence for each exercise whose cell the student's copy lacks."""
     for cell in release:
         is_practice = cell.metadata.get("halab", {}).get("kind") == "practice"
-        if is_exercise(cell) and cell.id not in own and not is_practice:
+        if is_exercise(cell) and cell.id not in student_code and not is_practice:
             yield f"the cell of the exercise {grade_id(cell)} is missing"

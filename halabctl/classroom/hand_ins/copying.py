@@ -14,6 +14,7 @@ from halabctl.editions import cell_matching, student_edition
 LEAST_SHARED = 60
 #: A comment that more students than this and half of the class share came from a common source.
 FEW_STUDENTS = 4
+#: The text of a comment in Python or in a shell, but not `#!/bin/sh`.
 COMMENT = re.compile(r"(?m)(?:^|\s)#+(?!!)(.*)")
 #: The first three numbers of an IPv4 address.
 NETWORK = re.compile(r"(?<![\d.])(\d{1,3}\.\d{1,3}\.\d{1,3})\.")
@@ -36,8 +37,8 @@ def find_traces(own_cells: Iterable[str], chapter: str) -> Traces:
             comments.update(" ".join(text.split()) for text in COMMENT.findall(source))
     # Searching the course takes a while, so a cell with endless comments gets only a sample.
     longest = sorted(comments, key=lambda text: (-len(text), text))[:200]
-    own = [text for text in longest if text not in _read_course(chapter)]
-    return Traces(frozenset(own), frozenset(subnets - {Variant().subnet}))
+    new_comments = [text for text in longest if text not in _read_course(chapter)]
+    return Traces(frozenset(new_comments), frozenset(subnets - {Variant().subnet}))
 
 
 @cache
@@ -48,16 +49,20 @@ def _read_course(chapter: str) -> str:
     return " ".join(" ".join(texts).split())
 
 
-def note_subnets(traces: Traces, team: set[str], owners: Mapping[str, set[str]]) -> list[str]:
+def describe_foreign_subnets(
+    traces: Traces, team: set[str], owners: Mapping[str, set[str]]
+) -> list[str]:
     """Name each subnet that is only in other students' editions. `owners`: subnet -> students."""
     notes = []
     for subnet in sorted(traces.subnets & owners.keys()):
         if team.isdisjoint(owners[subnet]):
-            notes.append(f"has the subnet {subnet} of the edition of {_name(owners[subnet])}")
+            notes.append(
+                f"has the subnet {subnet} of the edition of {_format_students(owners[subnet])}"
+            )
     return notes
 
 
-def note_comments(
+def describe_shared_comments(
     comments: Mapping[str, frozenset[str]], teams: Mapping[str, set[str]]
 ) -> dict[str, str]:
     """Return student -> a note, for those who share comments in one chapter outside their team.
@@ -74,11 +79,12 @@ def note_comments(
         for text in texts:
             if len(authors[text]) <= max(FEW_STUDENTS, len(comments) / 2):
                 shared.update(dict.fromkeys(authors[text], len(text)))
-        others = {name for name in shared if shared[name] >= LEAST_SHARED} - teams[student]
-        if others:
-            notes[student] = f"has the same comments as that of {_name(others)}"
+        classmates = {name for name in shared if shared[name] >= LEAST_SHARED} - teams[student]
+        if classmates:
+            notes[student] = f"has the same comments as that of {_format_students(classmates)}"
     return notes
 
 
-def _name(students: set[str]) -> str:
+def _format_students(students: set[str]) -> str:
+    """Join the names of the first three students."""
     return ", ".join(sorted(students)[:3]) + (" and others" if len(students) > 3 else "")

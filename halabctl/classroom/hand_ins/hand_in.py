@@ -15,7 +15,7 @@ SIDE_FILE = re.compile(r"(?i)^index\.html?$|\.(csv|tsv|txt|xlsx?|ya?ml|md|toml|j
 
 
 @dataclass(frozen=True)
-class Notebook:
+class HandInFile:
     """A notebook or another file, as it was handed in.
 
     Attributes:
@@ -32,7 +32,7 @@ class Notebook:
     sender: Sender | None = None
     changed: float = 0
     claim: Sender | None = None
-    checkpoints: tuple[Notebook, ...] = ()
+    checkpoints: tuple[HandInFile, ...] = ()
 
 
 @dataclass
@@ -40,11 +40,11 @@ class HandIn:
     """What one student handed in. `others` are the files that are no notebooks."""
 
     student: str
-    notebooks: list[Notebook] = field(default_factory=list)
-    others: list[Notebook] = field(default_factory=list)
+    notebooks: list[HandInFile] = field(default_factory=list)
+    others: list[HandInFile] = field(default_factory=list)
 
     @property
-    def files(self) -> list[Notebook]:
+    def files(self) -> list[HandInFile]:
         """All of its files."""
         return self.notebooks + self.others
 

@@ -1,4 +1,4 @@
-"""Add the attempts in a teacher's downloads to the record of a class."""
+"""Add the attempts in a teacher's downloads to the record of a class, and store their notebooks."""
 
 import gzip
 import json
@@ -12,8 +12,8 @@ from halab.core.errors import LabError
 from halab.core.files import write_bytes
 from halabctl.classroom import job
 from halabctl.classroom.hand_ins import copies, team_changes
-from halabctl.classroom.hand_ins.choosing import Found
-from halabctl.classroom.hand_ins.matching import Planned
+from halabctl.classroom.hand_ins.choosing import Candidate
+from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.class_record import ClassRecord
 from halabctl.classroom.records.counting import Attempt, with_attempt
@@ -21,9 +21,9 @@ from halabctl.classroom.records.results import Results
 from halabctl.migrations import downloads
 
 
-def add(
+def record_attempts(
     record: ClassRecord,
-    planned: list[Planned],
+    planned: list[StudentPlan],
     results: Results | None,
     only: Collection[str],
     outcomes: Mapping[str, job.Outcome] | None = None,
@@ -37,17 +37,17 @@ def add(
     """
     files = []  # each new attempt, with the known ones of its student and chapter
     for plan in planned:
-        _date_by_worksheet(plan, record.uploads.setdefault(plan.entry.student, {}))
+        _set_worksheet_times(plan, record.uploads.setdefault(plan.entry.student, {}))
         by_chapter = record.attempts.setdefault(plan.entry.student, {})
-        _name_works(plan, by_chapter, results, preview=preview)
-        files += [(new, by_chapter.get(summary.chapter, [])) for summary, new in plan.found]
+        _identify_works(plan, by_chapter, results, preview=preview)
+        files += [(new, by_chapter.get(summary.chapter, [])) for summary, new in plan.candidates]
     team_changes.mark_attempts_of_other_teams(record.attempts, planned, outcomes or {})
     # These two matter only in results that halab 0.4 or earlier has begun.
     old_downloads = downloads.read_before(files)
     old_sources = downloads.graded_from(record.attempts.values())
     for plan in planned:
         by_chapter = record.attempts[plan.entry.student]
-        for summary, new in plan.found:
+        for summary, new in plan.candidates:
             chapter = summary.chapter
             known = by_chapter.get(chapter, [])
             if only:
@@ -59,11 +59,11 @@ def add(
             is_older = downloads.came_earlier(new, known, old_downloads)
             by_chapter[chapter] = with_attempt(known, new, seen_before=is_older)
             if results and not preview:
-                _keep(results, Found(summary, new))
+                _store_notebook(results, Candidate(summary, new))
     _take_from_wrong_owners(record, planned)
 
 
-def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
+def _set_worksheet_times(plan: StudentPlan, times: dict[str, str]) -> None:
     """Give the uploads to Moodle their time. `times`: digest of a known upload -> its time.
 
     A worksheet may be older or newer than the download. So an upload keeps the time with which
@@ -72,15 +72,15 @@ def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
     a time never gets one.
     """
     uploads = defaultdict(list)
-    for seen, attempt in one.found:
-        if (sender := seen.file.sender) and sender.platform == "Moodle":
+    for summary, attempt in plan.candidates:
+        if (sender := summary.file.sender) and sender.platform == "Moodle":
             uploads[sender.above, sender.number].append(attempt)
     numbers = [number for _, number in uploads]
     for (_, number), attempts in uploads.items():
         files = sorted((attempt.notebook, attempt.changed) for attempt in attempts)
         upload_digest = job.short_digest(repr([number, files]))
         content_digest = job.short_digest(repr([number, [notebook for notebook, _ in files]]))
-        time = one.worksheet.get(number, "") if len(one.worksheet) == 1 else ""
+        time = plan.worksheet.get(number, "") if len(plan.worksheet) == 1 else ""
         is_in_doubt = time in times.values() or numbers.count(number) > 1
         came_without_time = times.get(content_digest) == ""
         times.setdefault(upload_digest, "" if is_in_doubt or came_without_time else time)
@@ -89,48 +89,60 @@ def _date_by_worksheet(one: Planned, times: dict[str, str]) -> None:
             attempt.when = times[upload_digest]
 
 
-def _name_works(
-    one: Planned, known: dict[str, list[Attempt]], kept: Results | None, *, preview: bool
+def _identify_works(
+    plan: StudentPlan, known: dict[str, list[Attempt]], results: Results | None, *, preview: bool
 ) -> None:
-    """Find out which content each file has.
+    """Set `work` in a student's new attempts: that of a known attempt with the same code, if any.
 
     A known file stays the same work when an update of the course changes the cells around it.
+    `known` has chapter -> the student's recorded attempts.
     """
-    chapters = [seen.chapter for seen, _ in one.found]
-    for seen, new in one.found:
-        attempts = known.get(seen.chapter, [])
-        works = {digest: old.work for old in attempts for digest in old.digests}
-        new.digests, new.work = [new.notebook], works.get(new.notebook, "")
-        if preview and not attempts and chapters.count(seen.chapter) == 1:
+    chapters = [summary.chapter for summary, _ in plan.candidates]
+    for summary, new in plan.candidates:
+        attempts = known.get(summary.chapter, [])
+        works_by_digest = {digest: old.work for old in attempts for digest in old.digests}
+        new.digests, new.work = [new.notebook], works_by_digest.get(new.notebook, "")
+        if preview and not attempts and chapters.count(summary.chapter) == 1:
             new.work = new.notebook  # there is nothing to compare it with
         if not new.work:
-            data = seen.file.read()
-            code = job.work_digest(copies.copy_of(data))
+            data = summary.file.read()
+            code_digest = job.work_digest(copies.make_copy(data))
             for old in attempts:  # an earlier halab may have run other given cells around them
-                if kept and code not in works and (stored := notebook(kept, old)):
-                    works[job.work_digest(copies.copy_of(stored))] = old.work
-            ran = partial(_graded_notebook, kept, one.entry.student, seen.chapter)
-            new.work = works.get(code) or downloads.same_work(data, attempts, ran) or code
-            new.digests.append(code)
+                if (
+                    results
+                    and code_digest not in works_by_digest
+                    and (stored := read_notebook(results, old))
+                ):
+                    works_by_digest[job.work_digest(copies.make_copy(stored))] = old.work
+            read_graded = partial(
+                _read_graded_notebook, results, plan.entry.student, summary.chapter
+            )
+            new.work = (
+                works_by_digest.get(code_digest)
+                or downloads.same_work(data, attempts, read_graded)
+                or code_digest
+            )
+            new.digests.append(code_digest)
 
 
-def _graded_notebook(kept: Results | None, student: str, chapter: str) -> str:
-    evidence = term_results.unpacked(kept.evidence(student)) if kept else {}
+def _read_graded_notebook(results: Results | None, student: str, chapter: str) -> str:
+    """Return the notebook that the last grading of a chapter ran; empty if there is none."""
+    evidence = term_results.unpacked(results.evidence(student)) if results else {}
     return term_results.stored_job(evidence).notebooks.get(chapter, "")
 
 
-def _take_from_wrong_owners(record: ClassRecord, planned: list[Planned]) -> None:
-    """After a correction of the roster, a file is no attempt of its former owner any more.
+def _take_from_wrong_owners(record: ClassRecord, planned: list[StudentPlan]) -> None:
+    """Remove a file from its former owner's attempts, after a correction of the roster.
 
     The files of a team stay with a member who has left it.
     """
     owners = defaultdict(set)
-    for one in planned:
-        for seen, new in one.found:
-            if one.confirmed and not (seen.file.sender and seen.file.sender.team):
-                owners[new.place, new.notebook].add(one.entry.student)
-    for one in planned:
-        student = one.entry.student
+    for plan in planned:
+        for summary, new in plan.candidates:
+            if plan.confirmed and not (summary.file.sender and summary.file.sender.team):
+                owners[new.place, new.notebook].add(plan.entry.student)
+    for plan in planned:
+        student = plan.entry.student
         for attempts in record.attempts[student].values():
             for attempt in list(attempts):
                 file_owners = owners.get((attempt.place, attempt.notebook))
@@ -141,16 +153,16 @@ def _take_from_wrong_owners(record: ClassRecord, planned: list[Planned]) -> None
 # -- the notebooks ---------------------------------------------------------------------------------
 
 
-def _path(kept: Results, attempt: Attempt) -> Path:
-    return kept.folder / "attempts" / f"{attempt.notebook}.ipynb.gz"
+def _locate_notebook(results: Results, attempt: Attempt) -> Path:
+    return results.folder / "attempts" / f"{attempt.notebook}.ipynb.gz"
 
 
-def _keep(kept: Results, found: Found) -> None:
+def _store_notebook(results: Results, candidate: Candidate) -> None:
     """Save a notebook without its outputs, because a later command may have to grade it."""
-    path = _path(kept, found.attempt)
-    if notebook(kept, found.attempt):
+    path = _locate_notebook(results, candidate.attempt)
+    if read_notebook(results, candidate.attempt):
         return
-    handed_in = copies.read_copy(found.seen.file.read())
+    handed_in = copies.read_copy(candidate.summary.file.read())
     for cell in handed_in.cells:
         cell.pop("attachments", None)
         if "outputs" in cell:
@@ -158,7 +170,7 @@ def _keep(kept: Results, found: Found) -> None:
     try:
         path.parent.mkdir(exist_ok=True)
         write_bytes(path, gzip.compress(json.dumps(handed_in).encode()))
-        kept.give_to_caller(path.parent, path)
+        results.give_to_caller(path.parent, path)
     except OSError as error:
         raise LabError(
             f"halab cannot save {path}: {error.strerror or error}",
@@ -166,9 +178,9 @@ def _keep(kept: Results, found: Found) -> None:
         ) from None
 
 
-def notebook(kept: Results, attempt: Attempt) -> bytes:
-    """The notebook of an attempt; empty if the results lack it, or if it is damaged."""
+def read_notebook(results: Results, attempt: Attempt) -> bytes:
+    """Return the notebook of an attempt; empty if the results lack it, or if it is damaged."""
     try:
-        return gzip.decompress(_path(kept, attempt).read_bytes())
+        return gzip.decompress(_locate_notebook(results, attempt).read_bytes())
     except OSError, EOFError, zlib.error:
         return b""

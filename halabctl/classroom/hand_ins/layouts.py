@@ -1,6 +1,7 @@
-"""How learning platforms name the files of a download: one reader for each.
+"""Recognise how learning platforms name the files of a download: one reader for each platform.
 
-A reader gets one part of a file's path, and returns who sent the file, if that part tells it.
+A reader gets the `parts` of a file's path and the `index` of one part. It returns the senders that
+this part names: none, one student, or the members of a team.
 """
 
 import re
@@ -47,7 +48,7 @@ class Sender:
         when: the time of this attempt, as ISO 8601; empty if the download does not tell it.
         late: the platform marks the attempt as late.
         upload: the platform's name of the upload; feedback goes back under it.
-        above: the part of the path above this upload.
+        above: the parts of the path above this upload, which name its download.
         team: the roster shows that name and number are those of a team.
     """
 
@@ -71,77 +72,79 @@ class Layouts:
 
     def __init__(self, uploads: list[Upload]) -> None:
         self._files = {upload.place: upload for upload in uploads}
-        self._metadata = cache(self._gradescope_metadata)
-        self._fitting = cache(self._count)
-        self._titles = cache(self._blackboard_titles)
-        self._ids = cache(self._ends_of_ids)
+        # Each file of a folder asks the same questions about that folder.
+        self._metadata = cache(self._load_gradescope_metadata)
+        self._marked_counts = cache(self._count_marked)
+        self._titles = cache(self._count_blackboard_titles)
+        self._false_canvas_prefixes = cache(self._find_false_canvas_prefixes)
 
-    def senders(self, place: PurePosixPath) -> list[Sender]:
-        """Who sent this file: nobody that a platform names, one student, or a team.
+    def find_senders(self, place: PurePosixPath) -> list[Sender]:
+        """Return who sent a file: one student, a team, or nobody if no platform names one.
 
         The outermost part counts, so that nothing inside an upload can speak for another student.
         A student's own file name may imitate a second platform. The other uploads beside it decide.
         """
         readers: list[Reader] = [
-            _moodle,
-            self._blackboard,
-            _brightspace,
-            self._gradescope,
-            self._nbgrader,
-            _ilias,
-            self._canvas,
+            _read_moodle,
+            self._read_blackboard,
+            _read_brightspace,
+            self._read_gradescope,
+            self._read_nbgrader,
+            _read_ilias,
+            self._read_canvas,
         ]
         parts = place.parts
-        for at in range(len(parts)):
-            fitting, folder = [reader for reader in readers if reader(parts, at)], parts[:at]
+        for index in range(len(parts)):
+            fitting, folder = [reader for reader in readers if reader(parts, index)], parts[:index]
             if len(fitting) > 1:
-                fitting.sort(key=lambda reader: -self._fitting(reader, folder))
+                fitting.sort(key=lambda reader: -self._marked_counts(reader, folder))
             if fitting:
-                return [replace(sender, above=folder) for sender in fitting[0](parts, at)]
+                return [replace(sender, above=folder) for sender in fitting[0](parts, index)]
         return []
 
-    def _count(self, reader: Reader, above: tuple[str, ...]) -> int:
-        """How many of the files and folders in a folder have this platform's marks."""
-        at = len(above)
-        inside = [place.parts for place in self._files if place.parts[:-1][:at] == above]
-        return len({parts[at] for parts in inside if reader(parts, at)})
+    def _count_marked(self, reader: Reader, folder: tuple[str, ...]) -> int:
+        """Count the files and folders in a folder that have one platform's marks."""
+        index = len(folder)
+        inside = [place.parts for place in self._files if place.parts[:-1][:index] == folder]
+        return len({parts[index] for parts in inside if reader(parts, index)})
 
-    def _text(self, *parts: str) -> str:
-        """The text of a platform's own file; empty if there is none."""
+    def _read_text(self, *parts: str) -> str:
+        """Return the text of a platform's own file; empty if there is none."""
         with suppress(KeyError, StudentError):
             return self._files[PurePosixPath(*parts)].read().decode(errors="replace")
         return ""
 
-    def _blackboard(self, parts: tuple[str, ...], at: int) -> list[Sender]:
-        """`Assignment_LOGIN_attempt_2026-11-03-23-41-07_name`."""
-        found = BLACKBOARD.match(parts[at])
-        if not found:
+    def _read_blackboard(self, parts: tuple[str, ...], index: int) -> list[Sender]:
+        """Read `Assignment_LOGIN_attempt_2026-11-03-23-41-07_name`."""
+        match = BLACKBOARD.match(parts[index])
+        if not match:
             return []
-        # A login may have underscores, too. It begins after a title that a classmate's file shows.
-        words = parts[at].partition("_attempt_")[0].split("_")
-        titles, logins = self._titles(parts[:at]), []
+        # Both the title and the login may have underscores. So we offer each possible login, the
+        # longest first, until what precedes it is a title that the folder's uploads confirm.
+        words = parts[index].partition("_attempt_")[0].split("_")
+        titles, logins = self._titles(parts[:index]), []
         for start in range(1, len(words)):
             logins.append("_".join(words[start:]))
             title = "_".join(words[:start])
             if titles[title] and titles["_".join(words[:-1])] < 2:
                 break
-        when = "{} {}:{}:{}".format(*found.groups()[1:])
+        when = "{} {}:{}:{}".format(*match.groups()[1:])
         return [Sender("Blackboard", logins[0], logins=tuple(logins), when=when)]
 
-    def _blackboard_titles(self, folder: tuple[str, ...]) -> Counter[str]:
+    def _count_blackboard_titles(self, folder: tuple[str, ...]) -> Counter[str]:
         """Count a folder's uploads by assignment title, as if no login had an underscore."""
         uploads = filter(BLACKBOARD.match, self._list_children(folder))
         titles_with_login = {upload.partition("_attempt_")[0] for upload in uploads}
         return Counter(text.rpartition("_")[0] for text in titles_with_login)
 
-    def _canvas(self, parts: tuple[str, ...], at: int) -> list[Sender]:
-        """As `_canvas`, but the ids `cs_101_1007` and `cs_101_1008` stay two students."""
-        found = _canvas(parts, at)
-        if found and found[0].upload in self._ids(parts[:at]):
-            return [replace(found[0], label=found[0].upload[:-1])]
-        return found
+    def _read_canvas(self, parts: tuple[str, ...], index: int) -> list[Sender]:
+        """Read Canvas's marks, but keep ids like `cs_101_1007` and `cs_101_1008` apart."""
+        senders = read_canvas_marks(parts, index)
+        if senders and senders[0].upload in self._false_canvas_prefixes(parts[:index]):
+            return [replace(senders[0], label=senders[0].upload[:-1])]
+        return senders
 
-    def _ends_of_ids(self, folder: tuple[str, ...]) -> set[str]:
+    def _find_false_canvas_prefixes(self, folder: tuple[str, ...]) -> set[str]:
         """Return the prefixes in a folder that look like Canvas's, but are ids such as `cs_101_7`.
 
         Canvas writes `NAME_USER_FILE_`. There, a user has one name, and a file's number belongs to
@@ -179,84 +182,86 @@ class Layouts:
         depth = len(folder)
         return {place.parts[depth] for place in self._files if place.parts[:-1][:depth] == folder}
 
-    def _nbgrader(self, parts: tuple[str, ...], at: int) -> list[Sender]:
-        """`submitted/LOGIN/ASSIGNMENT/…`, with a file timestamp.txt."""
-        if not at or parts[at - 1] != "submitted" or len(parts) < at + 3:
+    def _read_nbgrader(self, parts: tuple[str, ...], index: int) -> list[Sender]:
+        """Read `submitted/LOGIN/ASSIGNMENT/…`, and the time in its file timestamp.txt."""
+        if not index or parts[index - 1] != "submitted" or len(parts) < index + 3:
             return []
-        when = _moment(self._text(*parts[: at + 2], "timestamp.txt"))
-        return [Sender("nbgrader", parts[at], logins=(parts[at],), when=when)]
+        when = _parse_time(self._read_text(*parts[: index + 2], "timestamp.txt"))
+        return [Sender("nbgrader", parts[index], logins=(parts[index],), when=when)]
 
-    def _gradescope(self, parts: tuple[str, ...], at: int) -> list[Sender]:
-        """`submission_N/…`; the names are in submission_metadata.yml beside these folders."""
-        if not re.fullmatch(r"submission_\d+", parts[at]) or at == len(parts) - 1:
+    def _read_gradescope(self, parts: tuple[str, ...], index: int) -> list[Sender]:
+        """Read `submission_N/…`, whose names are in submission_metadata.yml beside it."""
+        if not re.fullmatch(r"submission_\d+", parts[index]) or index == len(parts) - 1:
             return []
-        found = []
+        senders = []
         with suppress(LookupError, TypeError, AttributeError):  # then the folder names the row
-            about = self._metadata(parts[:at])[parts[at]]
-            when = _moment(about.get(":created_at", ""))
-            for one in about[":submitters"]:
-                logins = tuple(str(one[key]) for key in (":email", ":sid") if one.get(key))
-                name = str(one.get(":name", ""))
+            submission = self._metadata(parts[:index])[parts[index]]
+            when = _parse_time(submission.get(":created_at", ""))
+            for person in submission[":submitters"]:
+                logins = tuple(str(person[key]) for key in (":email", ":sid") if person.get(key))
+                name = str(person.get(":name", ""))
                 label = logins[0] if logins else name
-                found.append(Sender("Gradescope", label, name, logins, when=when))
-        return found or [Sender("Gradescope", parts[at])]
+                senders.append(Sender("Gradescope", label, name, logins, when=when))
+        return senders or [Sender("Gradescope", parts[index])]
 
-    def _gradescope_metadata(self, above: tuple[str, ...]) -> dict:
+    def _load_gradescope_metadata(self, above: tuple[str, ...]) -> dict:
         # The base loader builds nothing but texts, lists and dictionaries.
         loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
         with suppress(yaml.YAMLError):
-            return yaml.load(self._text(*above, "submission_metadata.yml"), loader)
+            return yaml.load(self._read_text(*above, "submission_metadata.yml"), loader)
         return {}
 
 
-def _moodle(parts: tuple[str, ...], at: int) -> list[Sender]:
-    """`Full Name_PARTICIPANT_assignsubmission_file`, as a folder or before a file's name."""
-    found = MOODLE.match(parts[at])
-    if not found:
+def _read_moodle(parts: tuple[str, ...], index: int) -> list[Sender]:
+    """Read `Full Name_PARTICIPANT_assignsubmission_file`, as a folder or before a file's name."""
+    match = MOODLE.match(parts[index])
+    if not match:
         return []
-    name, number = found.groups()
+    name, number = match.groups()
     if not number:  # the team of those who are in no group
         return [Sender("Moodle", name, name)]
     upload = f"{name.replace('_', ' ')}_{number}_assignsubmission_file"
     return [Sender("Moodle", f"{name}_{number}", name, number=number, upload=upload)]
 
 
-def _canvas(parts: tuple[str, ...], at: int) -> list[Sender]:
-    """`lastfirst[_LATE]_USER_FILE_name`. `name_2026_11_03` has a date instead, and is not one."""
-    found = CANVAS.match(parts[at])
-    if not found or re.search(r"_(20\d\d_\d\d|\d\d?_\d\d?)_$", found[0]):
+def read_canvas_marks(parts: tuple[str, ...], index: int) -> list[Sender]:
+    """Read `lastfirst[_LATE]_USER_FILE_name`, but not a name with a date, like `ada_2026_11_03`."""
+    match = CANVAS.match(parts[index])
+    if not match or re.search(r"_(20\d\d_\d\d|\d\d?_\d\d?)_$", match[0]):
         return []
-    name, late, number, file = found.groups()
-    upload = found[0] if file[0].isdigit() else ""
+    name, late, number, file = match.groups()
+    upload = match[0] if file[0].isdigit() else ""
     # Canvas's files have long numbers. A short one may be the end of an id, as in `cs_101_7`.
     label = f"{name}_{number}_{file[:-1]}" if len(file) <= 3 else f"{name}_{number}"
     return [Sender("Canvas", label, name, number=number, late=bool(late), upload=upload)]
 
 
-def _brightspace(parts: tuple[str, ...], at: int) -> list[Sender]:
-    """`USER-FOLDER - Full Name - Nov 3, 2026 1141 PM`."""
-    found = BRIGHTSPACE.match(parts[at])
-    if not found:
+def _read_brightspace(parts: tuple[str, ...], index: int) -> list[Sender]:
+    """Read `USER-FOLDER - Full Name - Nov 3, 2026 1141 PM`."""
+    match = BRIGHTSPACE.match(parts[index])
+    if not match:
         return []
-    number, name, day, hour, minute, half = found.groups()
-    when = _moment(f"{day} {hour}:{minute}{half or ''}")
+    number, name, day, hour, minute, am_pm = match.groups()
+    when = _parse_time(f"{day} {hour}:{minute}{am_pm or ''}")
     return [Sender("Brightspace", f"{name}_{number}", name, number=number, when=when)]
 
 
-def _ilias(parts: tuple[str, ...], at: int) -> list[Sender]:
-    """`Abgaben/[Team N/]Last_First_LOGIN_ID/…`."""
-    found = ILIAS.fullmatch(parts[at])
-    below = any(part.casefold() in SUBMISSIONS for part in parts[max(at - 2, 1) : at])
-    if not (found and below and "_" in found[1]) or at == len(parts) - 1:
+def _read_ilias(parts: tuple[str, ...], index: int) -> list[Sender]:
+    """Read `Abgaben/[Team N/]Last_First_LOGIN_ID/…`."""
+    match = ILIAS.fullmatch(parts[index])
+    is_in_submissions = any(
+        part.casefold() in SUBMISSIONS for part in parts[max(index - 2, 1) : index]
+    )
+    if not (match and is_in_submissions and "_" in match[1]) or index == len(parts) - 1:
         return []
-    name, login, number = found.groups()
-    words = parts[at].split("_")[2:-1]  # a login may have underscores, too
+    name, login, number = match.groups()
+    words = parts[index].split("_")[2:-1]  # a login may have underscores, too
     logins = tuple("_".join(words[start:]) for start in range(len(words)))
     return [Sender("ILIAS", f"{login}_{number}", name.replace("_", " "), logins, number)]
 
 
-def worksheet_time(text: str) -> str:
-    """A time in Moodle's worksheet, if it names its month. 03/11 may be either month.
+def parse_worksheet_time(text: str) -> str:
+    """Convert a time in Moodle's worksheet to ISO 8601; empty for an ambiguous one like 03/11.
 
     halab finds this column only in English and German worksheets.
     """
@@ -265,11 +270,11 @@ def worksheet_time(text: str) -> str:
         day, month, year, clock = german.groups()
         text = f"{year}-{_GERMAN_MONTHS.index(month) + 1:02}-{day:0>2} {clock}"
     has_date = re.search(r"[A-Za-z]{3,} (\d\d?, )?\d{4}|\d{4}-\d\d-\d\d", text)
-    return _moment(text) if has_date else ""
+    return _parse_time(text) if has_date else ""
 
 
-def _moment(text: str) -> str:
-    """A time in any usual form as ISO 8601, without its zone; empty if it is none."""
+def _parse_time(text: str) -> str:
+    """Convert a time in any usual form to ISO 8601, without its zone; empty if it is none."""
     try:
         return parser.parse(text[:60], ignoretz=True, default=datetime.min).isoformat(
             " ", "seconds"

@@ -1,4 +1,4 @@
-"""Who is who in a class: one entry for each student on the roster, and for each other upload."""
+"""Work out who is who in a class: an entry for each student on the roster or in a download."""
 
 import re
 from collections import defaultdict
@@ -10,9 +10,9 @@ from pydantic import BaseModel
 from halab.course.variant import Variant
 from halabctl.classroom import job
 from halabctl.classroom.hand_ins import choosing, roster, warning_signs
-from halabctl.classroom.hand_ins.choosing import Choice, Found
+from halabctl.classroom.hand_ins.choosing import Candidate, Choice
 from halabctl.classroom.hand_ins.hand_in import HandIn
-from halabctl.classroom.hand_ins.layouts import Sender, worksheet_time
+from halabctl.classroom.hand_ins.layouts import Sender, parse_worksheet_time
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.student_index import TRAILING_NUMBER, StudentIndex, is_canvas_group
 from halabctl.classroom.records.counting import Attempt
@@ -20,8 +20,8 @@ from halabctl.classroom.records.counting import Attempt
 NOTHING = "handed in nothing"
 #: Digits of the longest student number.
 LONGEST_NUMBER = 12
-#: How a note about one attempt begins.
-OF_AN_ATTEMPT = re.compile(r"\d\d-[\w-]+[: ]")
+#: A note about one attempt begins with its chapter, such as `04-fencing: `.
+ATTEMPT_NOTE = re.compile(r"\d\d-[\w-]+[: ]")
 
 
 class Entry(BaseModel):
@@ -67,10 +67,10 @@ class Entry(BaseModel):
         """The exercises without an answer, as one line."""
         return "; ".join(f"{name[:2]}: {', '.join(left)}" for name, left in self.unanswered.items())
 
-    def showing(self, attempts: Mapping[str, Attempt]) -> Entry:
+    def copy_with_attempts(self, attempts: Mapping[str, Attempt]) -> Entry:
         """Return a copy with the files, notes and time of these attempts: chapter -> attempt."""
-        notes = [note for note in self.notes if not OF_AN_ATTEMPT.match(note)]
-        general_problems = [note for note in self.problems if not OF_AN_ATTEMPT.match(note)]
+        notes = [note for note in self.notes if not ATTEMPT_NOTE.match(note)]
+        general_problems = [note for note in self.problems if not ATTEMPT_NOTE.match(note)]
         files, unanswered, problems = {}, {}, []
         for chapter, attempt in attempts.items():
             files[chapter] = attempt.place
@@ -78,7 +78,7 @@ class Entry(BaseModel):
                 unanswered[chapter] = attempt.unanswered
             notes += attempt.notes
             problems += attempt.problems
-        newest = sorted(attempts.values(), key=_newness)[-1] if attempts else self
+        newest = sorted(attempts.values(), key=_rank_by_time)[-1] if attempts else self
         update = {
             "files": files,
             "unanswered": unanswered,
@@ -90,35 +90,37 @@ class Entry(BaseModel):
         return self.model_copy(update=update)
 
 
-def _newness(attempt: Attempt) -> tuple[str, str, bool]:
+def _rank_by_time(attempt: Attempt) -> tuple[str, str, bool]:
     return attempt.when, attempt.packed, attempt.late
 
 
 @dataclass
-class Planned:
-    """An entry, the hand-in if there is one, and the attempts in it.
+class StudentPlan:
+    """One student in one command: the entry, the hand-in if there is one, and its notebooks.
 
-    `worksheet`: the number of an upload to Moodle -> its time, if the roster tells it.
-    `confirmed`: the roster has this student, and the upload came under the student's own name.
-    `team`: the students who may have handed in together with this one, who is among them.
-    `to_grade`: in a preview, the chapters that would get a lab.
+    Attributes:
+        candidates: one notebook, with its attempt, for each chapter in each upload.
+        worksheet: the number of an upload to Moodle -> its time, if the roster tells it.
+        confirmed: the roster has this student, and the upload came under the student's own name.
+        team: this student, and all who may have handed in together with them.
+        to_grade: in a preview, the chapters that would get a lab.
     """
 
     entry: Entry
     hand_in: HandIn | None = None
-    found: list[Found] = field(default_factory=list)
+    candidates: list[Candidate] = field(default_factory=list)
     worksheet: dict[str, str] = field(default_factory=dict)
     confirmed: bool = False
     team: set[str] = field(default_factory=set)
     to_grade: list[str] = field(default_factory=list)
 
 
-def plan(
+def plan_class(
     hand_ins: list[HandIn],
     students: list[Student] | None,
     due: list[str],
     sources: Mapping[str, Collection[str]] | None = None,
-) -> list[Planned]:
+) -> list[StudentPlan]:
     """Look at all hand-ins, and return everybody in them or on the roster, sorted by id.
 
     `due` are the chapters to grade. `sources` has student -> the names of the uploads that earlier
@@ -130,28 +132,28 @@ def plan(
         hand_ins, doubts = roster.identify(hand_ins, students, sources)
         conflicts = roster.find_conflicts(hand_ins, students)
     else:
-        doubts, conflicts = _renumbered(hand_ins), {}
+        doubts, conflicts = _describe_renumbered(hand_ins), {}
     choices = {hand_in.student: choosing.choose(hand_in, due, labels) for hand_in in hand_ins}
     editions = {
-        id: _edition(student, choices.get(id, Choice())) for id, student in on_roster.items()
+        id: _find_edition(student, choices.get(id, Choice())) for id, student in on_roster.items()
     }
     edition_owners = _index_editions(editions)
-    teams = _teams(hand_ins, on_roster)
-    warning_signs.note_equal_files(choices, teams, edition_owners)
-    warning_signs.note_copying(choices, teams, editions)
+    teams = _find_teams(hand_ins, on_roster)
+    warning_signs.flag_equal_files(choices, teams, edition_owners)
+    warning_signs.flag_copying(choices, teams, editions)
     planned = {}
     for hand_in in hand_ins:
         id = hand_in.student
         choice, team, student = choices[id], teams[id], on_roster.get(id)
-        entry = _entry(hand_in, student, choice.notes)
+        entry = _make_entry(hand_in, student, choice.notes)
         entry.sources = sorted({labels[file.place] for file in hand_in.files})
         if id in doubts:
             entry.notes.append(doubts[id])
         entry.notes += conflicts.get(id, [])
-        variants = [notebook.variant for notebook, _ in choice.found]
+        variants = [notebook.variant for notebook, _ in choice.candidates]
         owner = _find_edition_owner(id, team, variants, edition_owners)
         edition = editions.get(owner) if owner is not None else None
-        for notebook, attempt in choice.found:
+        for notebook, attempt in choice.candidates:
             attempt.guessed = id in on_roster and id in doubts
             attempt.submitted, attempt.late = attempt.when or entry.submitted, entry.late
             attempt.variant = job.variant_of([notebook.variant, *variants], edition)
@@ -160,12 +162,14 @@ def plan(
                 notebook, team, edition_owners, is_on_roster=id in on_roster
             )
             attempt.notes = origin + attempt.notes
-        entry = entry.showing({name: chosen.attempt for name, chosen in choice.counts.items()})
+        entry = entry.copy_with_attempts(
+            {name: chosen.attempt for name, chosen in choice.chosen.items()}
+        )
         is_confirmed = id in on_roster and id not in doubts
-        times = _worksheet(student, choice)
-        planned[id] = Planned(entry, hand_in, choice.found, times, is_confirmed, team)
+        times = _find_worksheet_times(student, choice)
+        planned[id] = StudentPlan(entry, hand_in, choice.candidates, times, is_confirmed, team)
     for id in on_roster.keys() - planned.keys():
-        planned[id] = Planned(_entry(HandIn(id), on_roster[id], [NOTHING]))
+        planned[id] = StudentPlan(_make_entry(HandIn(id), on_roster[id], [NOTHING]))
     for student_plan in planned.values():
         student_plan.entry.due = due
     return [planned[id] for id in sorted(planned)]
@@ -191,7 +195,7 @@ def _find_edition_owner(
     return min(owners, default=id) if len(owners) < 2 else None
 
 
-def relisted(entries: list[Entry], students: list[Student]) -> list[Entry]:
+def apply_roster(entries: list[Entry], students: list[Student]) -> list[Entry]:
     """Return an entry for each student on a new roster, for a command without downloads.
 
     An old entry moves to a new id only if it fits that student alone, and no other entry does.
@@ -207,7 +211,7 @@ def relisted(entries: list[Entry], students: list[Student]) -> list[Entry]:
         fitting = [entry for entry in candidates if entry.sources] or candidates
         if len(fitting) != 1:
             fitting = [entry for entry in candidates if entry.student == student.id]
-        entry = fitting[0] if fitting else _entry(HandIn(student.id), student, [NOTHING])
+        entry = fitting[0] if fitting else _make_entry(HandIn(student.id), student, [NOTHING])
         update = {
             # A platform's export comes for its grades, and the overrides have the teacher's ids.
             "student": entry.student if student.platform and entry.logins else student.id,
@@ -234,10 +238,10 @@ def _find_on_roster(entry: Entry, index: StudentIndex) -> set[str]:
     return ids
 
 
-def _renumbered(found: list[HandIn]) -> dict[str, str]:
-    """A note for each row whose name is in several downloads of Moodle, with another number."""
+def _describe_renumbered(hand_ins: list[HandIn]) -> dict[str, str]:
+    """Return name -> a note, for each person with different numbers in Moodle's downloads."""
     by_name = defaultdict(list)
-    for hand_in in found:
+    for hand_in in hand_ins:
         if (sender := hand_in.files[0].sender) and sender.platform == "Moodle":
             by_name[sender.name].append((hand_in.student, sender.above))
     notes: dict[str, str] = {}
@@ -249,16 +253,24 @@ def _renumbered(found: list[HandIn]) -> dict[str, str]:
     return notes
 
 
-def _worksheet(student: Student | None, choice: Choice) -> dict[str, str]:
-    """The time in Moodle's worksheet belongs to the upload with its number, or to the team's."""
+def _find_worksheet_times(student: Student | None, choice: Choice) -> dict[str, str]:
+    """Return the number of an upload to Moodle -> its time in the worksheet.
+
+    The time belongs to the team's upload if there is one, and else to that with the student's
+    number.
+    """
     if not (student and student.platform == "Moodle"):
         return {}
-    senders = [one.seen.file.sender for one in choice.found if one.seen.file.sender]
-    teams = {one.number for one in senders if one.team}
-    return dict.fromkeys(teams or [student.number], worksheet_time(student.submitted))
+    senders = [
+        candidate.summary.file.sender
+        for candidate in choice.candidates
+        if candidate.summary.file.sender
+    ]
+    team_numbers = {sender.number for sender in senders if sender.team}
+    return dict.fromkeys(team_numbers or [student.number], parse_worksheet_time(student.submitted))
 
 
-def _teams(hand_ins: list[HandIn], on_roster: dict[str, Student]) -> dict[str, set[str]]:
+def _find_teams(hand_ins: list[HandIn], on_roster: dict[str, Student]) -> dict[str, set[str]]:
     """Return student -> all who share an upload or a platform's team with that student."""
     groups: dict[object, set[str]] = defaultdict(set)  # whatever students share -> these students
     for student in on_roster.values():
@@ -283,10 +295,11 @@ def _teams(hand_ins: list[HandIn], on_roster: dict[str, Student]) -> dict[str, s
     return teams
 
 
-def _entry(hand_in: HandIn, student: Student | None, problems: list[str]) -> Entry:
+def _make_entry(hand_in: HandIn, student: Student | None, problems: list[str]) -> Entry:
+    """Make an entry from a student's line in the roster, and from the newest upload's sender."""
     student = student or Student(hand_in.student, frozenset())
     senders = [file.sender for file in hand_in.files if file.sender]
-    senders.sort(key=lambda one: (one.when, one.number == student.number, one.upload))
+    senders.sort(key=lambda sender: (sender.when, sender.number == student.number, sender.upload))
     sender = senders[-1] if senders else Sender("", "")
     # The roster's number leads to the student's line. An upload's may be of another assignment.
     number = student.number if sender.platform in ("", student.platform) else sender.number
@@ -302,15 +315,15 @@ def _entry(hand_in: HandIn, student: Student | None, problems: list[str]) -> Ent
         number=number,
         upload=sender.upload,
         submitted=sender.when or student.submitted,
-        late=student.late or any(one.late for one in senders),
+        late=student.late or any(upload.late for upload in senders),
         team=sender.team,
         problems=problems,
     )
 
 
-def _edition(student: Student, choice: Choice) -> Variant:
+def _find_edition(student: Student, choice: Choice) -> Variant:
     """Return a student's edition. `halab student` may have made it from another of the ids."""
-    used = [notebook.variant for notebook, _ in choice.found if notebook.variant != Variant()]
+    used = [notebook.variant for notebook, _ in choice.candidates if notebook.variant != Variant()]
     if not used:
         return Variant.of(student.id)
     ids = [student.id, *student.logins, *(login.partition("@")[0] for login in student.logins)]

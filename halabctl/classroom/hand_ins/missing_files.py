@@ -1,4 +1,4 @@
-"""Files that a student's answers use, but that the lab of a grading will not have."""
+"""Find the files that a student's answers use, but that a grading lab will not have."""
 
 import re
 from pathlib import Path
@@ -22,38 +22,40 @@ WRITES = r"(>|\btee|%%writefile|\bmkdir)( +-\w+)* *[\"']?(\S*/)?"
 OWN_PATH = r"(?:/root|/home|/tmp|/var/tmp|~|\$HOME)/[\w./-]*\w(?![\w./$*{-])"
 
 
-def notes(folder: Path, notebooks: dict[str, Path]) -> list[str]:
-    """A sentence for each such file. `notebooks`: chapter -> its file."""
+def describe_missing_files(folder: Path, notebooks: dict[str, Path]) -> list[str]:
+    """Return a sentence for each such file. `notebooks` has chapter -> its file in `folder`."""
     code = {}
     for chapter, path in notebooks.items():
         cells = copies.read_copy(path.read_bytes()).cells
         code[chapter] = [cell for cell in cells if cell.cell_type == "code"]
-    everything = "\n".join(cell.source for cells in code.values() for cell in cells)
-    beside = sorted(path for path in folder.iterdir() if not OURS.fullmatch(path.name))
-    found = []
+    all_code = "\n".join(cell.source for cells in code.values() for cell in cells)
+    neighbours = sorted(path for path in folder.iterdir() if not OURS.fullmatch(path.name))
+    sentences = []
     for chapter, cells in code.items():
-        own = re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(answered_cells.own_texts(cells, chapter)))
-        names = [path.name for path in beside if _uses(own, path, everything)]
-        read = set(re.findall(f"(?m){READS}({OWN_PATH})", own))
-        given = _given(chapter)
-        names += sorted(one for one in read if one not in given and _is_only_read(one, everything))
+        answers = re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(answered_cells.own_texts(cells, chapter)))
+        names = [path.name for path in neighbours if _is_needed(answers, path, all_code)]
+        paths_read = set(re.findall(f"(?m){READS}({OWN_PATH})", answers))
+        given_text = _read_given_text(chapter)
+        names += sorted(
+            file for file in paths_read if file not in given_text and _is_only_read(file, all_code)
+        )
         for name in names:
             why = "but the grader gets only your notebooks; let a cell write that file"
-            found.append(f"{chapter}: your code names {name}, {why}")
-    return found
+            sentences.append(f"{chapter}: your code names {name}, {why}")
+    return sentences
 
 
-def _given(chapter: str) -> str:
-    """The text and the code of a chapter. They name the files that it provides."""
+def _read_given_text(chapter: str) -> str:
+    """Return the text and the code of a chapter, which name the files that it provides."""
     code = chapters.all_manifests()[chapter].code
     texts = [text for text, _ in cell_matching.marks_of(chapter)]
     return "\n".join([*texts, code.read_text() if code.exists() else ""])
 
 
-def _uses(code: str, path: Path, everything: str) -> bool:
-    """True if the code names a file or folder beside the notebooks, and no cell writes it."""
+def _is_needed(code: str, path: Path, all_code: str) -> bool:
+    """Tell whether code names a file or folder beside the notebooks, which no cell writes."""
     name = re.escape(path.name)
-    if re.search(WRITES + name, everything):
+    if re.search(WRITES + name, all_code):
         return False
     if path.suffix == ".py" and re.search(rf"(?m)^(import|from) {re.escape(path.stem)}\b", code):
         return True
@@ -63,7 +65,7 @@ def _uses(code: str, path: Path, everything: str) -> bool:
 
 
 def _is_only_read(path: str, code: str) -> bool:
-    """Any other mention of a file's name may be the command that makes it."""
+    """Tell whether each mention of a file reads it. Any other may be the command that makes it."""
     name = re.escape(path.rpartition("/")[2])
     reads = re.findall(rf"(?m){READS}\S*/{name}(?![\w.-])(?!{PYTHON_WRITES})", code)
     mentions = re.findall(rf"(?<![\w.-]){name}(?![\w.-])", code)

@@ -47,10 +47,10 @@ def read(path: Path, say: Callable[[str], object] = str) -> list[Student]:
 
     Raises UsageError for a line without an id, and for an id twice.
     """
-    return roster_file.students(roster_file.sheet(path), say)
+    return roster_file.parse_students(roster_file.read_table(path), say)
 
 
-def without_footers(
+def drop_footers(
     lines: list[Student], hand_ins: list[HandIn], earlier_ids: Collection[str] = ()
 ) -> list[Student]:
     """Return the students among a roster's lines. A footer is a student if a hand-in has its id.

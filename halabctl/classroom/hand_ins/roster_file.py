@@ -1,4 +1,4 @@
-"""What the columns of a roster mean, in our own form and in the exports of learning platforms."""
+"""Parse a roster into students, in our own form or as an export of a learning platform."""
 
 import re
 from collections import Counter
@@ -9,11 +9,11 @@ from pathlib import Path
 
 from halab.core.errors import UsageError
 from halabctl.classroom.hand_ins import spreadsheet
-from halabctl.classroom.hand_ins.decoding import plain
+from halabctl.classroom.hand_ins.names import normalize
 from halabctl.classroom.hand_ins.spreadsheet import Sheet
 
 FIX = "write a CSV file whose first line names its columns, one of them `id`"
-#: What a column means -> the names that it may have, as `plain` writes them.
+#: What a column means -> the titles that it may have, in normalized form.
 COLUMNS = {
     "id": "id",
     "login": "username login loginid sisloginid userid netid benutzername anmeldename 用户名",
@@ -29,16 +29,18 @@ COLUMNS = {
     "status": "status",
     "team": "group team gruppe groupe grupo 小组",
 }
+#: A normalized title -> what its column means.
 MEANINGS = {name: meaning for meaning, names in COLUMNS.items() for name in names.split()}
 #: The columns that identify a student in any download.
-LOGINS = ("id", "login", "number", "email", "identifier", "account")
+LOGIN_COLUMNS = ("id", "login", "number", "email", "identifier", "account")
 #: The first of these that a line has is the student's id.
-IDS = (*LOGINS, "participant", "canvas")
+ID_COLUMNS = (*LOGIN_COLUMNS, "participant", "canvas")
 #: Moodle's worksheet writes `Participant 3101`, in the teacher's language.
 PARTICIPANT = re.compile(r"\D+(\d+)")
-#: Titles of its grades, and those that only the German worksheet has. There the identifier is `ID`.
-GRADES = {"grade", "bewertung", "note", "nota", "calificacion", "成绩"}
-GERMAN = {"vollstandigername", "bestwertung", "skala", "zuletztgeandertbewertung"}
+#: The titles of the column with the grades in Moodle's worksheet.
+GRADE_TITLES = {"grade", "bewertung", "note", "nota", "calificacion", "成绩"}
+#: Titles that only the German worksheet has. It calls the participant's column `ID`.
+GERMAN_TITLES = {"vollstandigername", "bestwertung", "skala", "zuletztgeandertbewertung"}
 #: Moodle's own word marks a worksheet whose titles halab does not know.
 MOODLES_WORD = re.compile(r"(Participante?|Partecipante|Deelnemer|Teilnehmer/in) ?\d+")
 #: What tells a remark from a name such as `Sum Li`: a colon, a number, or its first words.
@@ -60,7 +62,7 @@ class Student:
 
     Attributes:
         id: names the student in the results.
-        names: the names that a hand-in of this student may have (`decoding.plain`).
+        names: the names that a hand-in of this student may have (normalized).
         name: the name for people to read.
         logins: the id, logins, student numbers and the address, as the roster writes them.
         platform, number: the platform that exported the roster, and its number of the student.
@@ -92,110 +94,121 @@ class Student:
         return f"line {self.line}, is no student, and was skipped: {' '.join(self.cells)}"
 
 
-def sheet(path: Path) -> Sheet:
+def read_table(path: Path) -> Sheet:
     """Read the table of a roster. Raises UsageError."""
     return spreadsheet.read(
-        path, "the roster", lambda title: MEANINGS.get(plain(title)), allow_spare_cells=True
+        path, "the roster", lambda title: MEANINGS.get(normalize(title)), allow_spare_cells=True
     )
 
 
-def columns(table: Sheet) -> dict[str, int]:
-    """Meaning -> the number of its column. Raises UsageError if none identifies a student."""
-    found: dict[str, int] = {}
-    for number, title in enumerate(table.header):
-        if meaning := MEANINGS.get(plain(title)):
-            found.setdefault(meaning, number)
-    titles = set(map(plain, table.header))
-    firsts = [row[0] for row in table.rows.values()]
-    moodle = any(map(MOODLES_WORD.fullmatch, firsts))
-    if "id" in table.header and "Points Possible" not in firsts:  # our own form; Canvas writes `ID`
-        found["id"] = table.header.index("id")
-    elif "id" in found and "section" in titles and titles & {"student", "sisloginid", "sisuserid"}:
-        found["canvas"] = found.pop("id")
-    elif found.get("id") == 0 and (moodle or ("bewertung" in titles and titles & GERMAN)):
-        found["participant"] = found.pop("id")
-    worksheet = moodle or titles & {*GRADES, "maximumgrade"}
-    if "participant" in found and ("id" in found or not worksheet):
-        found.setdefault("identifier", found.pop("participant"))
-    if not found.keys() & set(IDS):
-        has = ", ".join(table.header)[:200]
-        raise UsageError(f"{table.path} has a line without an id: its columns are {has}", fix=FIX)
-    return found
+def _find_columns(table: Sheet) -> dict[str, int]:
+    """Return what each column means -> its index.
+
+    Raises UsageError if none identifies a student.
+    """
+    indexes: dict[str, int] = {}
+    for index, title in enumerate(table.header):
+        if meaning := MEANINGS.get(normalize(title)):
+            indexes.setdefault(meaning, index)
+    titles = set(map(normalize, table.header))
+    first_column = [row[0] for row in table.rows.values()]
+    has_participants = any(map(MOODLES_WORD.fullmatch, first_column))
+    if (
+        "id" in table.header and "Points Possible" not in first_column
+    ):  # our own form; Canvas writes `ID`
+        indexes["id"] = table.header.index("id")
+    elif (
+        "id" in indexes and "section" in titles and titles & {"student", "sisloginid", "sisuserid"}
+    ):
+        indexes["canvas"] = indexes.pop("id")
+    elif indexes.get("id") == 0 and (
+        has_participants or ("bewertung" in titles and titles & GERMAN_TITLES)
+    ):
+        indexes["participant"] = indexes.pop("id")
+    is_worksheet = has_participants or titles & {*GRADE_TITLES, "maximumgrade"}
+    if "participant" in indexes and ("id" in indexes or not is_worksheet):
+        indexes.setdefault("identifier", indexes.pop("participant"))
+    if not indexes.keys() & set(ID_COLUMNS):
+        title_list = ", ".join(table.header)[:200]
+        raise UsageError(
+            f"{table.path} has a line without an id: its columns are {title_list}", fix=FIX
+        )
+    return indexes
 
 
-def students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
-    """The students of a roster. `say` gets a sentence for each line that is in doubt.
+def parse_students(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
+    """Return the students of a roster. `say` gets a sentence for each thing that is in doubt.
 
     Raises UsageError for a line without an id, and for an id twice.
     """
-    found = []
-    for line in read_lines(table, say):
+    student_lines = []
+    for line in parse_lines(table, say):
         if line.is_footer:
             say(f"{table.path}, {line.skip_note}")
         else:
-            found.append(line)
-    return found
+            student_lines.append(line)
+    return student_lines
 
 
-def read_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
-    """The students of a roster, and then its footers. `say` gets a sentence for an unclear id.
+def parse_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
+    """Return the students of a roster, and then its footers.
 
-    Raises UsageError for a line without an id, and for an id twice.
+    `say` gets a sentence for each doubt.
     """
     if table.encoding_note:
         say(table.encoding_note)
-    places, aliases = columns(table), _find_aliases(table)
-    found: dict[str, Student] = {}
+    indexes, aliases = _find_columns(table), _find_aliases(table)
+    students_by_id: dict[str, Student] = {}
     footers = []
     # Brightspace writes `#` before ids, so that Excel keeps their zeros. It has no column `id`.
-    mark = "" if "id" in table.header else "#"
+    id_prefix = "" if "id" in table.header else "#"
     for number, row in table.rows.items():
-        line = {meaning: row[at].removeprefix(mark) for meaning, at in places.items()}
+        line = {meaning: row[index].removeprefix(id_prefix) for meaning, index in indexes.items()}
         name = line.get("name") or f"{line.get('last')}, {line.get('first')}"
         if "canvas" in line and (not line["canvas"] or name == "Student, Test"):
             continue  # its lines about the assignments, and its test student
         filled = [cell for cell in row if cell]
         where = f"{table.path}, line {number},"
-        if _is_footer(line, filled, found):
+        if _is_footer(line, filled, students_by_id):
             footer = Student("", frozenset(), line=number)
             with suppress(UsageError):  # a remark needs no id
-                footer = _student(line, filled, number, where)
+                footer = _parse_student(line, filled, number, where)
             footers.append(replace(footer, cells=tuple(filled), is_footer=True))
             continue
-        student = _student(line, filled, number, where)
+        student = _parse_student(line, filled, number, where)
         student = replace(student, aliases=tuple(cell for cell in filled if cell in aliases))
         # A platform ignores capitals. In the teacher's own column `id`, they may tell two apart.
         key = student.id if "id" in table.header else student.id.casefold()
-        if other := found.get(key):
+        if other := students_by_id.get(key):
             message = f"{table.path} has {student.id} twice, in lines {other.line} and {number}"
             raise UsageError(message, fix="give every student an id of their own")
-        found[key] = student
-        if number in table.overlong_lines and places.get(
+        students_by_id[key] = student
+        if number in table.overlong_lines and indexes.get(
             "id"
         ):  # nothing can shift the first column
             say(f"{table.path}, line {number}, has more cells than titles; is {student.id} the id?")
-    if not found:
+    if not students_by_id:
         raise UsageError(f"{table.path} has no student", fix="write one line for each student")
-    return [*found.values(), *footers]
+    return [*students_by_id.values(), *footers]
 
 
 def _find_aliases(table: Sheet) -> set[str]:
-    """The values that identify one student each, in the columns that hold no name, team or status.
+    """Return the values that identify one student each, from columns without names or teams.
 
     Most lines have a value in such a column, which is a single word that no other line has.
     """
     rows = list(table.rows.values())
     lines_with = Counter(value for row in rows for value in {cell.casefold() for cell in row})
-    found: set[str] = set()
+    aliases: set[str] = set()
     for column, title in enumerate(table.header):
-        if MEANINGS.get(plain(title), "login") not in LOGINS:
+        if MEANINGS.get(normalize(title), "login") not in LOGIN_COLUMNS:
             continue
         words = [row[column] for row in rows if re.fullmatch(r"\S+", row[column])]
         unique = [word for word in words if lines_with[word.casefold()] == 1]
         if 2 * len(unique) >= len(rows):
             # A number may be a grade, and a single letter a section.
-            found.update(word for word in unique if len(word) > 1 and any(map(str.isalpha, word)))
-    return found
+            aliases.update(word for word in unique if len(word) > 1 and any(map(str.isalpha, word)))
+    return aliases
 
 
 def _is_footer(line: dict[str, str], filled: list[str], above: dict[str, Student]) -> bool:
@@ -204,7 +217,7 @@ def _is_footer(line: dict[str, str], filled: list[str], above: dict[str, Student
     `line` has meaning -> cell, `filled` the cells that are not empty, and `above` the students so
     far, by id. The first word alone proves nothing, because a student may be called Sum.
     """
-    id = next((line[meaning] for meaning in IDS if meaning in line), "")
+    id = next((line[meaning] for meaning in ID_COLUMNS if meaning in line), "")
     return (
         id.startswith("=")  # a formula
         or _is_count(filled, above)
@@ -246,10 +259,15 @@ def _is_remark(id: str, line: dict[str, str], filled: list[str], above: dict[str
     return are_ids_single_words and not names and REMARK.search(id) is not None
 
 
-def _student(line: dict[str, str], filled: list[str], number: int, where: str) -> Student:
+def _parse_student(line: dict[str, str], filled: list[str], number: int, where: str) -> Student:
+    """Make a student of a line. Raises UsageError if it has no usable id.
+
+    `line` has meaning -> cell, and `filled` all cells that are not empty. `number` is the line's
+    number, and `where` names the line in messages.
+    """
     if participant := PARTICIPANT.fullmatch(line.get("participant", "")):
         line["participant"] = participant[1]
-    ids = [line[meaning] for meaning in IDS if line.get(meaning)]
+    ids = [line[meaning] for meaning in ID_COLUMNS if line.get(meaning)]
     if not ids or line.get("id") == "":
         raise UsageError(f"{where} is a line without an id", fix="give every student an id")
     if re.fullmatch(r"\d[.,]\d+E\+\d+", ids[0]):
@@ -263,13 +281,13 @@ def _student(line: dict[str, str], filled: list[str], number: int, where: str) -
         last, first = (part.strip() for part in name.split(",", 1))
     elif name and not last:
         first, _, last = name.rpartition(" ")
-    logins = tuple(line[meaning] for meaning in LOGINS if line.get(meaning))
+    logins = tuple(line[meaning] for meaning in LOGIN_COLUMNS if line.get(meaning))
     platform = ""
     if participant:
         platform = "Moodle"
     elif "canvas" in line:
         platform = "Canvas"
-    names = frozenset(filter(None, map(plain, (name, first + last, last + first, *logins))))
+    names = frozenset(filter(None, map(normalize, (name, first + last, last + first, *logins))))
     return Student(
         id=ids[0],
         names=names,

@@ -19,7 +19,7 @@ from pathlib import Path, PurePosixPath
 from halab.core.errors import StudentError, UsageError
 from halabctl.classroom.hand_ins import archives, plain_folders
 from halabctl.classroom.hand_ins.archives import Upload
-from halabctl.classroom.hand_ins.hand_in import SIDE_FILE, HandIn, Notebook, is_notebook
+from halabctl.classroom.hand_ins.hand_in import SIDE_FILE, HandIn, HandInFile, is_notebook
 from halabctl.classroom.hand_ins.layouts import Layouts, Sender
 
 #: The folders of a course in which nbgrader keeps the teacher's own notebooks.
@@ -30,7 +30,7 @@ Folder = tuple[str, ...]
 
 @dataclass(frozen=True)
 class _OwnedFile:
-    """A file with its student. `sender` and `claim` are as in `Notebook`."""
+    """A file with its student. `sender` and `claim` are as in `HandInFile`."""
 
     student: str
     upload: Upload
@@ -38,7 +38,7 @@ class _OwnedFile:
     claim: Sender | None = None
 
 
-def find(
+def find_hand_ins(
     paths: Iterable[Path], pattern: str | None = None, earlier_pattern: str = ""
 ) -> list[HandIn]:
     """Return the hand-ins in these folders, archives and notebooks, sorted by student.
@@ -57,7 +57,7 @@ def find(
     listings = []  # the files of each path
     backups = []
     for path in paths:
-        uploads = archives.listed(path)
+        uploads = archives.list_files(path)
         listings.append([upload for upload in uploads if not _is_jupyter_backup(upload)])
         backups += [upload for upload in uploads if _is_jupyter_backup(upload)]
     if earlier_pattern and not pattern and _matches_a_notebook(earlier_pattern, chain(*listings)):
@@ -89,14 +89,14 @@ def _collect_hand_ins(files: list[_OwnedFile], backups: list[Upload]) -> list[Ha
     """Gather the files into one hand-in for each student, each file with the backups beside it."""
     backups_by_folder = defaultdict(list)
     for backup in backups:
-        backups_by_folder[backup.place.parent.parent].append(Notebook(backup.place, backup.read))
+        backups_by_folder[backup.place.parent.parent].append(HandInFile(backup.place, backup.read))
     hand_ins: dict[str, HandIn] = {}
     for file in files:
         hand_in, upload = hand_ins.setdefault(file.student, HandIn(file.student)), file.upload
         checkpoints = tuple(backups_by_folder[upload.place.parent])
         target = hand_in.notebooks if is_notebook(upload) else hand_in.others
         target.append(
-            Notebook(
+            HandInFile(
                 upload.place, upload.read, file.sender, upload.changed, file.claim, checkpoints
             )
         )
@@ -116,7 +116,7 @@ def _assign_by_pattern(listings: list[list[Upload]], pattern: str) -> list[_Owne
     for uploads in listings:
         layouts = Layouts(uploads)
         for upload in filter(is_notebook, uploads):
-            senders = layouts.senders(upload.place)
+            senders = layouts.find_senders(upload.place)
             student = _extract_student(upload.place, pattern)
             files.append(_OwnedFile(student, upload, senders[0] if senders else None))
     return files
@@ -166,7 +166,7 @@ def _assign_one_path(
     layouts = Layouts(uploads)
     files, plain_uploads, claims = [], [], {}
     for upload in uploads:
-        senders = layouts.senders(upload.place)  # several for a team
+        senders = layouts.find_senders(upload.place)  # several for a team
         if senders and senders[0].above not in student_folders:
             files += [_OwnedFile(sender.label, upload, sender) for sender in senders]
         else:

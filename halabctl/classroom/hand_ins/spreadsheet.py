@@ -16,7 +16,7 @@ lazy import openpyxl
 
 from halab.core.errors import UsageError
 from halab.core.unicode_files import decode_unicode
-from halabctl.classroom.hand_ins.decoding import plain
+from halabctl.classroom.hand_ins.names import normalize
 
 #: Bytes and lines of the largest table.
 LARGEST, LONGEST = 20_000_000, 50_000
@@ -87,7 +87,7 @@ def read(
     width = len(header)
     rows, raw_rows, overlong_lines = {}, {}, []
     for number, raw_row in enumerate(reading.rows[header_index + 1 :], header_index + 2):
-        if prose_column and header and plain(header[-1]) == prose_column:
+        if prose_column and header and normalize(header[-1]) == prose_column:
             raw_row = [*raw_row[: width - 1], separator.join(raw_row[width - 1 :])]
         row = _trim_row(map(_clean_cell, raw_row))
         if any(row[width:]):
@@ -96,7 +96,7 @@ def read(
                 message = f"{path}, line {number}, has more cells than the header has names"
                 raise UsageError(message, fix=f'put a value with "{separator}" in double quotes')
             overlong_lines.append(number)
-        if any(map(plain, row)) and row != header:
+        if any(map(normalize, row)) and row != header:
             rows[number] = (row + [""] * width)[:width]
             raw_rows[number] = (raw_row + [""] * width)[:width]
     note = reading.encoding_note

@@ -10,10 +10,10 @@ from enum import IntEnum
 from itertools import combinations_with_replacement
 
 from halab.course import chapters
-from halabctl.classroom.hand_ins.decoding import plain, words
 from halabctl.classroom.hand_ins.file_name_encodings import list_spellings
-from halabctl.classroom.hand_ins.hand_in import NOTEBOOK_ENDING, HandIn, Notebook
-from halabctl.classroom.hand_ins.layouts import Sender, _canvas
+from halabctl.classroom.hand_ins.hand_in import NOTEBOOK_ENDING, HandIn, HandInFile
+from halabctl.classroom.hand_ins.layouts import Sender, read_canvas_marks
+from halabctl.classroom.hand_ins.names import normalize, split_words
 from halabctl.classroom.hand_ins.roster_file import Student
 
 #: Moodle's number of a hand-in, after the student's name.
@@ -120,7 +120,7 @@ class StudentIndex:
 
     # -- whose is a file ---------------------------------------------------------------------------
 
-    def match_file(self, label: str, file: Notebook, claimed_id: str) -> list[Match]:
+    def match_file(self, label: str, file: HandInFile, claimed_id: str) -> list[Match]:
         """Return whom a file may belong to; for a team's upload, one match for each member.
 
         `label` is the name of its hand-in, and `claimed_id` the id that `halab submit` wrote there.
@@ -138,19 +138,19 @@ class StudentIndex:
             ids, depth = match.ids, match.depth
         return [Match(ids, depth, sender if ids == sender_ids else None)]
 
-    def _find_disguised_canvas_sender(self, label: str, file: Notebook) -> Sender | None:
+    def _find_disguised_canvas_sender(self, label: str, file: HandInFile) -> Sender | None:
         """Return Canvas's sender of a file whose own name imitates another platform.
 
         Canvas writes its sender first, and whatever follows is the student's choice.
         """
         if not file.sender or file.sender.platform == "Canvas" or label != file.sender.label:
             return None
-        for sender in _canvas(file.place.parts, len(file.sender.above)):
+        for sender in read_canvas_marks(file.place.parts, len(file.sender.above)):
             if self.find_by_name(sender.name) and not self.by_login.get(sender.name.casefold()):
                 return replace(sender, above=file.sender.above)
         return None
 
-    def _find_by_outer_folders(self, file: Notebook) -> set[str]:
+    def _find_by_outer_folders(self, file: HandInFile) -> set[str]:
         """Return the students whom the teacher's path, or a folder above the upload, names."""
         path_name, folders = file.place.parts[0], []
         names = self.names_in_path[path_name]
@@ -163,7 +163,7 @@ class StudentIndex:
                 return ids
         return set()
 
-    def _match_upload(self, file: Notebook, sender: Sender, sender_ids: set[str]) -> list[Match]:
+    def _match_upload(self, file: HandInFile, sender: Sender, sender_ids: set[str]) -> list[Match]:
         """Match a file that came through a platform."""
         if members := self._find_team_members(sender):
             return [Match({id}, sender=replace(sender, team=True)) for id in sorted(members)]
@@ -175,24 +175,24 @@ class StudentIndex:
         return [Match(sender_ids, sender=sender)]
 
     def _match_plain_file(
-        self, label: str, file: Notebook, sender_ids: set[str], claimed_id: str
+        self, label: str, file: HandInFile, sender_ids: set[str], claimed_id: str
     ) -> Match:
         """Match a file by the names in its path, from the outermost to the innermost."""
         path_name, *inner_parts = file.place.parts
         folder, *member_folders = label.split("/")
-        is_batch = folder == path_name or all(map(_BATCH.fullmatch, words(folder)))
+        is_batch = folder == path_name or all(map(_BATCH.fullmatch, split_words(folder)))
         may_be_person = not is_batch and not member_folders
         ids = self.find_by_file_name(label) or self.find_by_file_name(folder)
         ids = self._narrow_by_cells(ids, folder if may_be_person else "")
         if ids and (len(ids) == 1 or self.find_by_file_name(folder)):
             return Match(ids)
-        is_full_name = may_be_person and len([w for w in words(folder) if w.isalpha()]) > 1
+        is_full_name = may_be_person and len([w for w in split_words(folder) if w.isalpha()]) > 1
         # A batch's folder names nobody, so a name inside it is as good as that of an upload.
         inner_depth = Depth.UPLOAD if is_batch else Depth.INSIDE_UPLOAD
         file_name = NOTEBOOK_ENDING.sub("", file.place.name)
         for text in (*member_folders, *inner_parts[:-1], file_name, path_name):
             ids = self.find_by_file_name(text)
-            if is_full_name and plain(self._chapter_name.sub("", text)).isdigit():
+            if is_full_name and normalize(self._chapter_name.sub("", text)).isdigit():
                 ids = {id for id in ids if _may_be_same_name(folder, self.students[id].name)}
             if ids:
                 is_member = not is_batch and text in member_folders
@@ -292,7 +292,7 @@ class StudentIndex:
                 or self.find_by_login(bare)
                 or self.find_by_name(bare)
                 or self.find_by_login(self.extract_login(text))
-                or self._find_by_words(words(bare)[:_MOST_WORDS])
+                or self._find_by_words(split_words(bare)[:_MOST_WORDS])
             )
         return self._file_name_cache[text]
 
@@ -307,13 +307,13 @@ class StudentIndex:
             return ""
         # Another student's id or name is no filler, even if it looks like one.
         is_filler = [
-            bool(_FILLER.fullmatch(plain(token[0]))) and _name_key(token[0]) not in self.by_name
+            bool(_FILLER.fullmatch(normalize(token[0]))) and _name_key(token[0]) not in self.by_name
             for token in tokens
         ]
         for first, last in combinations_with_replacement(range(len(tokens)), 2):
             login = bare[tokens[first].start() : tokens[last].end()]
             is_alone = all(is_filler[:first] + is_filler[last + 1 :])
-            if is_alone and not _FILLER.fullmatch(plain(login)) and self.find_by_login(login):
+            if is_alone and not _FILLER.fullmatch(normalize(login)) and self.find_by_login(login):
                 return login
         return ""
 
@@ -328,7 +328,7 @@ class StudentIndex:
         explained_by_anyone = set[int]().union(*explained.values())
         ids = set()
         for id, positions in explained.items():
-            student_words = words(self.students[id].name)
+            student_words = split_words(self.students[id].name)
             for position, word in enumerate(name_words):
                 is_filler = _FILLER.fullmatch(word) and position not in explained_by_anyone
                 if not (position in positions or word in student_words or is_filler):
@@ -343,13 +343,13 @@ class StudentIndex:
 
 def is_canvas_group(sender: Sender, member: Student | None) -> bool:
     """Tell whether an upload has a group's name, which Canvas writes with one member's number."""
-    is_listed = member is not None and plain(sender.name) == plain(member.team) != ""
+    is_listed = member is not None and normalize(sender.name) == normalize(member.team) != ""
     return sender.platform == "Canvas" and bool(is_listed or re.search("team|gro?up", sender.name))
 
 
 def _name_key(name: str) -> str:
     """Normalize a name. A number loses its leading zeros, as it does in a spreadsheet."""
-    text = plain(name)
+    text = normalize(name)
     return (text.lstrip("0") or "0") if text.isdigit() else text
 
 
@@ -366,7 +366,7 @@ def _team_key(name: str) -> str:
 
 def _rotate_words(name: str) -> list[str]:
     """Return `annaberg` and `berganna` for Anna Berg: the name as it begins at each word."""
-    parts = words(name)
+    parts = split_words(name)
     return ["".join(parts[start:] + parts[:start]) for start in range(len(parts))]
 
 
@@ -374,13 +374,13 @@ def _may_be_same_name(name: str, roster_name: str) -> bool:
     """Tell whether a name may be the roster's: in ASCII, with fewer words, or in another script."""
     lower = roster_name.casefold()
     for written in (lower, lower.translate(_UMLAUTS), lower.encode("ascii", "ignore").decode()):
-        if plain(name) in _rotate_words(written):
+        if normalize(name) in _rotate_words(written):
             return True
-    name_words, roster_words = set(words(name)), set(words(roster_name))
+    name_words, roster_words = set(split_words(name)), set(split_words(roster_name))
     if name_words <= roster_words or roster_words <= name_words:
         return True
     return _has_latin_letter(name) != _has_latin_letter(roster_name) and not re.search(r"\d", name)
 
 
 def _has_latin_letter(name: str) -> bool:
-    return re.search("[a-z]", plain(name)) is not None
+    return re.search("[a-z]", normalize(name)) is not None

@@ -3,8 +3,8 @@
 from collections import defaultdict
 from collections.abc import Mapping
 
-from halabctl.classroom.hand_ins.choosing import Seen
-from halabctl.classroom.hand_ins.matching import Planned
+from halabctl.classroom.hand_ins.choosing import NotebookSummary
+from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records.counting import Attempt, counting
 
@@ -13,7 +13,7 @@ Attempts = Mapping[str, Mapping[str, list[Attempt]]]
 
 
 def mark_attempts_of_other_teams(
-    recorded: Attempts, planned: list[Planned], outcomes: Mapping[str, Outcome]
+    recorded: Attempts, planned: list[StudentPlan], outcomes: Mapping[str, Outcome]
 ) -> None:
     """Set `of_other_team` in the attempts of a download, before these are added to `recorded`."""
     owners: dict[str, set[str]] = defaultdict(set)  # a work -> the students whose own it is
@@ -21,55 +21,62 @@ def mark_attempts_of_other_teams(
     for student, chapters in recorded.items():
         for attempts in chapters.values():
             for attempt in attempts:
-                recorded_files.add(_file_of(attempt))
+                recorded_files.add(_identify_file(attempt))
                 if not attempt.of_other_team:
                     owners[attempt.work].add(student)
     senders: dict[str, set[str]] = defaultdict(set)  # a notebook -> who hands it in now
     downloaded_files = set()
     for plan in planned:
-        for _, new in plan.found:
+        for _, new in plan.candidates:
             senders[new.notebook].add(plan.entry.student)
-            downloaded_files.add(_file_of(new))
+            downloaded_files.add(_identify_file(new))
     for plan in planned:
         student, outcome = plan.entry.student, outcomes.get(plan.entry.student)
         with_points = {part.name for part in outcome.chapters if part.points} if outcome else set()
-        for seen, new in plan.found:
-            known = recorded.get(student, {}).get(seen.chapter, [])
+        for summary, new in plan.candidates:
+            known = recorded.get(student, {}).get(summary.chapter, [])
             earned, team = counting(known), plan.team & senders[new.notebook]
-            if repeated := [old for old in known if _file_of(old) == _file_of(new)]:
+            if repeated := [old for old in known if _identify_file(old) == _identify_file(new)]:
                 new.of_other_team = all(old.of_other_team for old in repeated)
-            elif earned and seen.chapter in with_points and len(team) > 1:
+            elif earned and summary.chapter in with_points and len(team) > 1:
                 # The teacher has corrected the roster's teams, and names the same download again.
                 is_correction = (
-                    _file_of(new) in recorded_files and _file_of(earned) in downloaded_files
+                    _identify_file(new) in recorded_files
+                    and _identify_file(earned) in downloaded_files
                 )
                 if earned.answered and not earned.guessed and not is_correction:
-                    new.of_other_team = _is_of_other_team(student, team, seen, new, earned, owners)
+                    new.of_other_team = _is_of_other_team(
+                        student, team, summary, new, earned, owners
+                    )
 
 
 def _is_of_other_team(
     student: str,
     team: set[str],
-    seen: Seen,
+    summary: NotebookSummary,
     new: Attempt,
     earned: Attempt,
     owners: Mapping[str, set[str]],
 ) -> bool:
-    """Whether `new`, which `team` hands in, does not go on from a member's `earned` attempt."""
+    """Tell whether a team's `new` attempt does not go on from what a member has `earned`.
+
+    It does go on if the whole team had that earlier work, or half of a team with the same name.
+    `owners` has each work -> the students whose own it is.
+    """
     if new.work == earned.work:
         return False
     if owners.get(new.work) and student not in owners[new.work]:
         return True  # a new teammate has brought this notebook along
     if len(new.unanswered) < len(earned.unanswered):
         return False  # the earlier attempt was only a draft
-    stayed = team & owners[earned.work]
-    name = seen.file.sender.name if seen.file.sender else ""
-    has_same_name = bool(name) and any(
-        f"/{name}_" in f"/{place}" for place in (earned.place, *earned.places)
+    old_members = team & owners[earned.work]
+    team_name = summary.file.sender.name if summary.file.sender else ""
+    has_same_name = bool(team_name) and any(
+        f"/{team_name}_" in f"/{place}" for place in (earned.place, *earned.places)
     )
-    return not (stayed == team or (has_same_name and 2 * len(stayed) >= len(team)))
+    return not (old_members == team or (has_same_name and 2 * len(old_members) >= len(team)))
 
 
-def _file_of(attempt: Attempt) -> tuple[str, str, float]:
-    """What tells a file in a download from all other files."""
+def _identify_file(attempt: Attempt) -> tuple[str, str, float]:
+    """Return what tells a file in a download from all other files."""
     return attempt.place, attempt.notebook, attempt.changed

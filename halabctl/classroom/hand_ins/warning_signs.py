@@ -13,11 +13,15 @@ from dataclasses import replace
 
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import choosing, copying
-from halabctl.classroom.hand_ins.choosing import Choice, Seen
+from halabctl.classroom.hand_ins.choosing import Choice, NotebookSummary
 
 
 def describe_origin(
-    notebook: Seen, team: set[str], edition_owners: dict[str, set[str]], *, is_on_roster: bool
+    notebook: NotebookSummary,
+    team: set[str],
+    edition_owners: dict[str, set[str]],
+    *,
+    is_on_roster: bool,
 ) -> list[str]:
     """Return notes if a notebook is ours, is from another's edition, or lets halab do the work."""
     notes = ["is the course's own notebook, with our solutions"] if notebook.ours else []
@@ -38,17 +42,17 @@ def describe_origin(
     return [f"{notebook.chapter} {note}" for note in notes]
 
 
-def note_equal_files(
+def flag_equal_files(
     choices: dict[str, Choice], teams: dict[str, set[str]], edition_owners: dict[str, set[str]]
 ) -> None:
     """Add a note to the very same file of several students, except a team and the file's owner."""
     senders: dict[str, list[str]] = defaultdict(list)  # a file's digest -> students
     for student, choice in choices.items():
-        for digest in {notebook.digest for notebook, _ in choice.found}:
+        for digest in {notebook.digest for notebook, _ in choice.candidates}:
             senders[digest].append(student)
     for student, choice in choices.items():
         team = teams[student]
-        for notebook, attempt in choice.found:
+        for notebook, attempt in choice.candidates:
             if not (attempt.answered and team.isdisjoint(edition_owners[notebook.variant.toml])):
                 continue
             if others := [sender for sender in senders[notebook.digest] if sender not in team]:
@@ -56,7 +60,7 @@ def note_equal_files(
                 attempt.notes.append(f"{notebook.chapter} is the same file as that of {whose}")
 
 
-def note_copying(
+def flag_copying(
     choices: dict[str, Choice], teams: dict[str, set[str]], editions: dict[str, Variant]
 ) -> None:
     """Add a note to each answer with a classmate's subnet or comments, except within a team.
@@ -66,15 +70,17 @@ def note_copying(
     subnet_owners = _find_subnet_owners(choices, editions)
     comments: dict[str, dict[str, frozenset[str]]] = defaultdict(dict)  # by chapter and student
     for student, choice in choices.items():
-        for notebook, _ in choice.counts.values():
+        for notebook, _ in choice.chosen.values():
             comments[notebook.chapter][student] = notebook.traces.comments
-    comment_notes = {name: copying.note_comments(texts, teams) for name, texts in comments.items()}
+    comment_notes = {
+        name: copying.describe_shared_comments(texts, teams) for name, texts in comments.items()
+    }
     for student, choice in choices.items():
-        for notebook, attempt in choice.counts.values():
+        for notebook, attempt in choice.chosen.values():
             # Another note already names the edition that the whole notebook is from.
             subnets = notebook.traces.subnets - {notebook.variant.subnet}
             traces = replace(notebook.traces, subnets=subnets)
-            notes = copying.note_subnets(traces, teams[student], subnet_owners)
+            notes = copying.describe_foreign_subnets(traces, teams[student], subnet_owners)
             if student in comment_notes[notebook.chapter]:
                 notes.append(comment_notes[notebook.chapter][student])
             attempt.notes += [f"{notebook.chapter} {note}" for note in notes]
@@ -86,7 +92,7 @@ def _find_subnet_owners(
     """Return subnet -> the students whose edition has it; empty if nobody has a personal one."""
     in_use = []
     for student, choice in choices.items():
-        for notebook, _ in choice.counts.values():
+        for notebook, _ in choice.chosen.values():
             if notebook.variant != Variant():
                 in_use.append((student, notebook.variant))
     owners = defaultdict(set)

@@ -69,7 +69,7 @@ class ClassRecord(BaseModel):
     def shown(self, entry: Entry, due: list[str]) -> Entry:
         """An entry with what counts in these chapters."""
         counts = {name: one for name, one in self.counts(entry.student).items() if name in due}
-        return entry.showing(counts).model_copy(update={"due": due})
+        return entry.copy_with_attempts(counts).model_copy(update={"due": due})
 
     def add(
         self, entries: list[Entry], graded: Iterable[str], *, roster: bool

@@ -18,7 +18,7 @@ class Attempt(BaseModel):
         digests: of the files with this content, and of the code that the grader runs.
         notebook: the digest under which the results keep one of these files.
         when, packed: the platform's time, and that of `halab submit`; empty if there is none.
-        answered, begun, ours: see `halabctl.classroom.hand_ins.choosing.Seen`.
+        answered, begun, ours: see `halabctl.classroom.hand_ins.choosing.NotebookSummary`.
         guessed: only a name inside the upload makes it this student's.
         of_other_team: a team handed it in, after the student had earned the chapter in another.
         aside: it does not count, because `--only` or a migration has left it out.

@@ -8,14 +8,14 @@ import pytest
 
 from halab.core import manifests
 from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.hand_in import Notebook
+from halabctl.classroom.hand_ins.hand_in import HandInFile
 
-SEE, COPY_OF = choosing.see, copies.copy_of
+SEE, COPY_OF = choosing.summarize, copies.make_copy
 
 
 @cache
-def see_once(data: bytes) -> choosing.Seen:
-    return SEE(Notebook(PurePosixPath(), lambda: data))
+def see_once(data: bytes) -> choosing.NotebookSummary:
+    return SEE(HandInFile(PurePosixPath(), lambda: data))
 
 
 @cache
@@ -27,14 +27,14 @@ def copy_once(data: bytes) -> copies.Copy:
 def notebooks_are_read_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Many tests hand in the same bytes. Only a teacher's folder can change what these mean."""
 
-    def see(file: Notebook) -> choosing.Seen:
+    def see(file: HandInFile) -> choosing.NotebookSummary:
         return SEE(file) if manifests.own_folders() else replace(see_once(file.read()), file=file)
 
     def copy_of(data: bytes) -> copies.Copy:
         return COPY_OF(data) if manifests.own_folders() else copy_once(data)
 
-    monkeypatch.setattr(choosing, "see", see)
-    monkeypatch.setattr(copies, "copy_of", copy_of)
+    monkeypatch.setattr(choosing, "summarize", see)
+    monkeypatch.setattr(copies, "make_copy", copy_of)
 
 
 @pytest.fixture

@@ -38,7 +38,7 @@ def test_an_update_leaves_only_removed_predictions_in_the_old_copy(work, tmp_pat
 @pytest.mark.parametrize("lost", LOSSES)
 def test_a_hand_in_runs_its_answers_and_no_old_given_cell(work, chapter, lost):
     old = read(work, chapter)
-    copy, seen = copies.copy_of(saved(old, lost)), see(saved(old, lost))
+    copy, seen = copies.make_copy(saved(old, lost)), see(saved(old, lost))
     assert (copy.chapter, copy.withheld) == (chapter, "")
     assert_merged(old, copy)
     assert (seen.unanswered, seen.shortcuts, seen.left_out) == ((), (), ())

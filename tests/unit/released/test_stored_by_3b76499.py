@@ -53,7 +53,7 @@ def test_every_answer_in_a_zip_of_halab_submit_is_graded(tmp_path):
     path = tmp_path / "ada.zip"
     with zipfile.ZipFile(unpack("class-3b76499", tmp_path) / "week2.zip") as download:
         path.write_bytes(download.read("Ada North_21_assignsubmission_file/ada.zip"))
-    (ada,) = search.find([path])
+    (ada,) = search.find_hand_ins([path])
     names = ["01-environment", "02-corosync"]
     prepared = job_of(ada, names)
     assert prepared.student == "ada"

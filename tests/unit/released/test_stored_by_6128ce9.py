@@ -26,7 +26,7 @@ def test_every_answer_stays_in_an_update_and_runs_in_a_hand_in(work, tmp_path, c
     assert "stays as it is" not in work_copies.provide(tmp_path, chapter, "pacemaker", "student")
     answers = {cell.source for cell in old.cells if cell_matching.is_exercise(cell)}
     assert {*answers, "A note of my own."} <= {one.source for one in read(tmp_path, chapter).cells}
-    copy = copies.copy_of(saved(old))
+    copy = copies.make_copy(saved(old))
     assert (copy.withheld, copy.notes) == ("", ())
     assert_merged(old, copy)
 
@@ -34,7 +34,7 @@ def test_every_answer_stays_in_an_update_and_runs_in_a_hand_in(work, tmp_path, c
 @pytest.mark.parametrize("lost", LOSSES)
 def test_a_hand_in_of_chapter_17_gets_the_new_given_cell(work, lost):
     old = read(work, "17-monitoring")
-    copy = copies.copy_of(saved(old, lost))
+    copy = copies.make_copy(saved(old, lost))
     assert "17-bound" in {cell.id for cell in copy.notebook.cells} - {cell.id for cell in old.cells}
     assert_merged(old, copy)
 
@@ -43,7 +43,7 @@ def test_a_hand_in_of_chapter_17_gets_the_new_given_cell(work, lost):
 def test_an_own_cell_keeps_the_name_that_the_first_cell_gave_a_node(work, lost):
     old = read(work, "06-drills")
     old.cells.insert(20, nbformat.v4.new_code_cell("%%node {old.name}\nhostname"))
-    copy = copies.copy_of(saved(old, lost))
+    copy = copies.make_copy(saved(old, lost))
     assert not copy.withheld and "first = old = lab.nodes[0]" in copy.code_texts[2]
 
 
@@ -61,7 +61,7 @@ def test_an_own_cell_keeps_the_name_that_the_first_cell_gave_a_node(work, lost):
 def test_that_name_stays_however_the_own_cells_use_it(work, own):
     old = read(work, "06-drills")
     old.cells[20:20] = map(nbformat.v4.new_code_cell, own)
-    copy = copies.copy_of(saved(old))
+    copy = copies.make_copy(saved(old))
     assert not copy.withheld and "first = old = lab.nodes[0]" in copy.code_texts[2]
 
 
@@ -69,14 +69,14 @@ def test_that_name_stays_however_the_own_cells_use_it(work, own):
 def test_an_import_that_worked_in_0_7_gives_no_grade(work, line):
     old = read(work, "06-drills")
     old.cells.insert(20, nbformat.v4.new_code_cell(f"from halab.{line}"))
-    assert "which halab no longer has" in copies.copy_of(saved(old)).withheld
+    assert "which halab no longer has" in copies.make_copy(saved(old)).withheld
 
 
 def test_without_ids_an_own_cell_in_the_place_of_a_deleted_check_runs(work):
     old = read(work, "06-drills")
     place = next(n for n, cell in enumerate(old.cells) if cell.id.startswith("check-"))
     old.cells[place] = nbformat.v4.new_code_cell("mine = 1")
-    copy = copies.copy_of(saved(old, "ids and metadata"))
+    copy = copies.make_copy(saved(old, "ids and metadata"))
     assert not copy.withheld and "mine = 1" in copy.code_texts
 
 
@@ -122,7 +122,7 @@ def test_a_stored_grade_stays_when_its_copy_would_get_none(grade, teacher, work,
     old.cells = [cell for cell in old.cells if cell.id != "01-09"]
     with monkeypatch.context() as earlier:
         earlier.setattr(notebooks, "gone", lambda chapter: set())
-        earlier.setattr(copies, "_fitted", lambda release, own, added: release)
+        earlier.setattr(copies, "_insert_student_code", lambda release, own, added: release)
         total = grade(saved(old))[1]["points"]
     said, row = grade(saved(old) + b"\n")  # saved again, so its bytes are new
     assert total and row["points"] == total and "no grade" not in said

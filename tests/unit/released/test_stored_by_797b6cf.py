@@ -235,7 +235,7 @@ def test_an_open_incident_stays_open_and_the_students_cluster_comes_back(stopped
 
 def test_every_answer_in_a_zip_of_halab_submit_is_graded(tmp_path):
     path = unpack("class-797b6cf", tmp_path) / "hand-ins" / "ada.zip"
-    (ada,) = search.find([path])
+    (ada,) = search.find_hand_ins([path])
     names = ["01-environment", "02-corosync"]
     prepared = job_of(ada, names)
     assert (prepared.student, prepared.variant) == ("ada", Variant.of("ada"))

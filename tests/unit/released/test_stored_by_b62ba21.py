@@ -8,7 +8,7 @@ import pytest
 
 from halab.course import chapters
 from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.hand_in import Notebook
+from halabctl.classroom.hand_ins.hand_in import HandInFile
 from halabctl.editions import cell_matching, merging, work_copies
 from tests import older_hand_ins
 from tests.lengthy import lengthy_except
@@ -59,7 +59,7 @@ def assert_merged(old, copy):
 
 
 def see(data):
-    return choosing.see(Notebook(PurePosixPath("mine.ipynb"), lambda: data))
+    return choosing.summarize(HandInFile(PurePosixPath("mine.ipynb"), lambda: data))
 
 
 @pytest.mark.parametrize("chapter", lengthy_except(SOLVED, "04-virtual-ip"))
@@ -84,7 +84,7 @@ def test_an_update_keeps_every_answer_under_the_new_first_line(work, tmp_path, c
 
 @pytest.mark.lengthy
 def test_the_answer_to_rejoin_stays_python_and_waits_for_the_node(hand_ins):
-    ran = copies.copy_of(saved(read(hand_ins / "merged", "04-virtual-ip"))).code_texts
+    ran = copies.make_copy(saved(read(hand_ins / "merged", "04-virtual-ip"))).code_texts
     assert "home.start()\nhome.wait_for_ssh()" + merging.WAIT in ran
     assert "home, survivor = lab.nodes[0]" in ran[2]
 
@@ -93,7 +93,7 @@ def test_the_answer_to_rejoin_stays_python_and_waits_for_the_node(hand_ins):
 @pytest.mark.parametrize("chapter", lengthy_except(SOLVED, "04-virtual-ip"))
 def test_a_hand_in_runs_its_answers_and_no_old_given_cell(work, chapter, lost):
     old = read(work, chapter)
-    copy, seen = copies.copy_of(saved(old, lost)), see(saved(old, lost))
+    copy, seen = copies.make_copy(saved(old, lost)), see(saved(old, lost))
     assert (copy.chapter, copy.withheld) == (chapter, "")
     assert_merged(old, copy)
     assert (seen.unanswered, seen.shortcuts, seen.left_out) == ((), (), ())
@@ -104,7 +104,7 @@ def test_a_hand_in_runs_its_answers_and_no_old_given_cell(work, chapter, lost):
 @pytest.mark.parametrize("chapter", older_hand_ins.PRINTING)
 def test_the_update_and_the_grader_merge_alike(hand_ins, chapter):
     copied = [saved(read(hand_ins / student, chapter)) for student in older_hand_ins.STUDENTS]
-    deleted, merged, unmerged = (copies.copy_of(data).code_texts for data in copied)
+    deleted, merged, unmerged = (copies.make_copy(data).code_texts for data in copied)
     assert deleted == merged == unmerged
 
 

@@ -10,7 +10,7 @@ from halab.course import chapters
 from halab.course.variant import Variant
 from halab.grading.report import Report
 from halabctl.classroom.hand_ins import copies, search
-from halabctl.classroom.hand_ins.copies import copy_of
+from halabctl.classroom.hand_ins.copies import make_copy
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.results import Results
 from halabctl.editions import student_edition, work_copies
@@ -66,7 +66,7 @@ def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tm
 @pytest.mark.parametrize("release", ["0.1", "0.2"])
 def test_an_old_hand_in_runs_its_answers_or_gets_no_grade(tmp_path, release):
     for path in unpack(f"work-{release}", tmp_path).glob("0*.ipynb"):
-        copy = copy_of(path.read_bytes())
+        copy = make_copy(path.read_bytes())
         assert copy.chapter == path.stem
         assert copy.withheld.endswith("halab 0.7.0 can grade it") == (
             path.name[:2] in ("02", "06", "07")
@@ -103,7 +103,7 @@ def test_a_report_of_0_1_keeps_every_field():
 
 def test_a_hand_in_and_its_results_of_0_2(tmp_path):
     unpack("class-0.2", tmp_path)
-    (ada,) = search.find([tmp_path / "hand-ins"])
+    (ada,) = search.find_hand_ins([tmp_path / "hand-ins"])
     prepared = job_of(ada, ["01-environment"])
     assert prepared.variant == Variant.of("ada")
     assert "masquerade" in prepared.notebooks["01-environment"]
@@ -114,6 +114,8 @@ def test_a_hand_in_and_its_results_of_0_2(tmp_path):
 def test_a_notebook_that_only_results_of_0_2_have_can_be_graded_again(tmp_path):
     evidence = unpack("class-0.2", tmp_path) / "results/students/ada/evidence.tar.xz"
     job = term_results.stored_job(term_results.unpacked(evidence))
-    copy = copies.copy_of_graded(job.notebooks["01-environment"], "01-environment", job.variant)
+    copy = copies.make_copy_from_results(
+        job.notebooks["01-environment"], "01-environment", job.variant
+    )
     assert not copy.withheld
     assert any("nft delete table ip halab 2>" in text for text in copy.code_texts)

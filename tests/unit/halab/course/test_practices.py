@@ -61,7 +61,7 @@ def test_it_is_neither_missing_nor_an_answer_in_a_hand_in(one, notebook, cell):
     cell.source = one.solution
     assert not answered_cells.of(notebook, one.chapter, Variant()).answered
     notebook.cells.remove(cell)
-    assert copies.copy_of(json.dumps(notebook).encode()).notes == ()
+    assert copies.make_copy(json.dumps(notebook).encode()).notes == ()
 
 
 def test_the_examination_accepts_it_only_without_checks(one, cell):

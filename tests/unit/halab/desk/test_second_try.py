@@ -216,7 +216,7 @@ def test_a_split_answer_is_graded_as_it_ran_for_the_student(old, output, flag):
     second = nbformat.v4.new_code_cell(f"%%node pacemaker01 {line}\nprimitive")
     second.outputs = [nbformat.v4.new_output("stream", text=output)]
     notebook.cells.insert(place + 1, second)
-    code = copies.copy_of(nbformat.writes(notebook).encode()).code_texts
+    code = copies.make_copy(nbformat.writes(notebook).encode()).code_texts
     assert [text for text in code if line in text] == [
         f"%%node pacemaker01 {line}\ndefaults",
         f"%%node pacemaker01 {line}{flag}\nprimitive",
@@ -280,7 +280,7 @@ def test_an_update_and_the_grader_keep_what_a_second_cell_meant(name, flag):
             cell.metadata.halab.undo = "pcs cluster destroy --all"
     old.cells.append(nbformat.v4.new_code_cell(f"{line}\nmore"))
     assert merging.merge(old, fresh, {}).notebook.cells[-1].source == f"{line}{flag}\nmore"
-    assert f"{line}{flag}\nmore" in copies.copy_of(nbformat.writes(old).encode()).code_texts
+    assert f"{line}{flag}\nmore" in copies.make_copy(nbformat.writes(old).encode()).code_texts
 
 
 def test_a_clone_that_crmsh_has_only_sorted_is_no_later_work():

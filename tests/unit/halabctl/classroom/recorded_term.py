@@ -29,13 +29,13 @@ class RecordedTerm:
     def add(self, roster_path, *downloads):
         """Record the downloads of one command."""
         sources = {entry.student: entry.sources for entry in self.record.entries if entry.sources}
-        found, students = search.find(map(Path, downloads)), roster.read(Path(roster_path))
-        planned = matching.plan(found, students, [ONE, TWO], sources)
+        found, students = search.find_hand_ins(map(Path, downloads)), roster.read(Path(roster_path))
+        planned = matching.plan_class(found, students, [ONE, TWO], sources)
         outcomes = {student: outcome_with(student, self.points(student)) for student in sources}
         self.record.add([plan.entry for plan in planned], outcomes, roster=True)
-        intake.add(self.record, planned, None, (), outcomes, preview=False)
+        intake.record_attempts(self.record, planned, None, (), outcomes, preview=False)
         for plan in planned:
-            for seen, attempt in plan.found:
+            for seen, attempt in plan.candidates:
                 self.marks[attempt.work] = int(re.search(rb"echo mark (\d+)", seen.file.read())[1])
 
     def points(self, student):

@@ -27,7 +27,7 @@ def tagged(chapter):
 
 def graded(notebook):
     """The notebook as a grading runs it."""
-    copy = copies.copy_of(nbformat.writes(notebook).encode())
+    copy = copies.make_copy(nbformat.writes(notebook).encode())
     made = nbformat.reads(demonstrations.skipped(nbformat.writes(copy.notebook), copy.chapter), 4)
     nbformat.validate(made)
     return made

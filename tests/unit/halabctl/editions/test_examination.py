@@ -24,7 +24,7 @@ from halab.our_checks import trouble
 from halabctl.checker import runner
 from halabctl.classroom.gradebooks import tables
 from halabctl.classroom.hand_ins import choosing, copies
-from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 from halabctl.editions import (
     answered_cells,
     cell_matching,
@@ -468,16 +468,16 @@ def test_a_students_file_with_the_name_of_a_picture_is_kept_once(desk):
 
 def hand_in(desk):
     data = (desk.out / desk.path.name).read_bytes()
-    return HandIn("ada", [Notebook(Path(desk.path.name), lambda: data)])
+    return HandIn("ada", [HandInFile(Path(desk.path.name), lambda: data)])
 
 
 def test_a_damaged_chapter_changes_no_graded_code(desk):
     desk.edition()
     data = (desk.out / desk.path.name).read_bytes()
-    before = copies.copy_of(data).code_texts
+    before = copies.make_copy(data).code_texts
     desk.path.write_text("{")
     forget_chapters()
-    assert copies.copy_of(data).code_texts == before
+    assert copies.make_copy(data).code_texts == before
     assert "50-motd" in choosing.choose(hand_in(desk), ["50-motd"]).counts
 
 
@@ -485,13 +485,13 @@ def test_a_teachers_change_to_given_cells_changes_no_graded_code(desk):
     desk.notebook.cells.insert(1, nbformat.v4.new_code_cell("older = 1", id="50-given"))
     desk.edition()
     data = (desk.out / desk.path.name).read_bytes()
-    before = copies.copy_of(data).code_texts
+    before = copies.make_copy(data).code_texts
     desk.notebook.cells[1].source = "newer = 1"
     desk.notebook.cells.insert(2, nbformat.v4.new_code_cell("print(newer)", id="50-added"))
     desk.save()
     forget_chapters()
     for text in (data, data.replace(b'"stamp"', b'"lost"')):
-        copy = copies.copy_of(text)
+        copy = copies.make_copy(text)
         assert (copy.code_texts, copy.withheld) == (before, "") and "older = 1" in before
 
 
@@ -500,12 +500,12 @@ def test_a_copy_of_a_teachers_rearranged_chapter_runs_in_its_own_order(desk):
     cells[1:1] = [new("port = 80", id="50-one"), new("print(port)", id="50-two")]
     desk.edition()
     data = (desk.out / desk.path.name).read_bytes()
-    before = copies.copy_of(data).code_texts
+    before = copies.make_copy(data).code_texts
     cells[1:3] = [new("print(80)", id="50-two"), new("port = 80", id="50-one")]
     desk.save()
     forget_chapters()
     for text in (data, data.replace(b'"stamp"', b'"lost"')):
-        assert copies.copy_of(text).code_texts == before
+        assert copies.make_copy(text).code_texts == before
 
 
 def test_an_exercise_with_an_invalid_name_stops_no_hand_in(desk):
@@ -514,7 +514,7 @@ def test_an_exercise_with_an_invalid_name_stops_no_hand_in(desk):
     desk.open_lab()
     copy = desk.out / desk.path.name
     copy.write_text(copy.read_text().replace(chapters.MISSING, "mine()"))
-    assert choosing.choose(hand_in(desk), ["50-motd"]).counts["50-motd"].seen.answered == 1
+    assert choosing.choose(hand_in(desk), ["50-motd"]).counts["50-motd"].summary.answered == 1
 
 
 def test_a_new_cell_in_a_chapter_without_ids_changes_no_graded_code(desk):
@@ -523,11 +523,11 @@ def test_a_new_cell_in_a_chapter_without_ids_changes_no_graded_code(desk):
         del cell["id"]
     desk.edition()
     data = (desk.out / desk.path.name).read_bytes()
-    before = copies.copy_of(data).code_texts
+    before = copies.make_copy(data).code_texts
     desk.notebook.cells.insert(1, {"cell_type": "markdown", "metadata": {}, "source": "New."})
     desk.save()
     forget_chapters()
-    assert copies.copy_of(data).code_texts == before
+    assert copies.make_copy(data).code_texts == before
 
 
 @pytest.mark.parametrize(

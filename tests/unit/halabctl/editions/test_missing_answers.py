@@ -88,7 +88,7 @@ def test_it_knows_an_edition_with_other_names(tmp_path):
 
 @pytest.mark.parametrize("place", [0, 1, 2])
 def test_an_answer_beside_the_stub_is_handed_in(tmp_path, place):
-    assert ANSWER in copies.copy_of(save(tmp_path, added_at=place).read_bytes()).code_texts
+    assert ANSWER in copies.make_copy(save(tmp_path, added_at=place).read_bytes()).code_texts
     assert not note(tmp_path)
 
 

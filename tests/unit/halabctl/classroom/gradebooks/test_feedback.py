@@ -43,8 +43,8 @@ def test_the_parameters_that_papermill_injects_do_not_run(saved):
     text = json.dumps(parameterize_notebook(notebook, values, kernel_name="python3"))
     assert 'lab_name = \\"mine' in text
     assert (
-        copies.copy_of(saved(text).encode()).code_texts
-        == copies.copy_of(answered(1).encode()).code_texts
+        copies.make_copy(saved(text).encode()).code_texts
+        == copies.make_copy(answered(1).encode()).code_texts
     )
 
 
@@ -76,7 +76,7 @@ def test_a_reset_leaves_the_cluster_of_a_grading_alone(tmp_path, monkeypatch):
 
 def executed(text, *sources):
     """Our copy of a notebook, in which the cells with these texts have failed."""
-    notebook = copies.copy_of(text.encode()).notebook
+    notebook = copies.make_copy(text.encode()).notebook
     for cell in notebook.cells:
         if cell.cell_type == "code" and any(source in cell.source for source in sources):
             cell.outputs = [
@@ -185,7 +185,7 @@ def test_our_solutions_use_no_such_file(tmp_path):
     for name in chapters.names():
         path = tmp_path / f"{name}.ipynb"
         path.write_text(json.dumps(solved(name)))
-        assert missing_files.notes(tmp_path, {name: path}) == []
+        assert missing_files.describe_missing_files(tmp_path, {name: path}) == []
 
 
 def test_submit_misses_only_the_chapters_that_the_student_names(tmp_path):

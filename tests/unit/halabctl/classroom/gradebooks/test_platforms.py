@@ -30,9 +30,11 @@ def filled(request, tmp_path):
     (tmp_path / "export.csv").write_text(EXPORTS[column])
 
     def fill(*grades):
-        table = roster_file.sheet(tmp_path / "export.csv")
+        table = roster_file.read_table(tmp_path / "export.csv")
         text = (
-            platforms.parse_export(table, roster_file.students(table)).fill_in(list(grades), 2).text
+            platforms.parse_export(table, roster_file.parse_students(table))
+            .fill_in(list(grades), 2)
+            .text
         )
         rows = csv.DictReader(text.splitlines())
         found = {row.get("Full name") or row["Student"]: row[column] for row in rows}

@@ -13,7 +13,7 @@ FOUR = "04-virtual-ip"
 
 
 def required_in(notebook):
-    copy = copies.copy_of(nbformat.writes(notebook).encode())
+    copy = copies.make_copy(nbformat.writes(notebook).encode())
     found = find_required(copy.notebook, copy.chapter, copy.variant)
     return {exercise.name: exercise for exercise in found}
 

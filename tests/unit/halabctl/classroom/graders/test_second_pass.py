@@ -16,7 +16,7 @@ def find_opening_code(edit):
     """Return the code before `halab.begin`, for a student who added `edit` to the parameters."""
     notebook = nbformat.reads(nbformat.writes(released_copy(CHAPTER, Variant().node_name)), 4)
     next(cell for cell in notebook.cells if cell.cell_type == "code").source += edit
-    copy = copies.copy_of(nbformat.writes(notebook).encode())
+    copy = copies.make_copy(nbformat.writes(notebook).encode())
     job = Job(student="ann", notebooks={CHAPTER: nbformat.writes(copy.notebook)})
     cells = SecondPass(None, job, CHAPTER, None).notebook.cells
     code = [cell.source for cell in cells if cell.cell_type == "code"]

@@ -9,7 +9,7 @@ import pytest
 from halab.course import chapters
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import choosing, copies, matching
-from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.cli import submit_command
 from tests.downloads import ONE, TWO, answered, untouched
@@ -19,7 +19,7 @@ EXAM, WORK = "09-exam", "%%node pacemaker01\necho my work"
 
 
 def file(text):
-    return Notebook(PurePosixPath("in/a.ipynb"), text.encode)
+    return HandInFile(PurePosixPath("in/a.ipynb"), text.encode)
 
 
 def edited(chapter, exercise, way, source=WORK):
@@ -64,8 +64,8 @@ WAYS += ["above the check, in its duplicate", "below the check, in its duplicate
 @pytest.mark.parametrize("way", WAYS)
 def test_an_answer_in_a_cell_of_ones_own_answers_that_exercise(way, saved):
     text = saved(edited(ONE, "hosts", way))
-    assert WORK in [cell.source for cell in copies.copy_of(text.encode()).notebook.cells]
-    seen = choosing.see(file(text))
+    assert WORK in [cell.source for cell in copies.make_copy(text.encode()).notebook.cells]
+    seen = choosing.summarize(file(text))
     assert (seen.answered, seen.unanswered) == (1, ("interfaces", "nat", "resolver"))
 
 
@@ -84,12 +84,12 @@ def test_code_that_a_locked_check_keeps_from_running_is_named(tmp_path, way, sou
 
 def test_an_added_cell_does_not_take_the_place_of_a_cell_that_the_chapter_repeats():
     text = without_metadata(edited("08-incidents", "first", "added below"))
-    assert choosing.see(file(text)).answered == 1
+    assert choosing.summarize(file(text)).answered == 1
 
 
 @pytest.mark.parametrize("source", ["", "# later", 'halab.solution("hosts")', "%%node pacemaker01"])
 def test_a_cell_without_work_is_no_answer(source):
-    seen = choosing.see(file(edited(ONE, "hosts", "added below", source)))
+    seen = choosing.summarize(file(edited(ONE, "hosts", "added below", source)))
     assert not seen.begun and "hosts" in seen.unanswered
 
 
@@ -97,7 +97,7 @@ def test_a_cell_without_work_is_no_answer(source):
 @pytest.mark.parametrize("saved", [str, without_metadata])
 def test_no_untouched_chapter_is_begun(saved):
     for chapter in chapters.names():
-        seen = choosing.see(file(saved(untouched(chapter, "aberg"))))
+        seen = choosing.summarize(file(saved(untouched(chapter, "aberg"))))
         assert not (seen.begun or seen.left_out or seen.shortcuts), chapter
 
 
@@ -178,13 +178,13 @@ def test_a_git_conflict_is_named_with_its_line_and_stops_submit(tmp_path):
     ],
 )
 def test_to_mention_a_helper_is_not_to_use_it(source, used):
-    assert choosing.see(file(edited(ONE, "hosts", "added below", source))).shortcuts == used
+    assert choosing.summarize(file(edited(ONE, "hosts", "added below", source))).shortcuts == used
 
 
 def notes(notebooks):
     found = [HandIn(id, [file(text)]) for id, text in notebooks.items()]
     students = [Student(id, frozenset()) for id in notebooks]
-    return [one.entry.notes for one in matching.plan(found, students, [ONE])]
+    return [one.entry.notes for one in matching.plan_class(found, students, [ONE])]
 
 
 def test_without_metadata_only_the_names_of_the_nodes_tell_the_edition():
@@ -202,5 +202,5 @@ def test_the_text_of_a_file_needs_the_cell_that_reloads_it(option, needed):
     for cell in notebook["cells"]:
         if cell["id"] == "13-07":
             cell["source"] = f"%%node pacemaker01 {option} --exercise link\nmy work"
-    blank = choosing.see(file(json.dumps(notebook))).unanswered
+    blank = choosing.summarize(file(json.dumps(notebook))).unanswered
     assert "link" not in blank and ("link-reload" in blank) == needed

@@ -15,7 +15,7 @@ LONG = "teh adress must be static, becuase otherwise we loose it after the rebot
 def shared(*texts, team=()):
     comments = {f"s{number}": frozenset(text) for number, text in enumerate(texts)}
     teams = {name: set(team) if name in team else {name} for name in comments}
-    return sorted(copying.note_comments(comments, teams))
+    return sorted(copying.describe_shared_comments(comments, teams))
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_sixty_characters_of_equal_comments_get_a_note(texts, noted):
 def test_a_team_gets_no_note():
     assert shared([LONG], [LONG], team=["s0", "s1"]) == []
     traces = copying.Traces(subnets=frozenset(["192.168.7.0/24"]))
-    assert not copying.note_subnets(traces, {"a", "b"}, {"192.168.7.0/24": {"b"}})
+    assert not copying.describe_foreign_subnets(traces, {"a", "b"}, {"192.168.7.0/24": {"b"}})
 
 
 def test_comments_of_the_course_and_of_a_fetched_file_are_nobodys():

@@ -91,9 +91,13 @@ class Teacher:
         paths = files if isinstance(files, list) else [self.write("class.zip", files)]
         students = read_roster(Path(self.write("roster.csv", roster))) if roster else None
         grades = []
-        for plan in matching.plan(search.find(map(Path, paths)), students, [ONE, TWO]):
+        for plan in matching.plan_class(
+            search.find_hand_ins(map(Path, paths)), students, [ONE, TWO]
+        ):
             student, places = plan.entry.student, plan.entry.files.values()
-            counted = [seen.file.read() for seen, attempt in plan.found if attempt.place in places]
+            counted = [
+                seen.file.read() for seen, attempt in plan.candidates if attempt.place in places
+            ]
             if plan.hand_in:
                 found = re.findall(r"echo mark (\w+)", b" ".join(counted).decode())
                 self.marks[student] = " ".join(sorted(set(found)))

@@ -27,7 +27,7 @@ def test_the_commonest_name_in_a_long_log_is_that_of_the_nodes():
 @pytest.mark.lengthy
 def test_millions_of_lines_are_refused():
     with pytest.raises(StudentError, match="2,000,000 lines; clear its outputs"):
-        copies.copy_of(chapter_with(output=["y\n"] * 2_000_001))
+        copies.make_copy(chapter_with(output=["y\n"] * 2_000_001))
 
 
 def test_too_many_lines_are_refused_before_they_take_memory(monkeypatch):
@@ -36,7 +36,7 @@ def test_too_many_lines_are_refused_before_they_take_memory(monkeypatch):
     tracemalloc.start()
     try:
         with pytest.raises(StudentError, match="lines; clear its outputs"):
-            copies.copy_of(data)
+            copies.make_copy(data)
         assert tracemalloc.get_traced_memory()[1] < len(data)
     finally:
         tracemalloc.stop()
@@ -44,8 +44,8 @@ def test_too_many_lines_are_refused_before_they_take_memory(monkeypatch):
 
 def test_the_lines_of_a_cell_count_also_in_one_string():
     with pytest.raises(StudentError, match="2,000,000 lines"):
-        copies.copy_of(chapter_with(source="y\n" * 2_000_001))
+        copies.make_copy(chapter_with(source="y\n" * 2_000_001))
 
 
 def test_commas_and_quotes_in_a_text_are_no_lines():
-    assert copies.copy_of(chapter_with(output='",[{\\' * 700_000)).chapter == "01-environment"
+    assert copies.make_copy(chapter_with(output='",[{\\' * 700_000)).chapter == "01-environment"

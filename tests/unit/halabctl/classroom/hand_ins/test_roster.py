@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from halab.core.errors import UsageError
 from halabctl.classroom.hand_ins import roster, roster_file
-from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 from tests.damage import PROPERTY, damaged_bytes
 
 LIST = """id,first_name,last_name,email
@@ -25,7 +25,7 @@ def path(tmp_path: Path) -> Path:
 
 
 def hand_in(name: str) -> HandIn:
-    return HandIn(name, [Notebook(Path(name), bytes)])
+    return HandIn(name, [HandInFile(Path(name), bytes)])
 
 
 def test_names_addresses_and_ids_find_the_student(path: Path) -> None:
@@ -116,6 +116,6 @@ def test_a_partner_or_a_remark_identifies_nobody(path: Path) -> None:
 @pytest.mark.parametrize("folder", ["{}", "lab-{}", "ada"])
 def test_a_line_of_totals_is_a_student_if_a_hand_in_has_its_id(path: Path, id, folder) -> None:
     path.write_text(f"id,name\nada,Ada North\n{id},\nAverage,12\n")
-    lines = roster_file.read_lines(roster_file.sheet(path))
-    students = roster.without_footers(lines, [hand_in(folder.format(id))])
+    lines = roster_file.parse_lines(roster_file.read_table(path))
+    students = roster.drop_footers(lines, [hand_in(folder.format(id))])
     assert [student.id for student in students] == (["ada"] if folder == "ada" else ["ada", id])

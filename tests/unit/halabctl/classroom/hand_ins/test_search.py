@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from halab.core.errors import StudentError, UsageError
 from halabctl.classroom.hand_ins import archives, search
-from halabctl.classroom.hand_ins.search import find
+from halabctl.classroom.hand_ins.search import find_hand_ins
 from tests.damage import PROPERTY, damaged_bytes
 
 ONE, TWO = "01-environment.ipynb", "02-corosync.ipynb"
@@ -36,7 +36,7 @@ def make(folder: Path, *files: str) -> Path:
 def found(*paths: Path, pattern: str | None = None) -> dict[str, list[str]]:
     """Student -> what their notebooks contain."""
     result = {}
-    for one in find(paths, pattern):
+    for one in find_hand_ins(paths, pattern):
         result[one.student] = [notebook.read().decode() for notebook in one.notebooks]
     return result
 
@@ -90,7 +90,7 @@ def test_a_pattern_finds_other_names(tmp_path: Path) -> None:
 )
 def test_a_pattern_that_does_not_fit_is_refused(tmp_path: Path, pattern: str, message: str) -> None:
     with pytest.raises(UsageError, match=message):
-        find([make(tmp_path / "class", f"alice/{ONE}")], pattern)
+        find_hand_ins([make(tmp_path / "class", f"alice/{ONE}")], pattern)
 
 
 def test_hidden_folders_have_no_hand_ins(tmp_path: Path) -> None:
@@ -113,7 +113,7 @@ def test_a_link_is_not_followed(tmp_path: Path) -> None:
     entry.external_attr = (stat.S_IFLNK | 0o777) << 16
     with zipfile.ZipFile(top / "bob.zip", "w") as archive:
         archive.writestr(entry, "/etc/passwd")
-    alice, bob, carol = find([top])
+    alice, bob, carol = find_hand_ins([top])
     with pytest.raises(StudentError, match="not a regular file"):
         carol.notebooks[0].read()
     with pytest.raises(StudentError, match="not a regular file"):
@@ -126,7 +126,7 @@ def test_a_notebook_that_is_too_large_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search.archives, "LARGEST", 10)
-    (alice,) = find([make(tmp_path / "class", f"alice.zip/{ONE}")])
+    (alice,) = find_hand_ins([make(tmp_path / "class", f"alice.zip/{ONE}")])
     with pytest.raises(StudentError, match="larger than"):
         alice.notebooks[0].read()
 
@@ -151,7 +151,7 @@ def test_archives_in_archives_and_capital_letters_are_read(tmp_path: Path) -> No
 def test_a_damaged_archive_is_refused_and_has_a_student(tmp_path: Path) -> None:
     top = make(tmp_path / "class", f"alice/{ONE}")
     (top / "bob.zip").write_bytes(b"PK\x03\x04 and nothing more")
-    bob = find([top])[1]
+    bob = find_hand_ins([top])[1]
     assert bob.student == "bob"
     with pytest.raises(StudentError, match=r"bob\.zip is damaged"):
         bob.notebooks[0].read()
@@ -163,7 +163,7 @@ def test_a_path_without_notebooks_is_wrong_use(tmp_path: Path, there: bool) -> N
     if there:
         path.mkdir()
     with pytest.raises(UsageError, match="has no notebook" if there else "does not exist"):
-        find([path])
+        find_hand_ins([path])
 
 
 def test_an_archive_in_too_many_archives_is_refused(tmp_path: Path) -> None:
@@ -173,7 +173,7 @@ def test_an_archive_in_too_many_archives_is_refused(tmp_path: Path) -> None:
         with zipfile.ZipFile(tmp_path / f"{number + 1}.zip", "w") as archive:
             archive.write(tmp_path / f"{number}.zip", f"{number}.zip")
     assert found(tmp_path / f"{archives.DEEPEST - 1}.zip")
-    (student,) = find([tmp_path / f"{archives.DEEPEST}.zip"])
+    (student,) = find_hand_ins([tmp_path / f"{archives.DEEPEST}.zip"])
     with pytest.raises(StudentError, match="too many other archives"):
         student.notebooks[0].read()
 
@@ -184,7 +184,7 @@ def test_a_file_without_a_name_in_an_archive_is_no_notebook(tmp_path: Path) -> N
         archive.writestr(ONE, "{}")
         archive.writestr("nameless", "")
     path.write_bytes(path.read_bytes().replace(b"nameless", b"\0ameless"))  # a name ends at a zero
-    assert len(find([path])[0].notebooks) == 1
+    assert len(find_hand_ins([path])[0].notebooks) == 1
 
 
 @PROPERTY
@@ -199,7 +199,7 @@ def test_any_archive_has_notebooks_or_is_refused(
     path = tmp_path_factory.getbasetemp() / "class.zip"
     path.write_bytes(data.draw(damaged_bytes(packed.getvalue())))
     with suppress(UsageError):
-        for student in find([path]):
+        for student in find_hand_ins([path]):
             for notebook in student.notebooks:
                 with suppress(StudentError):
                     notebook.read()

@@ -40,7 +40,7 @@ def plan(tmp_path):
         (tmp_path / "roster.csv").write_text(listed or "")
         students = roster.read(tmp_path / "roster.csv") if listed else None
         paths = sorted((tmp_path / "in").iterdir()) if each else [tmp_path / "in"]
-        found = matching.plan(search.find(paths), students, [ONE, TWO])
+        found = matching.plan_class(search.find_hand_ins(paths), students, [ONE, TWO])
         return {one.entry.student: one for one in found}
 
     return planned
@@ -122,7 +122,7 @@ def test_an_upload_that_only_submit_names_is_matched_with_a_note(plan, outer, ea
     inner = {"halab-submission.json": json.dumps({"student": "aberg"}), FILE: answered("x")}
     planned = plan({f"cdunn/{FILE}": answered("c"), f"{outer}.zip": zipped(inner)}, each=each)
     assert planned["aberg"].entry.notes == [f"{outer} counts for aberg only by a name inside it"]
-    assert planned["aberg"].found[0].attempt.guessed
+    assert planned["aberg"].candidates[0].attempt.guessed
 
 
 @pytest.mark.parametrize("name", [POSING[0], POSING[2]])
@@ -281,7 +281,7 @@ def test_each_member_gets_the_files_of_the_team(plan, group, folder):
     entries = [one.entry for one in planned.values()]
     assert [(one.number, one.notes) for one in entries] == [("501", []), ("502", []), ("503", [])]
     assert entries[0].upload == "Anna Berg_501_assignsubmission_file"
-    attempts = [planned[id].found[0].attempt for id in ("aberg", "cdunn")]
+    attempts = [planned[id].candidates[0].attempt for id in ("aberg", "cdunn")]
     assert [(one.variant, one.problems) for one in attempts] == [(Variant.of("cdunn"), [])] * 2
 
 
@@ -387,7 +387,7 @@ def test_every_roster_of_the_first_form_is_read_and_any_cell_finds_its_student(t
         (tmp_path / "class.zip").write_bytes(zipped(folders))
         students = roster.read(tmp_path / "roster.csv")
         assert [(one.id, one.platform) for one in students] == [(id, "") for id in folders.values()]
-        found, notes = roster.identify(search.find([tmp_path / "class.zip"]), students)
+        found, notes = roster.identify(search.find_hand_ins([tmp_path / "class.zip"]), students)
         assert not notes, (text.getvalue(), folders)
         assert all(one.notebooks[0].read().decode() == one.student for one in found)
 

@@ -121,7 +121,7 @@ def test_a_repetition_changes_nothing_and_with_times_neither_does_the_order():
     ],
 )
 def test_a_time_in_a_worksheet_is_read_right_or_not_at_all(text, time):
-    assert layouts.worksheet_time(text) == time
+    assert layouts.parse_worksheet_time(text) == time
 
 
 # -- terms -----------------------------------------------------------------------------------------
@@ -281,7 +281,7 @@ def test_a_correction_in_a_duplicated_check_is_a_new_attempt(term):
 
 def test_the_work_is_the_code_that_the_grader_runs():
     def work(text):
-        return job.work_digest(copies.copy_of(text.encode()))
+        return job.work_digest(copies.make_copy(text.encode()))
 
     once = edited(ONE, "hosts", "added below", "!date")
     twice = json.loads(once)
@@ -333,7 +333,7 @@ def test_a_correction_whose_lab_failed_regrades_nothing_until_it_runs(term):
     ],
 )
 def test_without_tags_only_papermills_parameters_are_left_out(source, runs):
-    copy = copies.copy_of(edited(ONE, "hosts", "added below", source).encode())
+    copy = copies.make_copy(edited(ONE, "hosts", "added below", source).encode())
     assert (source.strip() in copy.code_texts) == runs
 
 

@@ -8,7 +8,7 @@ import pytest
 from halabctl.classroom import job
 from halabctl.classroom.graders.regrade import regrade
 from halabctl.classroom.hand_ins import search
-from halabctl.classroom.hand_ins.hand_in import HandIn, Notebook
+from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 from halabctl.classroom.records.results import Results
 from tests.downloads import ONE, untouched
 from tests.jobs import job_of
@@ -16,7 +16,7 @@ from tests.released import unpack
 
 
 def prepared():
-    notebook = Notebook(PurePosixPath(f"{ONE}.ipynb"), lambda: untouched(ONE).encode())
+    notebook = HandInFile(PurePosixPath(f"{ONE}.ipynb"), lambda: untouched(ONE).encode())
     return job_of(HandIn("ada", [notebook]), [ONE])
 
 
@@ -65,6 +65,6 @@ def test_a_grade_of_0_2_opens_with_its_job_and_is_old(tmp_path):
     results = Results(tmp_path / "results")
     with tarfile.open(results.evidence("ada")) as archive:
         stored = job.Job.model_validate_json(archive.extractfile("./job.json").read())
-    (ada,) = search.find([tmp_path / "hand-ins"])
+    (ada,) = search.find_hand_ins([tmp_path / "hand-ins"])
     assert list(stored.notebooks) == [ONE]
     assert job_of(ada, [ONE]).digest != results.outcomes["ada"].digest

@@ -774,8 +774,8 @@ def graded(student, points, *overrides, name=""):
 
 
 def read_export(term, text, assignment=None):
-    table = roster_file.sheet(Path(term.write("export.csv", text)))
-    return platforms.parse_export(table, roster_file.students(table), assignment)
+    table = roster_file.read_table(Path(term.write("export.csv", text)))
+    return platforms.parse_export(table, roster_file.parse_students(table), assignment)
 
 
 def rows_by(key, text):

@@ -4,12 +4,12 @@ import re
 import unicodedata
 
 
-def plain(name: str) -> str:
+def normalize(name: str) -> str:
     """Return a name in lower case, and without accents, blanks, dots and the like."""
     letters = unicodedata.normalize("NFKD", name.casefold())
     return "".join(letter for letter in letters if letter.isalnum())
 
 
-def words(name: str) -> list[str]:
+def split_words(name: str) -> list[str]:
     """Split a name into its words, and normalize each of them."""
-    return [plain(word) for word in re.findall(r"[^\W_]+", unicodedata.normalize("NFC", name))]
+    return [normalize(word) for word in re.findall(r"[^\W_]+", unicodedata.normalize("NFC", name))]
