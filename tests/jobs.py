@@ -15,7 +15,13 @@ def job_of(hand_in, chapters, roster=None):
     with tempfile.TemporaryDirectory() as folder:
         kept = Results(Path(folder))
         intake.record_attempts(record, [planned], kept, (), preview=False)
-        counts = {k: one for k, one in record.counts(hand_in.student).items() if k in chapters}
+        counts = {
+            k: one
+            for k, one in record.find_counting_attempts(hand_in.student).items()
+            if k in chapters
+        }
         update = {"student": hand_in.student, "notes": planned.entry.problems}
-        (made,) = planning.prepare(job._empty({}).model_copy(update=update), counts, None, kept)
+        (made,) = planning.make_jobs(
+            job.make_empty_job({}).model_copy(update=update), counts, None, kept
+        )
     return made.model_copy(update={"notes": list(dict.fromkeys(made.notes))})

@@ -51,7 +51,7 @@ def select_chapters(
         assigned = {*before, *requested}
     elif not request.hand_ins:
         assigned = set(requested if request.listed else before)
-    elif record.assigned and not request.names_chapters:
+    elif record.assigned and not request.has_chapter_option:
         assigned = set(before)
     elif record.listed:
         assigned = {*before, *requested}

@@ -26,7 +26,7 @@ from halabctl.classroom.hand_ins.matching import Entry, StudentPlan
 from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import MOVED, ClassRecord
-from halabctl.classroom.records.counting import Attempt, remark
+from halabctl.classroom.records.counting import Attempt, explain_counting
 from halabctl.classroom.records.results import Results
 from halabctl.classroom.request import Progress, Request, Terminal
 from halabctl.editions import examination
@@ -154,7 +154,7 @@ class Grading:
                 f"--chapters {all_numbers} would change that"
             )
         unassigned = answered - set(self.assigned)
-        if unassigned and not request.names_chapters:
+        if unassigned and not request.has_chapter_option:
             numbers = format_numbers(unassigned)
             self._note(
                 f"handed in, but not assigned: {numbers}; add --only {numbers} for a week's own "
@@ -167,13 +167,13 @@ class Grading:
         """Return what the same command would grade without `--dry-run`. It writes nothing."""
         for old_id, new_id in self._record_downloads(self.earlier_results):
             outcome = self.outcomes.get(new_id)
-            inherited = term_results.inherited(new_id, outcome, self.outcomes[old_id])
+            inherited = term_results.transfer_chapters(new_id, outcome, self.outcomes[old_id])
             if inherited.parts:
-                self.outcomes[new_id] = term_results.merged(outcome, inherited)
+                self.outcomes[new_id] = term_results.merge_outcomes(outcome, inherited)
         rows, to_grade = [], self._find_chapters_to_grade(self.earlier_results)
         plans = {plan.entry.student: plan for plan in self.planned}
         for recorded in sorted(self.record.entries, key=lambda entry: entry.student):
-            student, entry = recorded.student, self.record.shown(recorded, self.due)
+            student, entry = recorded.student, self.record.update_entry(recorded, self.due)
             plan = plans.get(student)
             if plan:
                 entry.notes += self._explain_attempts(plan, to_grade[student])
@@ -190,7 +190,7 @@ class Grading:
         results.refresh()  # another command may have written before we had the lock
         migration.migrate(results)
         self._take_over(results)
-        changes_class = request.names_chapters or request.roster or request.assignment
+        changes_class = request.has_chapter_option or request.roster or request.assignment
         if self.planned or (changes_class and request.has_results):
             compute_grades(results, self.outcomes)  # refuse unreadable overrides before any change
             for old_id, new_id in self._record_downloads(results):
@@ -230,8 +230,8 @@ class Grading:
         intake.record_attempts(
             record, self.planned, results, request.week, self.outcomes, preview=request.dry_run
         )
-        record.entries = [record.shown(entry, self.assigned) for entry in record.entries]
-        record.listed |= request.names_chapters
+        record.entries = [record.update_entry(entry, self.assigned) for entry in record.entries]
+        record.listed |= request.has_chapter_option
         # A worksheet's times and teams belong only to the download that came with it.
         record.roster = [
             replace(line, submitted="", late=False, team="") for line in self.roster_lines
@@ -264,7 +264,7 @@ class Grading:
     def plan_jobs(self, results: Results) -> list[Job]:
         """Return the jobs for all that needs a lab, and print the notes about the downloads."""
         to_grade = self._find_chapters_to_grade(results)
-        template, jobs = job._empty(results.held_back_checks), []
+        template, jobs = job.make_empty_job(results.held_back_checks), []
         plans = {plan.entry.student: plan for plan in self.planned}
         for student, chapter_names in to_grade.items():
             plan, problems = plans.get(student), []
@@ -290,7 +290,7 @@ class Grading:
 
     def regrade_from_evidence(self, results: Results) -> list[Job]:
         """Grade everybody again without a lab. Returns the jobs of those who need one after all."""
-        template, jobs = job._empty(results.held_back_checks), []
+        template, jobs = job.make_empty_job(results.held_back_checks), []
         for student, stored in self.outcomes.items():
             parts = {chapter: part for chapter, part in stored.parts.items() if not part.error}
             if stored.error and not parts:
@@ -314,37 +314,44 @@ class Grading:
         checks = _read_held_back_checks(self.request)
         if results and not checks:
             checks = results.held_back_checks
-        present = job._empty(checks) if self.request.again else None
+        present = job.make_empty_job(checks) if self.request.again else None
         to_grade = {}
         for student in sorted({*self.outcomes, *(entry.student for entry in self.record.entries)}):
-            attempts, outcome = self.record.counts(student), self.outcomes.get(student)
+            attempts, outcome = (
+                self.record.find_counting_attempts(student),
+                self.outcomes.get(student),
+            )
             names = []
             if downloaded:
-                names += planning.to_grade(attempts, outcome, self.due, downloaded.get(student, ()))
+                names += planning.find_ungraded(
+                    attempts, outcome, self.due, downloaded.get(student, ())
+                )
             if outcome and present:
-                names += term_results.outdated(outcome, present, self.due)
+                names += term_results.find_outdated(outcome, present, self.due)
             names = [name for name in names if name in attempts]
-            to_grade[student] = planning.with_followers(names, self._find_graded_attempts(student))
+            to_grade[student] = planning.add_dependent_chapters(
+                names, self._find_graded_attempts(student)
+            )
         return to_grade
 
     def _find_graded_attempts(self, student: str) -> dict[str, Attempt]:
         attempts = self.record.attempts.get(student, {})
-        return planning.graded_attempts(attempts, self.outcomes.get(student))
+        return planning.find_graded_attempts(attempts, self.outcomes.get(student))
 
     def _fill_jobs(self, empty_job: Job, chapter_names: list[str], results: Results) -> list[Job]:
         """Return a student's jobs for these chapters; none if the results have lost a notebook."""
         student = empty_job.student
         graded = self._find_graded_attempts(student)
         # A chapter that is not due runs again only with the work that already has its grade.
-        candidates = self.record.counts(student)
+        candidates = self.record.find_counting_attempts(student)
         candidates |= {name: attempt for name, attempt in graded.items() if name not in self.due}
         attempts = {name: candidates[name] for name in chapter_names if name in candidates}
         jobs = []
         with self._keep_old_grade_on_error(student):
-            jobs = planning.prepare(empty_job, attempts, self.outcomes.get(student), results)
+            jobs = planning.make_jobs(empty_job, attempts, self.outcomes.get(student), results)
             if graded:
                 for new_job in jobs:
-                    planning.add_passed(new_job, graded, self.outcomes[student], results)
+                    planning.add_passed_notebooks(new_job, graded, self.outcomes[student], results)
         return jobs
 
     @contextmanager
@@ -371,12 +378,12 @@ class Grading:
     def _explain_attempts(self, plan: StudentPlan, to_grade: list[str]) -> list[str]:
         """Say which of a student's files do not count, and which only because they came last."""
         student, notes = plan.entry.student, []
-        counting = self.record.counts(student)
+        counting = self.record.find_counting_attempts(student)
         for notebook, attempt in plan.candidates:
             chapter = notebook.chapter
             is_counted = chapter in counting and counting[chapter].work == attempt.work
             if chapter in self.assigned and (chapter in to_grade or not is_counted):
-                why = remark(self.record.attempts[student][chapter], attempt)
+                why = explain_counting(self.record.attempts[student][chapter], attempt)
                 if attempt.aside and not self.request.week:
                     why = f"was left out by an earlier halab; --only {chapter[:2]} accepts it"
                 if why:
@@ -396,12 +403,12 @@ class Grading:
                 # Refuse now: in a job, this chapter would take the student's others down with it.
                 self.terminal.require(load(**chapters.demanded_settings(name)))
                 labs = labs or 1  # emulated machines miss their deadlines beside other work
-        teams = planning.by_upload(jobs)
+        teams = planning.group_by_team(jobs)
         lab_jobs = [team[0] for team in teams.values()]  # a team shares one lab
         try:
             with self.terminal.progress() as progress, self._open_pool(labs, progress) as submit:
                 progress.expect(len(jobs), sum(len(lab_job.notebooks) for lab_job in lab_jobs))
-                for graded in planning.for_each_member(pool.grade_all(lab_jobs, submit), teams):
+                for graded in planning.spread_to_members(pool.grade_all(lab_jobs, submit), teams):
                     if graded.outcome.error:
                         self.failures += 1
                     saving.save_result(results, graded)
@@ -453,7 +460,7 @@ class Grading:
         """Name the students below `--pass-points`, and return the exit code that follows."""
         week, needed = self.request.week, self.request.pass_points or 0
         if week:
-            grades = [grade.of_week(week) for grade in grades]
+            grades = [grade.restrict_to_week(week) for grade in grades]
         below = [grade.entry.student for grade in grades if (grade.total or 0) < needed]
         if not below:
             return 0

@@ -17,14 +17,18 @@ from halabctl.root_side.broker.snapshot_cache import IRRELEVANT
 from halabctl.root_side.images.root_file_system import Image
 
 
-class _Attempt(BaseModel):
-    """`work` names the content of a notebook (`halabctl.classroom.records.counting`)."""
+class WorkId(BaseModel):
+    """Names the content of a job's notebook, as `Attempt.work` does in the record of the class."""
 
     work: str
 
 
 class Part(BaseModel):
-    """What the grade of one chapter is for, and what decided it. See `Job` for the digests."""
+    """The record of one graded chapter: which work was graded, and what decided its grade.
+
+    `work` names the student's code. `checks` is a digest of the course and of the held-back checks,
+    and `conditions` one of what the notebook ran with. They show when a grade is outdated.
+    """
 
     work: str = ""
     variant: Variant = Variant()
@@ -40,16 +44,21 @@ class Part(BaseModel):
 class Job(BaseModel):
     """One student's chapters, ready to be graded.
 
-    `notebooks`: chapter -> the notebook as text. `checks`: name of a file -> the held-back checks
-    in it. `notes` say what was missing, refused or there twice, one sentence each. `course` is a
-    digest of our course, of halab and of the image of the nodes. `variant` has the names and
-    addresses of the student's cluster. `conditions` is a digest of what the notebooks run with,
-    such as the incidents. A regrade leaves it as it is, because it repeats only the checks.
-    `own_course` and `own_conditions` add to these two: chapter -> a digest of the files in a
-    teacher's folder that can affect it.
-    `attempts`: chapter -> which work its notebook is. `upload` names a team's common upload.
-    `withheld` says why these notebooks get neither a lab nor a grade. `passed` has the notebooks
-    with full points from earlier commands that build the cluster for these.
+    Attributes:
+        notebooks: chapter -> the notebook as text.
+        checks: the name of a file -> the held-back checks in it.
+        notes: a sentence for each thing that was missing, refused or there twice.
+        course: a digest of our course, of halab and of the image of the nodes.
+        variant: the names and addresses of the student's cluster.
+        conditions: a digest of what the notebooks run with, such as the incidents. A regrade leaves
+            it as it is, because it repeats only the checks.
+        own_course, own_conditions: chapter -> a digest of the files in a teacher's folder that can
+            affect it. They add to `digest_course` and `conditions`.
+        attempts: chapter -> which work its notebook is.
+        upload: the places of the notebooks, by which a team's members get one lab together.
+        withheld: why these notebooks get neither a lab nor a grade, if so.
+        passed: chapter -> a notebook with full points from an earlier command, which builds the
+            cluster that these notebooks begin on.
     """
 
     student: str
@@ -61,22 +70,22 @@ class Job(BaseModel):
     conditions: str = ""
     own_course: dict[str, str] = {}
     own_conditions: dict[str, str] = {}
-    attempts: dict[str, _Attempt] = {}
+    attempts: dict[str, WorkId] = {}
     upload: str = ""
     withheld: str = ""
     passed: dict[str, str] = {}
 
-    def as_part(self, chapter: str, work: str = "") -> Part:
-        """The record of a chapter that this job grades, with the digests of what can affect it."""
+    def make_part(self, chapter: str, work: str = "") -> Part:
+        """Return the record of a chapter as this job would grade it."""
         held_back = course_digest.select_held_back(self.checks, chapter)
         course = self.course + self.own_course.get(chapter, "")
         checks = short_digest(f"{course} {json.dumps(held_back, sort_keys=True)}")
         conditions = self.conditions + self.own_conditions.get(chapter, "")
         return Part(work=work, variant=self.variant, checks=checks, conditions=conditions)
 
-    def _parts(self) -> dict[str, Part]:
-        """The record of each chapter."""
-        return {name: self.as_part(name, self.attempts[name].work) for name in self.notebooks}
+    def make_parts(self) -> dict[str, Part]:
+        """Return chapter -> its record, for all notebooks of this job."""
+        return {name: self.make_part(name, self.attempts[name].work) for name in self.notebooks}
 
     @property
     def digest(self) -> str:
@@ -113,60 +122,61 @@ class Outcome(BaseModel):
         return sum(chapter.points for chapter in self.chapters)
 
 
-def course() -> str:
+def digest_course() -> str:
     """Return a digest of our course, of halab, and of the recipe of the nodes' image."""
     return short_digest(f"{Image(load()).digest} {course_digest.of_course()}")
 
 
-def _conditions() -> str:
-    """A digest of the labs' settings, of halab, and of our course without its checks."""
+def _digest_conditions() -> str:
+    """Return a digest of the labs' settings, of halab, and of our course without its checks."""
     settings = load().model_dump_json(exclude=set(IRRELEVANT))
     return short_digest(f"{settings} {course_digest.of_course(checks=False)}")
 
 
 @cache
 def _read_version() -> str:
-    """halab's version. Finding it searches all installed packages, hence the cache."""
+    """Return halab's version. Finding it searches all installed packages, hence the cache."""
     return version("halab")
 
 
 def short_digest(text: str) -> str:
+    """Return the first 12 hexadecimal digits of a text's SHA-256."""
     return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
-def work_digest(copy: Copy) -> str:
-    """A digest of the code that the grader runs."""
+def digest_work(copy: Copy) -> str:
+    """Return a digest of the code that the grader runs."""
     return short_digest(json.dumps(["runs", *copy.code_texts]))
 
 
-def _empty(checks: dict[str, str]) -> Job:
-    """A job without a student, for the present halab and these held-back checks."""
+def make_empty_job(checks: dict[str, str]) -> Job:
+    """Return a job without a student, for the present halab and these held-back checks."""
     return Job(
         student="",
         notebooks={},
         checks=checks,
-        course=course(),
-        conditions=_conditions(),
+        course=digest_course(),
+        conditions=_digest_conditions(),
         own_course=course_digest.of_own_files(),
         own_conditions=course_digest.of_own_files(checks=False),
     )
 
 
-def other_cluster_note(chapter: str, variant: Variant, own: Variant | None) -> list[str]:
-    """A note if a notebook is neither from the student's own edition nor from the plain one."""
-    if own and variant not in (own, Variant(node_name=own.node_name), Variant()):
+def describe_foreign_edition(chapter: str, variant: Variant, edition: Variant | None) -> list[str]:
+    """Return a note if a notebook is neither from the student's `edition` nor the plain one."""
+    if edition and variant not in (edition, Variant(node_name=edition.node_name), Variant()):
         return [f"{chapter} was made for another student's cluster"]
     return []
 
 
-def variant_of(found: list[Variant], own: Variant | None) -> Variant:
-    """The variant of the first notebook.
+def complete_variant(variants: list[Variant], edition: Variant | None) -> Variant:
+    """Return the variant of the first of a student's notebooks.
 
     A notebook without metadata tells only the nodes' name. Then the other values come from another
-    notebook or from the roster, if the name is the same there.
+    notebook or from the student's `edition` on the roster, if the name is the same there.
     """
-    bare = Variant(node_name=found[0].node_name) if found else Variant()
-    for variant in [*found, own]:
-        if variant and variant != bare and variant.node_name == bare.node_name:
+    name_only = Variant(node_name=variants[0].node_name) if variants else Variant()
+    for variant in [*variants, edition]:
+        if variant and variant != name_only and variant.node_name == name_only.node_name:
             return variant
-    return bare
+    return name_only

@@ -1,4 +1,4 @@
-"""Which chapters of which students need a lab, and the jobs for them."""
+"""Decide which chapters of a student need a lab, and make the jobs for `halab grade`."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
@@ -11,7 +11,7 @@ from halabctl.classroom.graders.failed_cells import failed_cells, shorten
 from halabctl.classroom.graders.pool import Graded
 from halabctl.classroom.graders.required_exercises import find_required
 from halabctl.classroom.hand_ins import copies, intake
-from halabctl.classroom.job import Job, Outcome, Part, _Attempt
+from halabctl.classroom.job import Job, Outcome, Part, WorkId
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.counting import Attempt
 from halabctl.classroom.records.results import Results
@@ -20,7 +20,7 @@ from halabctl.classroom.records.results import Results
 LONGEST_ANSWER = 4000
 
 
-def to_grade(
+def find_ungraded(
     attempts: dict[str, Attempt],
     outcome: Outcome | None,
     due: list[str],
@@ -42,39 +42,45 @@ def to_grade(
     return names
 
 
-def with_followers(names: list[str], graded: Collection[str]) -> list[str]:
-    """These chapters, and the graded ones whose cluster they decide."""
-    found = set(names)
+def add_dependent_chapters(names: list[str], graded: Collection[str]) -> list[str]:
+    """Return these chapters, and the `graded` ones that begin on a cluster that they build."""
+    affected = set(names)
     for name in chapters.names():
-        if name in graded and chapters.leading_to(name, found):
-            found.add(name)
-    return sorted(found)
+        if name in graded and chapters.leading_to(name, affected):
+            affected.add(name)
+    return sorted(affected)
 
 
-def graded_attempts(known: dict[str, list[Attempt]], outcome: Outcome | None) -> dict[str, Attempt]:
-    """Chapter -> the attempt that has its grade, which may no longer be the one that counts."""
+def find_graded_attempts(
+    known: dict[str, list[Attempt]], outcome: Outcome | None
+) -> dict[str, Attempt]:
+    """Return chapter -> the attempt that has its grade, which may not be the one that counts."""
     if not outcome:
         return {}
-    found = {}
+    attempts = {}
     for name, part in outcome.parts.items():
         for attempt in known.get(name, ()):
             if attempt.work == part.work and attempt.notebook and not part.error:
-                found[name] = attempt
-    return found
+                attempts[name] = attempt
+    return attempts
 
 
-def add_passed(job: Job, graded: dict[str, Attempt], outcome: Outcome, kept: Results) -> None:
+def add_passed_notebooks(
+    job: Job, graded: dict[str, Attempt], outcome: Outcome, results: Results
+) -> None:
     """Give a job the notebooks with full points that its chapters begin on."""
-    full = {one.name for one in outcome.chapters if one.is_full}
-    usable = {name for name in full & graded.keys() if graded[name].variant == job.variant}
+    with_full_points = {chapter.name for chapter in outcome.chapters if chapter.is_full}
+    usable = {
+        name for name in with_full_points & graded.keys() if graded[name].variant == job.variant
+    }
     for chapter in job.notebooks:
         for name in chapters.leading_to(chapter, usable - job.notebooks.keys()):
-            data = intake.read_notebook(kept, graded[name])
+            data = intake.read_notebook(results, graded[name])
             if data and not (copy := copies.make_copy(data)).withheld:
                 job.passed[name] = nbformat.v4.writes(copy.notebook)
 
 
-def prepare(
+def make_jobs(
     empty_job: Job, attempts: dict[str, Attempt], outcome: Outcome | None, results: Results
 ) -> list[Job]:
     """Return one student's jobs for these attempts (chapter -> attempt): one for each edition.
@@ -88,8 +94,8 @@ def prepare(
             notes = [f"{chapter}: {note}" for note in copy.notes] + attempt.problems
         else:  # then only the evidence of its last grading has the notebook
             part = outcome.parts.get(chapter) if outcome else None
-            evidence = term_results.unpacked(results.evidence(empty_job.student))
-            old_job = term_results.stored_job(evidence)
+            evidence = term_results.unpack_evidence(results.evidence(empty_job.student))
+            old_job = term_results.read_stored_job(evidence)
             text = old_job.notebooks.get(chapter, "")
             if not (part and text and part.work == attempt.work):
                 message = f"the results lack the notebook of {chapter}"
@@ -100,29 +106,32 @@ def prepare(
         job.variant, job.withheld = variant, copy.withheld
         job.notes = notes + job.notes
         job.notebooks[chapter] = nbformat.v4.writes(copy.notebook)
-        job.attempts[chapter] = _Attempt(work=attempt.work)
+        job.attempts[chapter] = WorkId(work=attempt.work)
         job.upload += f"{attempt.place or empty_job.student}\n"
     return list(jobs.values())
 
 
-def by_upload(jobs: list[Job]) -> dict[str, list[Job]]:
-    """The members of a team share one lab: the digest of the first one's job -> all their jobs."""
+def group_by_team(jobs: list[Job]) -> dict[str, list[Job]]:
+    """Group the jobs that can share one lab, because a team has handed in the same files.
+
+    Returns the digest of each group's first job -> all jobs of that group.
+    """
     teams = defaultdict(list)
     for job in jobs:
-        teams[job.upload or job.student, repr((job._parts(), job.passed))].append(job)
+        teams[job.upload or job.student, repr((job.make_parts(), job.passed))].append(job)
     return {team[0].digest: team for team in teams.values()}
 
 
-def for_each_member(results: Iterable[Graded], teams: dict[str, list[Job]]) -> Iterator[Graded]:
+def spread_to_members(results: Iterable[Graded], teams: dict[str, list[Job]]) -> Iterator[Graded]:
     """Yield each lab's result once for each member of its team, with a record of each chapter."""
     for outcome, evidence in results:
         team = teams[outcome.digest]
-        lab_job, files = team[0], term_results.unpacked(evidence)
+        lab_job, files = team[0], term_results.unpack_evidence(evidence)
         lab_notes = [note for note in outcome.notes if note not in lab_job.notes]
-        parts = lab_job._parts()
+        parts = lab_job.make_parts()
         for name, part in parts.items():
             part.error = outcome.error
-            mistakes = _keep_answers(part, lab_job, name, outcome)
+            mistakes = _record_answers(part, lab_job, name, outcome)
             part.failed_cells = failed_cells(files.get(f"./executed/{name}.ipynb", b""), mistakes)
             for cell in part.failed_cells:
                 if cell.timed_out:
@@ -132,17 +141,19 @@ def for_each_member(results: Iterable[Graded], teams: dict[str, list[Job]]) -> I
             yield Graded(outcome.model_copy(update=update), evidence)
 
 
-def _keep_answers(part: Part, job: Job, name: str, outcome: Outcome) -> dict[str, str]:
-    """Copy the answers in the chapter `name` into its record, if its exercises have verdicts.
+def _record_answers(part: Part, job: Job, chapter_name: str, outcome: Outcome) -> dict[str, str]:
+    """Copy the answers in the chapter `chapter_name` into its record, if its exercises have verdicts.
 
     Returns the id of each cell of a wrong or missing answer -> the name of its exercise.
     """
-    graded = next((chapter for chapter in outcome.chapters if chapter.name == name), None)
+    graded = next((chapter for chapter in outcome.chapters if chapter.name == chapter_name), None)
     if not (graded and graded.exercises):
         return {}
     right = {exercise.name for exercise in graded.exercises if exercise.verdict == "right"}
     mistakes: dict[str, str] = {}
-    for exercise in find_required(nbformat.v4.reads(job.notebooks[name]), name, job.variant):
+    for exercise in find_required(
+        nbformat.v4.reads(job.notebooks[chapter_name]), chapter_name, job.variant
+    ):
         part.answers[exercise.name] = shorten(exercise.answer, LONGEST_ANSWER)
         if exercise.name not in right:
             mistakes |= dict.fromkeys(exercise.cells, exercise.name)

@@ -21,7 +21,11 @@ lazy from halabctl.classroom.job import Outcome
 
 @dataclass(frozen=True)
 class Request:
-    """The arguments of `halab grade`."""
+    """The arguments of `halab grade`, named as its options are.
+
+    The exceptions are `first` for `--from`, `last` for `--to`, `listed` for `--chapters`, and
+    `pattern` for `--student`.
+    """
 
     hand_ins: tuple[Path, ...] = ()
     out: Path | None = None
@@ -45,7 +49,9 @@ class Request:
     @property
     def has_results(self) -> bool:
         """Whether an earlier command has used the folder."""
-        return any(self.out and (self.out / n).exists() for n in ("results.jsonl", "class.json"))
+        return any(
+            self.out and (self.out / name).exists() for name in ("results.jsonl", "class.json")
+        )
 
     @property
     def week(self) -> list[str]:
@@ -53,7 +59,7 @@ class Request:
         return [] if self.only is None else chapter_choice.from_list(None, None, self.only)
 
     @property
-    def names_chapters(self) -> bool:
+    def has_chapter_option(self) -> bool:
         """Whether any option says which chapters count."""
         return bool(self.first or self.last or self.listed or self.only)
 
@@ -88,9 +94,9 @@ class Request:
             raise UsageError("--from and --to need hand-ins", fix="say what counts with --chapters")
         chapter_choice.from_list(self.first, self.last, self.listed)
         if not self.dry_run:
-            self._refuse_for_labs()
+            self._refuse_unsafe_or_missing()
 
-    def _refuse_for_labs(self) -> None:
+    def _refuse_unsafe_or_missing(self) -> None:
         if self.out is None:
             raise UsageError("the results have no folder", fix="add --out FOLDER, or --dry-run")
         for path in filter(None, [*self.hand_ins, self.out, self.checks]):
@@ -132,7 +138,16 @@ class Progress(Protocol):
 
 @dataclass(frozen=True)
 class Terminal:
-    """`say` prints a result, and `warn` a remark. `require` raises if the machine lacks a lab."""
+    """What grading needs from the command line.
+
+    Attributes:
+        say, warn: print a result, and a remark.
+        preview: prints the plan of `--dry-run`.
+        progress: shows the labs during a block.
+        as_root: repeats the command with sudo, unless it runs as root.
+        as_owner: acts as the user who called halab during a block.
+        require: raises if this machine cannot run a lab with these settings.
+    """
 
     say: Callable[[str], None]
     warn: Callable[[str], None]

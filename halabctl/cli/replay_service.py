@@ -66,9 +66,11 @@ def replay(line: bytes, folder: Path) -> Outcome:
         # Only the grades carry over, because an earlier attempt could count in place of this one.
         with suppress(OSError, ValueError):
             old = Outcome.model_validate_json(last.read_bytes())
-            gone = list(old.parts.keys() - grading.record.counts(student).keys())
-            gone = planning.with_followers(gone, old.parts)
-            kept.append(term_results.without(old, gone).model_copy(update={"student": student}))
+            gone = list(old.parts.keys() - grading.record.find_counting_attempts(student).keys())
+            gone = planning.add_dependent_chapters(gone, old.parts)
+            kept.append(
+                term_results.drop_chapters(old, gone).model_copy(update={"student": student})
+            )
             grading.outcomes = kept.outcomes
         if jobs := grading.plan_jobs(kept):
             doctor.require(settings)

@@ -30,7 +30,7 @@ def same_work(data: bytes, known: list[Attempt], ran: Callable[[], str]) -> str:
         return ""
     copy = copies.make_copy(data)
     # halab 0.3 knew only our copy of the notebook, in which no given cell is missing.
-    works = {job.work_digest(copy), work(data), work(nbformat.writes(copy.notebook).encode())}
+    works = {job.digest_work(copy), work(data), work(nbformat.writes(copy.notebook).encode())}
     typed = filter(choosing.is_typed_into, copies.read_copy(data).cells)
     hidden = {cell.source.strip() for cell in typed}.intersection(copy.code_texts)
     if hidden and (text := ran()):

@@ -20,7 +20,7 @@ def migrate(results: Results) -> None:
     for student, outcome in outcomes.items():
         if outcome != stored[student]:
             if not stored[student].parts:
-                evidence = term_results.unpacked(results.evidence(student))
+                evidence = term_results.unpack_evidence(results.evidence(student))
                 saving.write_notebook_pages(results, student, evidence)
             results.append(outcome)
     if (outcomes or record.entries) and record != results.record:
@@ -57,10 +57,12 @@ def _outcome(old: Outcome, entry: Entry | None, kept: Results) -> Outcome:
     """An outcome with the record of its chapters."""
     parts = old.parts
     if not parts and (old.report or old.error):  # halab 0.3
-        stored = term_results.stored_job(term_results.unpacked(kept.evidence(old.student)))
+        stored = term_results.read_stored_job(
+            term_results.unpack_evidence(kept.evidence(old.student))
+        )
         parts = {one.name: Part() for one in old.chapters}
         for name, notebook in stored.notebooks.items():
-            parts[name] = stored.as_part(name, work(notebook.encode()))
+            parts[name] = stored.make_part(name, work(notebook.encode()))
         if old.error and entry:
             parts |= {name: Part() for name in entry.files}
         for part in parts.values():

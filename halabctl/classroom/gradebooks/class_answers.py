@@ -46,17 +46,17 @@ class ClassAnswers:
 
 def collect_answers(grades: list[Grade]) -> list[ClassAnswers]:
     """Return the required exercises of the chapters that count, the hardest first."""
-    found: dict[tuple[str, str], ClassAnswers] = {}
+    by_exercise: dict[tuple[str, str], ClassAnswers] = {}
     for grade in grades:
         for chapter in grade.outcome.chapters:
             part = grade.outcome.parts.get(chapter.name)
-            if not (part and grade.counts(chapter.name)):
+            if not (part and grade.is_assigned(chapter.name)):
                 continue
             for exercise in chapter.exercises:
                 key = chapter.name, exercise.name
                 # Answers that differ only in an edition's names for the nodes are equal.
                 text = undo_renamed(part.answers.get(exercise.name, ""), part.variant.node_name)
                 text = "\n".join(line.rstrip() for line in text.splitlines() if line.strip())
-                group = found.setdefault(key, ClassAnswers(*key)).answers[text]
+                group = by_exercise.setdefault(key, ClassAnswers(*key)).answers[text]
                 group[grade.entry.student] = exercise.verdict
-    return sorted(found.values(), key=lambda answers: (answers.success_rate, answers.chapter))
+    return sorted(by_exercise.values(), key=lambda answers: (answers.success_rate, answers.chapter))

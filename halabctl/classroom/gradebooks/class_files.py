@@ -24,14 +24,14 @@ def write_class_tables(
     results: Results, grades: list[Grade], graded_students: Iterable[str]
 ) -> None:
     """Write class.csv, canvas.csv and class.html, which links to the graded students' folders."""
-    class_csv = tables.class_csv(grades)
+    class_csv = tables.format_class_csv(grades)
     _remove_outdated_uploads(results, grades, class_csv)
     write_text(results.folder / "class.csv", class_csv)
 
     canvas = results.folder / "canvas.csv"
     # Canvas keeps an adjustment until it gets another one, so that column must stay.
     was_adjusted = canvas.is_file() and tables.ADJUSTMENT.encode() in canvas.read_bytes()
-    write_text(canvas, tables.canvas_csv(grades, adjusted=was_adjusted))
+    write_text(canvas, tables.format_canvas_csv(grades, adjusted=was_adjusted))
 
     folders = {student: f"students/{folder_name(student)}" for student in graded_students}
     page_paths = [
@@ -39,14 +39,14 @@ def write_class_tables(
         *results.folder.glob(f"{class_answers.FOLDER}/*.html"),
     ]
     links = {str(path.relative_to(results.folder)) for path in page_paths}
-    write_text(results.folder / "class.html", pages.for_teacher(grades, folders, links))
+    write_text(results.folder / "class.html", pages.render_class(grades, folders, links))
 
 
 def render_student_pages(results: Results, grades: list[Grade]) -> list[tuple[Grade, str]]:
     """Return each grade with its page, for the students who have a folder or an override."""
-    max_points = tables.points_by_chapter(grades)
+    max_points = tables.find_max_points(grades)
     return [
-        (grade, pages.for_student(grade, max_points))
+        (grade, pages.render_feedback(grade, max_points))
         for grade in grades
         if grade.overrides or results.student_folder(grade.entry.student).exists()
     ]
@@ -56,7 +56,7 @@ def digest_points(grades: list[Grade], week: list[str]) -> str:
     """Return a digest of the class's points in a week's chapters, to notice when they change."""
     totals = []
     for term_grade in grades:
-        grade = term_grade.of_week(week)
+        grade = term_grade.restrict_to_week(week)
         if grade.total is not None:
             totals.append((grade.entry.student, grade.total, grade.decisions))
     return short_digest(repr(totals))
@@ -78,19 +78,21 @@ def _write_exercise_pages(results: Results, grades: list[Grade]) -> None:
     for exercise in class_answers.collect_answers(grades):
         path = results.folder / exercise.page
         path.parent.mkdir(exist_ok=True)
-        write_text(path, pages.for_exercise(exercise))
+        write_text(path, pages.render_exercise(exercise))
         results.give_to_caller(path)
 
 
 def _write_student_pages(results: Results, grades: list[Grade]) -> None:
     """Write each student's page and Gradescope's file, now with the overrides and the total."""
-    max_total = sum(tables.points_by_chapter(grades).values())
+    max_total = sum(tables.find_max_points(grades).values())
     for grade, page in render_student_pages(results, grades):
         folder = results.student_folder(grade.entry.student)
         folder.mkdir(parents=True, exist_ok=True)
         write_text(folder / "feedback.html", page)
         if grade.outcome.report and grade.total is not None:
-            write_text(folder / "gradescope.json", tables.gradescope_with_total(grade, max_total))
+            write_text(
+                folder / "gradescope.json", tables.format_gradescope_with_total(grade, max_total)
+            )
         else:
             (folder / "gradescope.json").unlink(missing_ok=True)
         results.give_to_caller(folder, *folder.iterdir())

@@ -35,18 +35,20 @@ def compute_grades(results: Results, outcomes: dict[str, Outcome]) -> ClassGrade
     for student in sorted(entries):
         outcome = outcomes.get(student) or Outcome(student=student, digest="")
         grades[student] = Grade(outcome, entries[student])
-    max_points = tables.points_by_chapter(list(grades.values()))
+    max_points = tables.find_max_points(list(grades.values()))
     for student, grade in grades.items():
         attempts = results.record.attempts.get(student, {})
-        grade.held.update(overriding.held(grade.outcome, attempts, max_points))
+        grade.blocked_chapters.update(
+            overriding.find_blocked_chapters(grade.outcome, attempts, max_points)
+        )
 
-    overrides = overriding.sorted_out(results.overrides_path, entries, max_points)
+    overrides = overriding.read_overrides(results.overrides_path, entries, max_points)
     for override in overrides.valid:
         grades[override.student].overrides.append(override)
     errors = []
     for line in overrides.wrong:
         if line.student:
-            grades[line.student].refused.append(line.reason)
+            grades[line.student].override_errors.append(line.reason)
             errors.append(f"{line.reason}; {line.student} gets no grade")
         else:
             errors.append(line.reason)

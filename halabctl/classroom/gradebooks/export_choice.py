@@ -60,12 +60,12 @@ def confirm_assignment(
     Then it raises UsageError, or warns and returns None if the export is only the roster.
     """
     path, week = export.table.path, request.week
-    if path == request.roster and not moodle_worksheets.fits_the_download(export, planned):
+    if path == request.roster and not moodle_worksheets.is_for_download(export, planned):
         message = f"{path} has other participant numbers than the download"
         if week:
             raise UsageError(message, fix="name the download's own worksheet as --roster")
         terminal.warn(f"warning: {message}, so it belongs to another assignment")
-    if not week or moodle_worksheets.fits_the_week(export, record, planned, week):
+    if not week or moodle_worksheets.is_for_week(export, record, planned, week):
         return export
     numbers = format_numbers(week)
     message = f"{path} belongs to another assignment than the uploads of {numbers}"

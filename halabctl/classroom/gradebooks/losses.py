@@ -34,7 +34,7 @@ def find_losses(chapter: Chapter) -> list[Loss]:
         return []
     if not total:
         return [Loss(chapter.name, chapter.guard_note, lost)]
-    # What the guards lack follows from the other losses, so these share it.
+    # A guard loses points only together with other checks, so we scale their losses up to the sum.
     losses = sorted((loss for loss in losses if loss.points), key=lambda loss: -loss.points)
     for loss in losses:
         loss.points = round(loss.points * lost / total, 2)
@@ -46,8 +46,8 @@ def find_consequences(chapter: Chapter) -> set[str]:
     """Return the ids of the checks that did not pass only because of another exercise's answer."""
     if chapter.mended_points != chapter.max_points:
         return set()
-    own = {check for exercise in _list_mistakes(chapter) for check in exercise.checks}
-    return {check.id for check in chapter.checks if not check.is_good} - own
+    directly_blamed = {check for exercise in _list_mistakes(chapter) for check in exercise.checks}
+    return {check.id for check in chapter.checks if not check.is_good} - directly_blamed
 
 
 def _list_mistakes(chapter: Chapter) -> list[ExerciseVerdict]:
@@ -56,7 +56,10 @@ def _list_mistakes(chapter: Chapter) -> list[ExerciseVerdict]:
 
 def _split_by_weight(chapter: Chapter) -> list[Loss]:
     """Return the losses of a chapter whose points are those of its second pass."""
-    mended, weights = chapter.mended_points or 0, sum(each.weight for each in chapter.exercises)
+    mended, weights = (
+        chapter.mended_points or 0,
+        sum(exercise.weight for exercise in chapter.exercises),
+    )
     losses = [Loss(chapter.name, BEYOND_EXERCISES, chapter.max_points - mended)]
     for exercise in _list_mistakes(chapter):
         cost = mended * exercise.weight / weights

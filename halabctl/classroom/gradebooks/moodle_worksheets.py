@@ -1,45 +1,47 @@
-"""Whether a worksheet of Moodle is the right one: each assignment numbers its participants anew."""
+"""Tell whether a Moodle worksheet is the right one: each assignment numbers its students anew."""
 
 from collections import defaultdict
 from collections.abc import Collection
 
 from halabctl.classroom.gradebooks.overriding import Grade
-from halabctl.classroom.gradebooks.platforms import Gradebook, _by_line, _may_be
+from halabctl.classroom.gradebooks.platforms import Gradebook, can_be_same_person, match_lines
 from halabctl.classroom.hand_ins.layouts import MOODLE
 from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records.class_record import ClassRecord
 
 
-def fits_the_download(book: Gradebook, planned: list[StudentPlan]) -> bool:
-    """False if the students have other numbers in the worksheet than in their uploads."""
-    chapters = {seen.chapter for one in planned for seen, _ in one.candidates}
-    return _fits(book, ClassRecord(), planned, chapters) is not False
+def is_for_download(book: Gradebook, planned: list[StudentPlan]) -> bool:
+    """Tell whether the students have the same numbers in the worksheet as in their uploads."""
+    chapters = {summary.chapter for plan in planned for summary, _ in plan.candidates}
+    return _has_same_numbers(book, ClassRecord(), planned, chapters) is not False
 
 
-def fits_the_week(
+def is_for_week(
     book: Gradebook, record: ClassRecord, planned: list[StudentPlan], week: list[str]
 ) -> bool:
-    """False if these chapters were handed in to another assignment."""
-    if _fits(book, record, planned, week, first=True) is not False:
+    """Tell whether a week's chapters were handed in to this worksheet's assignment."""
+    if _has_same_numbers(book, record, planned, week, only_first=True) is not False:
         return True
     # A correction comes with the numbers of a later week, whose worksheet must not get it.
-    others = {name for names, _ in record.weeks.values() for name in names} - set(week)
-    taken = any(_fits(book, record, [], [name], first=True) for name in others)
-    return not taken and bool(_fits(book, record, planned, week))
+    other_chapters = {name for names, _ in record.weeks.values() for name in names} - set(week)
+    is_of_other_week = any(
+        _has_same_numbers(book, record, [], [name], only_first=True) for name in other_chapters
+    )
+    return not is_of_other_week and bool(_has_same_numbers(book, record, planned, week))
 
 
-def _fits(
+def _has_same_numbers(
     book: Gradebook,
     record: ClassRecord,
     planned: list[StudentPlan],
     chapters: Collection[str],
     *,
-    first: bool = False,
+    only_first: bool = False,
 ) -> bool | None:
     """Tell whether most students sent these chapters under their numbers; None if nothing tells.
 
-    With `first`, only each student's first upload counts.
+    With `only_first`, only each student's first upload counts.
     """
     if book.platform != "Moodle":
         return None
@@ -47,14 +49,14 @@ def _fits(
     entries = {entry.student: entry for entry in record.entries}
     entries |= {plan.entry.student: plan.entry for plan in planned}
     grades = [Grade(Outcome(student=id, digest=""), entry) for id, entry in entries.items()]
-    grades_by_line = _by_line(book, grades)
+    grades_by_line = match_lines(book, grades)
     votes = []
     for student in book.students:
         grade = grades_by_line.get(student.line)
         if not grade or grade.entry.team:  # a team's upload has the number of its group
             continue
         if numbers := _parse_numbers(places[grade.entry.student], student.name):
-            votes.append(student.number == numbers[0] if first else student.number in numbers)
+            votes.append(student.number == numbers[0] if only_first else student.number in numbers)
     return votes.count(True) > len(votes) / 2 if votes else None
 
 
@@ -82,6 +84,6 @@ def _parse_numbers(places: list[str], student_name: str) -> list[str]:
     for place in places:
         for match in filter(None, map(MOODLE.match, place.split("/"))):
             name, number = match.groups()
-            if number and _may_be(name, student_name):
+            if number and can_be_same_person(name, student_name):
                 numbers.append(number)
     return numbers

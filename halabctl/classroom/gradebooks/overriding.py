@@ -13,7 +13,7 @@ from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.hand_ins.names import normalize
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records import term_results
-from halabctl.classroom.records.counting import Attempt, counting
+from halabctl.classroom.records.counting import Attempt, find_counting
 
 COLUMNS = ("id", "chapter", "points", "comment")
 FIX = f"write the columns {', '.join(COLUMNS)}; without a chapter, the points are the total"
@@ -40,50 +40,62 @@ class Override:
 class Grade:
     """A row of the results.
 
-    `refused` names the student's overrides that halab cannot apply. `held`: chapter -> why its
-    points cannot go into a total.
+    `override_errors` has a sentence for each of the student's overrides that halab cannot apply.
+    `blocked_chapters` has chapter -> why its points cannot go into a total.
     """
 
     outcome: Outcome
     entry: Entry
     overrides: list[Override] = field(default_factory=list)
-    refused: list[str] = field(default_factory=list)
-    held: dict[str, str] = field(default_factory=dict)
+    override_errors: list[str] = field(default_factory=list)
+    blocked_chapters: dict[str, str] = field(default_factory=dict)
 
-    def of_week(self, week: list[str]) -> Grade:
-        """The grade in these chapters alone. An override of the total is for the whole term."""
-        others = sorted({*self.entry.due, *self.outcome.parts} - set(week))
+    def restrict_to_week(self, week: list[str]) -> Grade:
+        """Return the grade in these chapters alone, without an override of the term's total."""
+        other_chapters = sorted({*self.entry.due, *self.outcome.parts} - set(week))
         update = {
             "due": week,
-            "unanswered": {k: left for k, left in self.entry.unanswered.items() if k in week},
-            "problems": [one for one in self.entry.problems if not one.startswith(tuple(others))],
+            "unanswered": {
+                name: exercises for name, exercises in self.entry.unanswered.items() if name in week
+            },
+            "problems": [
+                note for note in self.entry.problems if not note.startswith(tuple(other_chapters))
+            ],
         }
         return replace(
             self,
-            outcome=term_results.without(self.outcome, others),
+            outcome=term_results.drop_chapters(self.outcome, other_chapters),
             entry=self.entry.model_copy(update=update),
-            overrides=[one for one in self.overrides if one.chapter in week],
+            overrides=[override for override in self.overrides if override.chapter in week],
         )
 
-    def counts(self, chapter: str) -> bool:
-        """Whether a chapter is assigned. All are, if the entry lists none."""
+    def is_assigned(self, chapter: str) -> bool:
+        """Tell whether a chapter is assigned. All are, if the entry lists none."""
         return not self.entry.due or chapter in self.entry.due
 
     @property
     def decided(self) -> dict[str, float]:
-        """Chapter -> the points that the teacher has set. The total has no name."""
-        return {one.chapter: one.points for one in self.overrides if one.points is not None}
+        """Chapter -> the points that the teacher has set. The key "" stands for the total."""
+        return {
+            override.chapter: override.points
+            for override in self.overrides
+            if override.points is not None
+        }
 
     @property
     def chapters(self) -> dict[str, float]:
         """Chapter -> points, for the assigned ones that have some."""
-        found = {chapter.name: chapter.points for chapter in self.outcome.chapters} | self.decided
-        return {name: points for name, points in found.items() if name and self.counts(name)}
+        by_chapter = {
+            chapter.name: chapter.points for chapter in self.outcome.chapters
+        } | self.decided
+        return {
+            name: points for name, points in by_chapter.items() if name and self.is_assigned(name)
+        }
 
     @property
     def total(self) -> float | None:
         """All points. None if there are none, if a lab failed, or if an override is wrong."""
-        if self.refused:
+        if self.override_errors:
             return None
         if "" in self.decided:
             return self.decided[""]
@@ -91,28 +103,28 @@ class Grade:
 
     @property
     def error(self) -> str:
-        """What stands in the way of a total."""
-        failed = defaultdict(list)
-        of_labs = {name: part.error for name, part in self.outcome.parts.items() if part.error}
-        for name, error in sorted((self.held | of_labs).items()):
-            if self.counts(name) and name not in self.decided:
-                failed[error].append(name[:2])
-        errors = [f"{', '.join(numbers)}: {error}" for error, numbers in failed.items()]
-        if not of_labs:
-            errors.append(self.outcome.error)  # nobody knows of which chapters
-        return "; ".join(filter(None, [*errors, *self.refused]))
+        """Why the student has no total; empty if nothing is wrong."""
+        chapters_by_error = defaultdict(list)
+        lab_errors = {name: part.error for name, part in self.outcome.parts.items() if part.error}
+        for name, error in sorted((self.blocked_chapters | lab_errors).items()):
+            if self.is_assigned(name) and name not in self.decided:
+                chapters_by_error[error].append(name[:2])
+        errors = [f"{', '.join(numbers)}: {error}" for error, numbers in chapters_by_error.items()]
+        if not lab_errors:
+            errors.append(self.outcome.error)  # an error that belongs to no single chapter
+        return "; ".join(filter(None, [*errors, *self.override_errors]))
 
     @property
     def problems(self) -> list[str]:
         """The notes that the student may read, about all downloads."""
         notes = self.outcome.notes
-        if self.entry.sources:  # then the entry tells of the last download
+        if self.entry.sources:  # then the entry has the general notes, from the last download
             notes = [note for note in notes if term_results.is_about_a_chapter(note)]
         notes = list(dict.fromkeys([*notes, *self.entry.problems]))
         if not (self.entry.due and self.entry.sources):
             return notes
-        known = {*self.entry.files, *self.outcome.parts}
-        missing = [name[:2] for name in self.entry.due if name not in known]
+        handed_in = {*self.entry.files, *self.outcome.parts}
+        missing = [name[:2] for name in self.entry.due if name not in handed_in]
         notes = [note for note in notes if not note.startswith(_MISSING)]
         return [*notes, _MISSING + ", ".join(missing)] if missing else notes
 
@@ -127,19 +139,22 @@ class Grade:
         return "; ".join(map(str, self.overrides))
 
 
-def held(
-    outcome: Outcome, attempts: dict[str, list[Attempt]], worth: dict[str, float]
+def find_blocked_chapters(
+    outcome: Outcome, attempts: dict[str, list[Attempt]], max_points: dict[str, float]
 ) -> dict[str, str]:
-    """The chapters whose points would be wrong in a total, although no lab failed."""
-    found = {}
-    for one in outcome.chapters:
-        if one.max_points < worth.get(one.name, 0):
-            found[one.name] = "graded with fewer checks than a classmate; use --regrade"
-    for name, known in attempts.items():
-        attempt, part = counting(known), outcome.parts.get(name)
+    """Return chapter -> why its points would be wrong in a total, although no lab failed.
+
+    `attempts` has the student's attempts, and `max_points` what is possible, both by chapter.
+    """
+    reasons = {}
+    for chapter in outcome.chapters:
+        if chapter.max_points < max_points.get(chapter.name, 0):
+            reasons[chapter.name] = "graded with fewer checks than a classmate; use --regrade"
+    for name, chapter_attempts in attempts.items():
+        attempt, part = find_counting(chapter_attempts), outcome.parts.get(name)
         if attempt and not (part and part.work == attempt.work):
-            found[name] = "handed in, but not graded yet"
-    return found
+            reasons[name] = "handed in, but not graded yet"
+    return reasons
 
 
 @dataclass(frozen=True)
@@ -159,7 +174,9 @@ class Overrides:
     encoding_note: str = ""
 
 
-def sorted_out(path: Path, students: Collection[str], max_points: dict[str, float]) -> Overrides:
+def read_overrides(
+    path: Path, students: Collection[str], max_points: dict[str, float]
+) -> Overrides:
     """Read a teacher's overrides, if the file exists. Raises UsageError if it cannot be read.
 
     `max_points` has each assigned chapter -> the points that it is worth.
@@ -179,11 +196,11 @@ def sorted_out(path: Path, students: Collection[str], max_points: dict[str, floa
     for number, row in table.rows.items():
         line = dict(zip(titles, row, strict=True))
         ids = [student for student in students if student == line["id"]]
-        ids = ids or [student for student in students if _alike(student, line["id"])]
+        ids = ids or [student for student in students if _is_same_id(student, line["id"])]
         try:
             if len(ids) != 1:
                 raise ValueError(f'"{line["id"]}" is not the id of one student in class.csv')
-            override = _override(ids[0], line, max_points)
+            override = _parse_override(ids[0], line, max_points)
             if override.points is not None:
                 if (override.student, override.chapter) in already_set:
                     raise ValueError("an earlier line is about the same points")
@@ -196,8 +213,8 @@ def sorted_out(path: Path, students: Collection[str], max_points: dict[str, floa
     return overrides
 
 
-def _override(student: str, line: dict[str, str], worth: dict[str, float]) -> Override:
-    """Raises ValueError, UsageError."""
+def _parse_override(student: str, line: dict[str, str], max_points: dict[str, float]) -> Override:
+    """Parse a line, which has title -> cell. Raises ValueError or UsageError if it is wrong."""
     try:
         points = float(line["points"].replace(",", ".")) if line["points"] else None
     except ValueError:
@@ -209,15 +226,15 @@ def _override(student: str, line: dict[str, str], worth: dict[str, float]) -> Ov
     chapter = chapters.named(line["chapter"].lower()) if line.get("chapter") else ""
     if points is not None and line.get("comment", "").partition(",")[0].isdigit():
         raise ValueError("its comment begins with a number; write points like 12.5")
-    if worth and points is not None:
-        if chapter and chapter not in worth:
+    if max_points and points is not None:
+        if chapter and chapter not in max_points:
             raise ValueError(f"{chapter} is not assigned; give a bonus in a chapter that is")
-        most = worth[chapter] if chapter else sum(worth.values())
-        if most and points > _BONUS * most:
-            raise ValueError(f"{points:g} points are more than twice the {most:g} that there are")
+        limit = max_points[chapter] if chapter else sum(max_points.values())
+        if limit and points > _BONUS * limit:
+            raise ValueError(f"{points:g} points are more than twice the {limit:g} that there are")
     return Override(student, chapter, points, line.get("comment", ""))
 
 
-def _alike(one: str, other: str) -> bool:
-    """True for ids that differ only in what a spreadsheet or a person may change."""
-    return one.casefold().lstrip("0") == other.casefold().lstrip("0")
+def _is_same_id(id: str, other: str) -> bool:
+    """Tell whether two ids differ only in case or leading zeros, as a spreadsheet leaves them."""
+    return id.casefold().lstrip("0") == other.casefold().lstrip("0")

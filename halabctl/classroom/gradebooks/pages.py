@@ -42,20 +42,20 @@ class Mistake:
         return sorted(self.messages.items(), key=lambda item: -len(item[1]))
 
 
-def mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
+def collect_mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
     """Return the checks that somebody did not pass, the most frequent first."""
-    found: dict[tuple[str, str], Mistake] = {}
+    by_check: dict[tuple[str, str], Mistake] = {}
     for outcome in outcomes:
         for chapter in outcome.chapters:
             for check in chapter.checks:
                 if check.verdict in ("failed", "warning"):
                     key = (chapter.name, check.id)
-                    mistake = found.setdefault(key, Mistake(chapter.name, check.title))
+                    mistake = by_check.setdefault(key, Mistake(chapter.name, check.title))
                     mistake.students.append(outcome.student)
                     # The evidence differs between students who made the same mistake.
                     message = check.message.partition("\nevidence: ")[0]
                     mistake.messages.setdefault(message, []).append(outcome.student)
-    return sorted(found.values(), key=lambda one: -len(one.students))
+    return sorted(by_check.values(), key=lambda mistake: -len(mistake.students))
 
 
 @dataclass
@@ -66,66 +66,77 @@ class Verdicts:
     rows: dict[str, dict[str, Check]] = field(default_factory=dict)
 
 
-def verdicts(outcomes: Iterable[Outcome]) -> dict[str, Verdicts]:
+def collect_verdicts(outcomes: Iterable[Outcome]) -> dict[str, Verdicts]:
     """Return chapter -> the verdicts of the students who handed it in."""
-    found: dict[str, Verdicts] = defaultdict(Verdicts)
+    by_chapter: dict[str, Verdicts] = defaultdict(Verdicts)
     for outcome in outcomes:
         for chapter in outcome.chapters:
-            table = found[chapter.name]
+            table = by_chapter[chapter.name]
             checks = [check for check in chapter.checks if not check.is_credit]
             table.titles |= {check.id: check.title for check in checks}
             table.rows[outcome.student] = {check.id: check for check in checks}
-    return dict(sorted(found.items()))
+    return dict(sorted(by_chapter.items()))
 
 
-def for_teacher(grades: list[Grade], folders: dict[str, str], pages: Collection[str] = ()) -> str:
-    """The page of a class. `folders`: student -> folder with the student's files."""
+def render_class(grades: list[Grade], folders: dict[str, str], pages: Collection[str] = ()) -> str:
+    """Render the page of a class.
+
+    `folders` has student -> the folder with the student's files. `pages` are the paths of the pages
+    that exist, so that no link leads nowhere.
+    """
     outcomes = [grade.outcome for grade in grades]
     library = Path(itables.options.dt_bundle)
     return render(
         "class.html.j2",
         grades=grades,
-        worth=tables.points_by_chapter(grades),
+        worth=tables.find_max_points(grades),
         folders=folders,
         pages=pages,
         exercises=collect_answers(grades),
-        mistakes=mistakes(outcomes),
-        verdicts=verdicts(outcomes),
+        mistakes=collect_mistakes(outcomes),
+        verdicts=collect_verdicts(outcomes),
         signs=SIGNS,
         script=base64.b64encode(library.read_bytes()).decode(),
         style=library.with_suffix(".css").read_text(),
     )
 
 
-def for_exercise(exercise: ClassAnswers) -> str:
-    """The page with a class's answers to one exercise. They are the students' text, and inert."""
+def render_exercise(exercise: ClassAnswers) -> str:
+    """Render the page with a class's answers to one exercise. They appear only as text."""
     return render("exercise.html.j2", exercise=exercise)
 
 
 def list_losses(grade: Grade, worth: dict[str, float]) -> list[Loss]:
     """Return what a student has lost in the chapters that count, the costliest first."""
     losses, graded = [], {chapter.name: chapter for chapter in grade.outcome.chapters}
-    for name, most in worth.items():
+    for name, max_points in worth.items():
         if name in grade.decided:
-            lost = round(most - grade.decided[name], 2)
+            lost = round(max_points - grade.decided[name], 2)
             losses.append(Loss(name, "Your teacher has set the points of this chapter.", lost))
         elif name in graded:
             losses += find_losses(graded[name])
         else:
-            losses.append(Loss(name, "halab found no work to grade for this chapter.", most))
+            losses.append(Loss(name, "halab found no work to grade for this chapter.", max_points))
     return sorted((loss for loss in losses if loss.points), key=lambda loss: -loss.points)
 
 
-def for_student(grade: Grade, worth: dict[str, float] | None = None) -> str:
-    """The page of a student. It hides the messages of held-back checks."""
-    worth = worth or tables.points_by_chapter([grade])
+def render_feedback(grade: Grade, worth: dict[str, float] | None = None) -> str:
+    """Render the page of a student, without the messages of held-back checks.
+
+    `worth` has each assigned chapter -> its points.
+    """
+    worth = worth or tables.find_max_points([grade])
     chapters = {
-        chapter.name: chapter.model_copy(update={"checks": list(map(_shown, chapter.checks))})
+        chapter.name: chapter.model_copy(
+            update={"checks": list(map(_prepare_for_student, chapter.checks))}
+        )
         for chapter in grade.outcome.chapters
     }
     losses = list_losses(grade, worth)
-    of_checks = [loss for loss in losses if loss.chapter in chapters.keys() - grade.decided.keys()]
-    candidates = [loss for loss in of_checks if loss.exercise] or of_checks
+    checked_losses = [
+        loss for loss in losses if loss.chapter in chapters.keys() - grade.decided.keys()
+    ]
+    candidates = [loss for loss in checked_losses if loss.exercise] or checked_losses
     return render(
         "feedback.html.j2",
         grade=grade,
@@ -139,33 +150,33 @@ def for_student(grade: Grade, worth: dict[str, float] | None = None) -> str:
     )
 
 
-def for_notebook(title: str, data: bytes) -> str:
-    """An executed notebook as a page. A student may have written all of it: it is only text."""
+def render_notebook(title: str, data: bytes) -> str:
+    """Render an executed notebook as a page. Nothing in it runs, because a student wrote it."""
     try:
         cells = []
         for cell in copies.read_copy(data).cells:
             source = re.sub(r"(?<=;base64,)[A-Za-z0-9+/=]+", "…", cell.source)  # a diagram
-            cells.append((cell.cell_type, source, _outputs(cell)))
+            cells.append((cell.cell_type, source, _extract_outputs(cell)))
     except StudentError, TypeError, AttributeError:
         cells = [("markdown", "halab cannot read this notebook. The evidence has its file.", [])]
     return render("notebook.html.j2", title=title, cells=cells)
 
 
-def _outputs(cell: dict) -> list[tuple[str, str]]:
-    """The text of each output, and its picture as Base64 if it has one."""
-    found = []
+def _extract_outputs(cell: dict) -> list[tuple[str, str]]:
+    """Return the text of each output of a cell, and its picture as Base64 if it has one."""
+    outputs = []
     for output in cell.get("outputs", []):
         data = output.get("data", {})
         text = (
             output.get("text") or data.get("text/plain") or "\n".join(output.get("traceback", []))
         )
         text = click.unstyle(text).encode(errors="replace").decode()
-        found.append((text, re.sub(r"[^A-Za-z0-9+/=]", "", data.get("image/png", ""))))
-    return found
+        outputs.append((text, re.sub(r"[^A-Za-z0-9+/=]", "", data.get("image/png", ""))))
+    return outputs
 
 
-def _shown(check: Check) -> Check:
-    """A check as the student may see it."""
+def _prepare_for_student(check: Check) -> Check:
+    """Return a check as the student may see it: without its message, if it is held back."""
     return (
         check.model_copy(update={"message": "", "parts": None})
         if check.held_back

@@ -16,12 +16,12 @@ def write_uploads(
 
     With a `week`, the files have only those chapters, and their names end with the numbers.
     """
-    grades = [grade.of_week(week) for grade in term_grades] if week else term_grades
+    grades = [grade.restrict_to_week(week) for grade in term_grades] if week else term_grades
     suffix = "".join(f"-{chapter[:2]}" for chapter in week)
     feedback_files = _write_feedback(results, grades, export, suffix)
     paths, lines = list(feedback_files.values()), []
     if export:
-        filled = export.fill_in(grades, sum(tables.points_by_chapter(grades).values()))
+        filled = export.fill_in(grades, sum(tables.find_max_points(grades).values()))
         path = results.folder / export.file.replace(".csv", f"{suffix}.csv")
         write_text(path, filled.text)
         paths.append(path)
@@ -50,7 +50,7 @@ def _write_feedback(
     student_pages = class_files.render_student_pages(results, grades)
     paths = {}
     for platform in ("Moodle", "Canvas"):
-        if archive := platforms.feedback(platform, student_pages, export):
+        if archive := platforms.pack_feedback(platform, student_pages, export):
             paths[platform] = results.folder / f"{platform.lower()}-feedback{suffix}.zip"
             write_bytes(paths[platform], archive)
     return paths
@@ -58,7 +58,7 @@ def _write_feedback(
 
 def _describe_filling(grades: list[Grade], written: int) -> str:
     """Say how many of the grades went into the export, and for which chapters."""
-    max_points = tables.points_by_chapter(grades)
+    max_points = tables.find_max_points(grades)
     graded = [grade for grade in grades if grade.total is not None]
     noun = "chapters" if len(max_points) > 1 else "chapter"
     numbers = ",".join(chapter[:2] for chapter in max_points)

@@ -29,11 +29,11 @@ from halabctl.classroom.hand_ins.spreadsheet import Sheet
 
 FILES = {"Moodle": "moodle-worksheet.csv", "Canvas": "canvas-gradebook.csv"}
 #: Moodle's columns, in some languages. The largest grade follows the grade.
-GRADE = ("grade", "bewertung", "note", "calificacion", "成绩")
-MOST = ("maximumgrade", "bestwertung", "notemaximale", "calificacionmaxima", "最高成绩")
-COMMENT = ("feedbackcomments", "feedbackalskommentar", "feedbackparcommentaires")
+GRADE_TITLES = ("grade", "bewertung", "note", "calificacion", "成绩")
+MAX_GRADE_TITLES = ("maximumgrade", "bestwertung", "notemaximale", "calificacionmaxima", "最高成绩")
+COMMENT_TITLES = ("feedbackcomments", "feedbackalskommentar", "feedbackparcommentaires")
 #: Canvas writes an assignment as `Title (id)`, and makes a new one for any other title.
-ASSIGNMENT, NEW = re.compile(r"(.+) \(\d+\)"), "HA workbook"
+ASSIGNMENT, NEW_ASSIGNMENT = re.compile(r"(.+) \(\d+\)"), "HA workbook"
 #: How a comment begins that halab has written for an override.
 _OURS = re.compile(r"(\d\d-[\w-]+|total) set to \d")
 #: What Canvas exports besides grades: nothing, "excused", and "not assigned to this student".
@@ -50,13 +50,17 @@ class FilledExport(NamedTuple):
 
 @dataclass(frozen=True)
 class Gradebook:
-    """A teacher's own export. `column` takes the grades; None means a new column, `title`."""
+    """A teacher's own export from Moodle or Canvas.
+
+    `column` is the index of the column that takes the grades. If it is None, halab adds a column
+    with this `title`.
+    """
 
     platform: str
     table: Sheet
     students: list[Student]
     column: int | None
-    title: str = NEW
+    title: str = NEW_ASSIGNMENT
 
     @property
     def file(self) -> str:
@@ -65,7 +69,7 @@ class Gradebook:
 
     def fill_in(self, grades: list[Grade], max_total: float) -> FilledExport:
         """Enter the grades, each as the same share of the assignment's largest grade."""
-        grades_by_line, notes = _by_line(self, grades), []
+        grades_by_line, notes = match_lines(self, grades), []
         matched = {grade.entry.student for grade in grades_by_line.values()}
         graded = [grade.entry.student for grade in grades if grade.total is not None]
         if unlisted := [name for name in graded if name not in matched]:
@@ -80,39 +84,46 @@ class Gradebook:
             elif self._is_locked(row) or (old and not _is_number(old)):
                 notes.append(f"{name} keeps {old or 'an empty grade'}: halab does not replace it")
             else:
-                new = new_grades[student.line] = _scaled(grade, max_total, self._most(row))
-                if old and _number(old) != _number(new):
+                new = new_grades[student.line] = _scale_grade(
+                    grade, max_total, self._find_max_grade(row)
+                )
+                if old and _parse_number(old) != _parse_number(new):
                     notes.append(f"{name}: {new} replaces {old}")
         if ungraded:
             notes.append(f"no grade for {', '.join(ungraded)}")
         if self.platform == "Moodle":
-            text = _worksheet(self, new_grades, grades_by_line)
+            text = _format_worksheet(self, new_grades, grades_by_line)
         else:
-            text = _canvas(self, new_grades, max_total)
+            text = _format_canvas_export(self, new_grades, max_total)
         return FilledExport(text, len(new_grades), notes)
 
-    def _most(self, row: list[str]) -> str:
-        """The largest grade of the assignment in this line; empty if the export tells none."""
+    def _find_max_grade(self, row: list[str]) -> str:
+        """Return the assignment's largest grade for a line; empty if the export has none."""
         if self.platform == "Moodle":
-            column = _column(self.table, MOST)
+            column = _find_column(self.table, MAX_GRADE_TITLES)
             return "" if column is None else row[column]
         rows = self.table.rows.values()
-        possible = next((one for one in rows if one[0] == "Points Possible"), None)
-        return possible[self.column] if possible and self.column is not None else ""
+        points_line = next((line for line in rows if line[0] == "Points Possible"), None)
+        return points_line[self.column] if points_line and self.column is not None else ""
 
     def _is_locked(self, row: list[str]) -> bool:
-        """Moodle's column "Grade can be changed" follows the largest grade."""
-        most = _column(self.table, MOST)
-        return most is not None and row[most + 1 : most + 2] in (["No"], ["Nein"], ["Non"], ["否"])
+        """Tell whether Moodle says No in "Grade can be changed", right of the largest grade."""
+        column = _find_column(self.table, MAX_GRADE_TITLES)
+        return column is not None and row[column + 1 : column + 2] in (
+            ["No"],
+            ["Nein"],
+            ["Non"],
+            ["否"],
+        )
 
     @property
-    def _unfit(self) -> str:
+    def _why_unfit(self) -> str:
         """Why points do not fit into the column; empty if they do."""
         if self.column is None:
             return ""
         for student in self.students:
             row = self.table.rows[student.line]
-            if _number(self._most(row)) <= 0:
+            if _parse_number(self._find_max_grade(row)) <= 0:
                 return "it has a scale, or no largest grade"
             mark = row[self.column]
             if self.platform == "Canvas" and mark.upper() not in _MARKS and not _is_number(mark):
@@ -133,9 +144,9 @@ def parse_export(
     goes by default to the `earlier_assignment`, if the export has it. Raises UsageError.
     """
     platform = students[0].platform
-    title = f"{NEW} {','.join(name[:2] for name in week)}".strip()
+    title = f"{NEW_ASSIGNMENT} {','.join(name[:2] for name in week)}".strip()
     if platform == "Moodle":
-        column = _column(table, GRADE)
+        column = _find_column(table, GRADE_TITLES)
         if column is None:
             message = f"{table.path} has no column for the grade that halab knows"
             raise UsageError(message, fix="download the worksheet in English")
@@ -145,7 +156,7 @@ def parse_export(
     else:
         return None
     book = Gradebook(platform, table, students, column, title)
-    if why := book._unfit:
+    if why := book._why_unfit:
         fix = f"let {platform} grade this assignment in points, and export it again"
         raise UsageError(f"halab cannot fill the assignment in {table.path}: {why}", fix=fix)
     return book
@@ -171,78 +182,94 @@ def _choose_canvas_column(
     if len(columns) == 1:  # one assignment of many must not get our grades by chance
         (column,) = columns.values()
         is_empty = not any(table.rows[student.line][column] for student in students)
-        if is_empty and not Gradebook("Canvas", table, students, column)._unfit:
+        if is_empty and not Gradebook("Canvas", table, students, column)._why_unfit:
             return column
     return columns.get(our_title)
 
 
-def _column(table: Sheet, names: tuple[str, ...]) -> int | None:
-    return next((at for at, title in enumerate(table.header) if normalize(title) in names), None)
+def _find_column(table: Sheet, names: tuple[str, ...]) -> int | None:
+    """Return the index of the first column with one of these normalized titles, or None."""
+    return next(
+        (index for index, title in enumerate(table.header) if normalize(title) in names), None
+    )
 
 
-def _by_line(book: Gradebook, grades: list[Grade]) -> dict[int, Grade]:
-    """Line of the export -> the grade of its student, by a login or by the platform's number."""
-    known: dict[str, list[Grade]] = {}
+def match_lines(book: Gradebook, grades: list[Grade]) -> dict[int, Grade]:
+    """Return each line of the export -> its student's grade, found by login or by number.
+
+    A line that fits two grades gets none, and so do two lines that fit the same grade.
+    """
+    grades_by_key: dict[str, list[Grade]] = {}
     for grade in grades:
         entry = grade.entry
         keys = {login.casefold() for login in (entry.student, *entry.logins)}
         for key in keys | {f"{entry.platform} {entry.number}"}:
-            known.setdefault(key, []).append(grade)
-    found = {}
+            grades_by_key.setdefault(key, []).append(grade)
+    matches = {}
     for student in book.students:
-        numbered = known.get(f"{book.platform} {student.number}", [])
+        by_number = grades_by_key.get(f"{book.platform} {student.number}", [])
         if book.platform == "Moodle":  # its numbers hold for one assignment only
-            numbered = [one for one in numbered if _may_be(one.entry.name, student.name)]
-        logins = [login.casefold() for login in student.logins if login.casefold() in known]
-        by_login = known[logins[0]] if logins else []
+            by_number = [
+                grade for grade in by_number if can_be_same_person(grade.entry.name, student.name)
+            ]
+        logins = [login.casefold() for login in student.logins if login.casefold() in grades_by_key]
+        by_login = grades_by_key[logins[0]] if logins else []
         if book.platform == "Moodle" and len(by_login) == 1:
-            numbered = []  # in another week, a namesake may have had this number
-        fitting = numbered if len(numbered) == 1 else by_login
+            by_number = []  # in another week, a namesake may have had this number
+        fitting = by_number if len(by_number) == 1 else by_login
         if len(fitting) == 1:
-            found[student.line] = fitting[0]
-    lines = Counter(grade.entry.student for grade in found.values())
-    return {line: grade for line, grade in found.items() if lines[grade.entry.student] == 1}
+            matches[student.line] = fitting[0]
+    line_counts = Counter(grade.entry.student for grade in matches.values())
+    return {line: grade for line, grade in matches.items() if line_counts[grade.entry.student] == 1}
 
 
-def _may_be(name: str, other: str) -> bool:
-    """Whether two names may be one person's: one is unknown, or has all words of the other."""
-    one, two = (
+def can_be_same_person(name: str, other: str) -> bool:
+    """Tell whether two names may be one person's: one is unknown, or has all words of the other."""
+    name_words, other_words = (
         set(split_words(name)) - {"participant"},
         set(split_words(other)),
     )  # anonymous marking
-    return one <= two or two <= one
+    return name_words <= other_words or other_words <= name_words
 
 
-def _worksheet(book: Gradebook, written: dict[int, str], grades: dict[int, Grade]) -> str:
-    """Moodle imports every comment that differs, so the teacher's stay letter for letter."""
-    table, comment = book.table, _column(book.table, COMMENT)
+def _format_worksheet(book: Gradebook, new_grades: dict[int, str], grades: dict[int, Grade]) -> str:
+    """Return Moodle's worksheet with the new grades. Both dictionaries are by line number.
+
+    Moodle imports every comment that differs, so the teacher's must stay letter for letter.
+    """
+    table, comment = book.table, _find_column(book.table, COMMENT_TITLES)
     assert book.column is not None
     # The comments come last, also in languages that halab does not know.
-    own = {book.column, comment, len(table.header) - 1}
+    unescaped_columns = {book.column, comment, len(table.header) - 1}
     text = format_csv_line(table.raw_header)
     for line, row in table.raw.items():
-        row = [c if at in own else escape_formulas(c) for at, c in enumerate(row)]
-        if line in written:
-            row[book.column] = written[line]
-            ours = escape_formulas(
+        row = [
+            c if index in unescaped_columns else escape_formulas(c) for index, c in enumerate(row)
+        ]
+        if line in new_grades:
+            row[book.column] = new_grades[line]
+            overrides = escape_formulas(
                 html.escape(grades[line].decisions)
             )  # Moodle takes this column as HTML
-            if comment is not None and (ours not in row[comment] or not ours):
+            if comment is not None and (overrides not in row[comment] or not overrides):
                 parts = [part for part in row[comment].split("<br>") if not _OURS.match(part)]
                 parts = parts if any(parts) else []
-                row[comment] = "<br>".join([*parts, ours] if ours else parts)
+                row[comment] = "<br>".join([*parts, overrides] if overrides else parts)
         text += format_csv_line(row)
     return text
 
 
-def _canvas(book: Gradebook, written: dict[int, str], worth: float) -> str:
-    """Only the students' columns and ours: the others could undo newer grades."""
+def _format_canvas_export(book: Gradebook, new_grades: dict[int, str], max_total: float) -> str:
+    """Return Canvas's export with the new grades, which are by line number.
+
+    It has only the columns that name the students, and ours. The others could undo newer grades.
+    """
     table, column = book.table, book.column
     end = [normalize(title) for title in table.header].index("section") + 1
-    most = book._most([]) or f"{worth:g}"
+    max_grade = book._find_max_grade([]) or f"{max_total:g}"
     rows = [[*table.header[:end], book.title if column is None else table.header[column]]]
-    rows.append(["Points Possible", *[""] * (end - 1), most.replace(",", ".")])
-    for line, grade in written.items():
+    rows.append(["Points Possible", *[""] * (end - 1), max_grade.replace(",", ".")])
+    for line, grade in new_grades.items():
         rows.append([*table.rows[line][:end], grade.replace(",", ".")])
     return as_sheet(rows)
 
@@ -251,19 +278,20 @@ def _is_number(text: str) -> bool:
     return re.fullmatch(r"-?\d+([.,]\d+)?", text) is not None
 
 
-def _number(text: str) -> float:
+def _parse_number(text: str) -> float:
+    """Parse a number with either decimal mark; 0 if the text is none."""
     try:
         return float(text.replace(",", "."))
     except ValueError:
         return 0
 
 
-def _scaled(grade: Grade, worth: float, most: str) -> str:
-    """A grade on the platform's scale, with the decimal mark that the platform wrote."""
-    points = min(grade.total or 0, worth)
-    if _number(most) and worth:
-        points = points / worth * _number(most)
-    return f"{points:.2f}".replace(".", "," if "," in most else ".")
+def _scale_grade(grade: Grade, max_total: float, max_grade: str) -> str:
+    """Return a grade on the platform's scale, with the decimal mark that the platform wrote."""
+    points = min(grade.total or 0, max_total)
+    if _parse_number(max_grade) and max_total:
+        points = points / max_total * _parse_number(max_grade)
+    return f"{points:.2f}".replace(".", "," if "," in max_grade else ".")
 
 
 def enter_into_nbgrader(grades: list[Grade], path: Path) -> list[str]:
@@ -272,43 +300,47 @@ def enter_into_nbgrader(grades: list[Grade], path: Path) -> list[str]:
     os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     notes = []
     with nbgrader.api.Gradebook(f"sqlite:///{path}") as gradebook:
-        for one in grades:
-            if not _into_nbgrader(one, gradebook) and (one.outcome.digest or one.decided):
-                note = f"{one.entry.student} has no grade there; any older points stay in nbgrader"
+        for grade in grades:
+            if not _enter_grade(grade, gradebook) and (grade.outcome.digest or grade.decided):
+                note = (
+                    f"{grade.entry.student} has no grade there; any older points stay in nbgrader"
+                )
                 notes.append(f"note: {note}")
     return notes
 
 
-def _into_nbgrader(grade: Grade, gradebook: Any) -> bool:
-    """Enter the points of the checks, and overrides as extra credit. False: nothing to enter."""
+def _enter_grade(grade: Grade, gradebook: Any) -> bool:
+    """Enter the checks' points, and overrides as extra credit. Returns False without a total."""
     report, student = grade.outcome.report, grade.entry.student
-    graded = [one for one in grade.outcome.chapters if grade.counts(one.name)]
+    graded = [chapter for chapter in grade.outcome.chapters if grade.is_assigned(chapter.name)]
     if grade.total is None or not (report and graded):
         return False
     into_gradebook(report.model_copy(update={"chapters": graded}), gradebook, student)
-    extra = {one.name: grade.chapters[one.name] - one.points for one in graded}
-    extra[graded[-1].name] += grade.total - sum(grade.chapters[one.name] for one in graded)
+    extra = {chapter.name: grade.chapters[chapter.name] - chapter.points for chapter in graded}
+    extra[graded[-1].name] += grade.total - sum(grade.chapters[chapter.name] for chapter in graded)
     for name, points in extra.items():
         cells = gradebook.find_submission_notebook(name, name, student).grades
         # A credit's cell may come later, and an override that moved to it would count twice.
         cells = [cell for cell in cells if not cell.cell.name.endswith(CREDIT)]
-        min(cells, key=lambda one: one.cell.name).extra_credit = points
+        min(cells, key=lambda cell: cell.cell.name).extra_credit = points
     gradebook.db.commit()
     return True
 
 
-def feedback(
+def pack_feedback(
     platform: str, pages: list[tuple[Grade, str]], book: Gradebook | None = None
 ) -> bytes | None:
-    """The zip file that gives each student's page back; None if nobody came from this platform.
+    """Return a zip file that gives each student's page back; None if nobody used this platform.
 
     With Moodle's worksheet, it has the numbers of that assignment.
     """
     uploads = {
-        one.entry.student: one.entry.upload for one, _ in pages if one.entry.platform == platform
+        grade.entry.student: grade.entry.upload
+        for grade, _ in pages
+        if grade.entry.platform == platform
     }
     if book and book.platform == platform == "Moodle":
-        by_line, uploads = _by_line(book, [one for one, _ in pages]), {}
+        by_line, uploads = match_lines(book, [grade for grade, _ in pages]), {}
         for student in book.students:
             if grade := by_line.get(student.line):
                 name = re.sub(r"[_/\\]", " ", student.name or "Participant")

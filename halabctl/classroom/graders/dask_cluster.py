@@ -22,7 +22,7 @@ from halab.core.errors import DiskFull, LabError, UsageError
 from halabctl import course_digest
 from halabctl.classroom.graders import pool
 from halabctl.classroom.graders.pool import Began, Graded, Submit
-from halabctl.classroom.job import Job, course
+from halabctl.classroom.job import Job, digest_course
 from halabctl.code_folders import PACKAGES
 
 #: Addresses of schedulers to which nobody can read our connection: it is encrypted, or it stays on
@@ -121,7 +121,7 @@ def _settings() -> dict[str, object]:
 def _version() -> str:
     """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
     own_files = course_digest.of_own_files()
-    digest = hashlib.sha256(f"{version('halab')} {course()} {own_files}".encode())
+    digest = hashlib.sha256(f"{version('halab')} {digest_course()} {own_files}".encode())
     for package in PACKAGES:
         for path in sorted(package.rglob("*.py")):
             digest.update(path.read_bytes())

@@ -19,7 +19,7 @@ from halabctl.checker import runner
 from halabctl.classroom.graders import credit
 from halabctl.classroom.graders.required_exercises import find_required
 from halabctl.classroom.job import Job, Outcome
-from halabctl.classroom.job import course as present_course
+from halabctl.classroom.job import digest_course as present_course
 
 
 def regrade(
@@ -56,7 +56,7 @@ def regrade(
             return job, None
     names = outcome.parts.keys() & job.notebooks.keys()  # evidence may have been lost
     parts = {
-        name: outcome.parts[name].model_copy(update={"checks": job.as_part(name).checks})
+        name: outcome.parts[name].model_copy(update={"checks": job.make_part(name).checks})
         for name in sorted(names)
     }
     return job, outcome.model_copy(update={"digest": job.digest, "report": report, "parts": parts})
@@ -73,7 +73,7 @@ def _carry_over_credit(stored: Outcome, report: Report, job: Job) -> bool:
         if not (old and old.exercises):  # it has none, or an earlier release has graded it
             continue
         new.checks = [check for check in new.checks if not check.is_credit]
-        if part and part.checks == job.as_part(new.name).checks:
+        if part and part.checks == job.make_part(new.name).checks:
             new.exercises, new.mended_points = old.exercises, old.mended_points
             new.checks += [check for check in old.checks if check.is_credit]
             continue

@@ -20,7 +20,7 @@ from halab.course import chapters, exercises
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies, copying
 from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
-from halabctl.classroom.records.counting import Attempt, counting, is_earlier
+from halabctl.classroom.records.counting import Attempt, find_counting, is_earlier
 from halabctl.editions import answered_cells, cell_matching
 from halabctl.editions.submission import HELPER, MANIFEST, TOUR
 
@@ -134,7 +134,7 @@ def choose(
         candidates = [
             candidate for candidate in choice.candidates if candidate.summary.chapter == chapter
         ]
-        attempt = counting([candidate.attempt for candidate in candidates])
+        attempt = find_counting([candidate.attempt for candidate in candidates])
         chosen = next(candidate for candidate in candidates if candidate.attempt is attempt)
         for other in chain.from_iterable(uploads.values()):
             is_rival = other.chapter == chapter and other is not chosen.summary

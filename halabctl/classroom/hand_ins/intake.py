@@ -16,7 +16,7 @@ from halabctl.classroom.hand_ins.choosing import Candidate
 from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.class_record import ClassRecord
-from halabctl.classroom.records.counting import Attempt, with_attempt
+from halabctl.classroom.records.counting import Attempt, add_attempt
 from halabctl.classroom.records.results import Results
 from halabctl.migrations import downloads
 
@@ -57,7 +57,7 @@ def record_attempts(
                     new, chapter, by_chapter, old_downloads, old_sources
                 )
             is_older = downloads.came_earlier(new, known, old_downloads)
-            by_chapter[chapter] = with_attempt(known, new, seen_before=is_older)
+            by_chapter[chapter] = add_attempt(known, new, seen_before=is_older)
             if results and not preview:
                 _store_notebook(results, Candidate(summary, new))
     _take_from_wrong_owners(record, planned)
@@ -106,14 +106,14 @@ def _identify_works(
             new.work = new.notebook  # there is nothing to compare it with
         if not new.work:
             data = summary.file.read()
-            code_digest = job.work_digest(copies.make_copy(data))
+            code_digest = job.digest_work(copies.make_copy(data))
             for old in attempts:  # an earlier halab may have run other given cells around them
                 if (
                     results
                     and code_digest not in works_by_digest
                     and (stored := read_notebook(results, old))
                 ):
-                    works_by_digest[job.work_digest(copies.make_copy(stored))] = old.work
+                    works_by_digest[job.digest_work(copies.make_copy(stored))] = old.work
             read_graded = partial(
                 _read_graded_notebook, results, plan.entry.student, summary.chapter
             )
@@ -127,8 +127,8 @@ def _identify_works(
 
 def _read_graded_notebook(results: Results | None, student: str, chapter: str) -> str:
     """Return the notebook that the last grading of a chapter ran; empty if there is none."""
-    evidence = term_results.unpacked(results.evidence(student)) if results else {}
-    return term_results.stored_job(evidence).notebooks.get(chapter, "")
+    evidence = term_results.unpack_evidence(results.evidence(student)) if results else {}
+    return term_results.read_stored_job(evidence).notebooks.get(chapter, "")
 
 
 def _take_from_wrong_owners(record: ClassRecord, planned: list[StudentPlan]) -> None:

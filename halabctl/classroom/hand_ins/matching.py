@@ -156,8 +156,10 @@ def plan_class(
         for notebook, attempt in choice.candidates:
             attempt.guessed = id in on_roster and id in doubts
             attempt.submitted, attempt.late = attempt.when or entry.submitted, entry.late
-            attempt.variant = job.variant_of([notebook.variant, *variants], edition)
-            attempt.problems += job.other_cluster_note(notebook.chapter, notebook.variant, edition)
+            attempt.variant = job.complete_variant([notebook.variant, *variants], edition)
+            attempt.problems += job.describe_foreign_edition(
+                notebook.chapter, notebook.variant, edition
+            )
             origin = warning_signs.describe_origin(
                 notebook, team, edition_owners, is_on_roster=id in on_roster
             )

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from halabctl.classroom.hand_ins.choosing import NotebookSummary
 from halabctl.classroom.hand_ins.matching import StudentPlan
 from halabctl.classroom.job import Outcome
-from halabctl.classroom.records.counting import Attempt, counting
+from halabctl.classroom.records.counting import Attempt, find_counting
 
 #: Student -> chapter -> the attempts.
 Attempts = Mapping[str, Mapping[str, list[Attempt]]]
@@ -35,7 +35,7 @@ def mark_attempts_of_other_teams(
         with_points = {part.name for part in outcome.chapters if part.points} if outcome else set()
         for summary, new in plan.candidates:
             known = recorded.get(student, {}).get(summary.chapter, [])
-            earned, team = counting(known), plan.team & senders[new.notebook]
+            earned, team = find_counting(known), plan.team & senders[new.notebook]
             if repeated := [old for old in known if _identify_file(old) == _identify_file(new)]:
                 new.of_other_team = all(old.of_other_team for old in repeated)
             elif earned and summary.chapter in with_points and len(team) > 1:

@@ -10,9 +10,10 @@ from halab.core.files import caller
 from halab.core.records import read_record, write_record
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.hand_ins.roster_file import Student
-from halabctl.classroom.records.counting import Attempt, counting
-from halabctl.classroom.records.term_results import notes_merged
+from halabctl.classroom.records.counting import Attempt, find_counting
+from halabctl.classroom.records.term_results import merge_notes
 
+#: How the note begins that tells of an upload with a new owner.
 MOVED = "the name of an earlier upload now stands for"
 
 
@@ -20,12 +21,14 @@ class ClassRecord(BaseModel):
     """What halab knows of a class, except its results.
 
     Attributes:
-        version: of the format; 0 until `halabctl.migrations.results` has converted it.
-        replaced: the ids whose uploads have another id now.
+        version: that of the format; 0 until `halabctl.migrations.results` has converted it.
+        entries: one for each student.
+        replaced: the ids that a roster has corrected, and that the results no longer show.
         listed: an option has named the chapters that count.
         roster, pattern, assignment: from the last `--roster`, `--student` and `--assignment`.
         gradebook: the absolute path of the last `--gradebook`.
-        attempts: student -> chapter -> its attempts; none if they were another student's.
+        attempts: student -> chapter -> its attempts. An empty list means that they have turned
+            out to be another student's.
         uploads: student -> the digest of an upload to Moodle -> its time in the worksheet.
         weeks: a file that `--only` has filled in -> its chapters, and a digest of their points.
     """
@@ -44,12 +47,12 @@ class ClassRecord(BaseModel):
 
     @classmethod
     def read(cls, folder: Path) -> ClassRecord:
-        """An empty record if the folder has none. Raises LabError."""
+        """Read a folder's record, or return an empty one if it has none. Raises LabError."""
         path = folder / "class.json"
         return read_record(path, cls, fix=f"remove {path}, and grade again") or cls(version=1)
 
     def write(self, folder: Path) -> None:
-        """Raises LabError."""
+        """Write the record into a folder of results. Raises LabError."""
         user = caller()
         write_record(folder / "class.json", self, owner=(user.pw_uid, user.pw_gid))
 
@@ -58,18 +61,22 @@ class ClassRecord(BaseModel):
         """The chapters that count."""
         return sorted({chapter for entry in self.entries for chapter in entry.due})
 
-    def counts(self, student: str) -> dict[str, Attempt]:
+    def find_counting_attempts(self, student: str) -> dict[str, Attempt]:
         """Return chapter -> the student's attempt that counts, also for unassigned chapters."""
         by_chapter = {}
         for chapter, attempts in sorted(self.attempts.get(student, {}).items()):
-            if attempt := counting(attempts):
+            if attempt := find_counting(attempts):
                 by_chapter[chapter] = attempt
         return by_chapter
 
-    def shown(self, entry: Entry, due: list[str]) -> Entry:
-        """An entry with what counts in these chapters."""
-        counts = {name: one for name, one in self.counts(entry.student).items() if name in due}
-        return entry.copy_with_attempts(counts).model_copy(update={"due": due})
+    def update_entry(self, entry: Entry, due: list[str]) -> Entry:
+        """Return a copy of an entry with the files and notes that count in the `due` chapters."""
+        attempts = {
+            name: attempt
+            for name, attempt in self.find_counting_attempts(entry.student).items()
+            if name in due
+        }
+        return entry.copy_with_attempts(attempts).model_copy(update={"due": due})
 
     def add(
         self, entries: list[Entry], graded: Iterable[str], *, roster: bool
@@ -96,14 +103,14 @@ class ClassRecord(BaseModel):
             if have_all_moved and id not in new_entries:
                 replaced.add(id)
                 for successor in successors:
-                    new_entries[successor] = _merged(old, new_entries[successor])
-                    self.inherit(successor, id)
+                    new_entries[successor] = _merge_entries(old, new_entries[successor])
+                    self._transfer_attempts(successor, id)
                     renamed.append((id, successor))
             elif have_all_moved and id not in handed_in and places.issuperset(old.files.values()):
                 replaced.add(id)  # these very files were never this student's
                 self.attempts[id] = {chapter: [] for chapter in self.attempts.get(id, {})}
             elif id in handed_in:
-                new_entries[id] = _merged(old, new_entries[id])
+                new_entries[id] = _merge_entries(old, new_entries[id])
             elif old.sources or not roster:
                 new_entries[id] = old
             if successors and id not in replaced:
@@ -112,7 +119,7 @@ class ClassRecord(BaseModel):
         self.entries, self.replaced = list(new_entries.values()), sorted(replaced - handed_in)
         return renamed
 
-    def inherit(self, new_id: str, old_id: str) -> None:
+    def _transfer_attempts(self, new_id: str, old_id: str) -> None:
         """Give a corrected id the attempts of the wrong one. Its own count as seen later."""
         by_chapter = self.attempts.setdefault(new_id, {})
         for chapter, old_attempts in self.attempts.get(old_id, {}).items():
@@ -146,10 +153,10 @@ def _find_successors(
     return successors
 
 
-def _merged(old: Entry, new: Entry) -> Entry:
-    """What is known of a student after one more download."""
+def _merge_entries(old: Entry, new: Entry) -> Entry:
+    """Return a student's new entry, with the sources and problems that the old one adds."""
     update = {
         "sources": sorted({*old.sources, *new.sources}),
-        "problems": notes_merged(old.problems, new.problems, new.files),
+        "problems": merge_notes(old.problems, new.problems, new.files),
     }
     return new.model_copy(update=update)

@@ -92,7 +92,7 @@ class Results:
             attempts = self.record.attempts.get(student, {}) if self.record.version else {}
             # A chapter with an empty list of attempts has turned out to be another student's work.
             disowned = [chapter for chapter in attempts if not attempts[chapter]]
-            outcomes[student] = term_results.without(self._last_outcomes[student], disowned)
+            outcomes[student] = term_results.drop_chapters(self._last_outcomes[student], disowned)
         return outcomes
 
     @cached_property

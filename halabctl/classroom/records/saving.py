@@ -21,7 +21,7 @@ REPORTS: dict[str, Callable[[Report], str]] = {
     "report.json": export.as_json,
     "report.xml": export.as_junit,
     "report.md": export.as_markdown,
-    "gradescope.json": tables.gradescope,
+    "gradescope.json": tables.format_gradescope,
 }
 
 
@@ -33,7 +33,7 @@ def save_result(results: Results, graded: Graded) -> None:
     """
     outcomes = results.outcomes
     old = outcomes.get(graded.outcome.student)
-    outcome = term_results.merged(old, graded.outcome)
+    outcome = term_results.merge_outcomes(old, graded.outcome)
     try:
         if old and old.parts and (graded.evidence or old.report != outcome.report):
             _back_up_student_files(results, outcome.student)
@@ -49,7 +49,7 @@ def save_result(results: Results, graded: Graded) -> None:
 
 def transfer_result(results: Results, old: Outcome, new_id: str) -> None:
     """Give a corrected id the chapters that were graded under the wrong one. Raises LabError."""
-    outcome = term_results.inherited(new_id, results.outcomes.get(new_id), old)
+    outcome = term_results.transfer_chapters(new_id, results.outcomes.get(new_id), old)
     if outcome.parts:
         path = results.evidence(old.student)
         save_result(results, Graded(outcome, path.read_bytes() if path.exists() else b""))
@@ -60,7 +60,7 @@ def write_notebook_pages(results: Results, student: str, evidence: term_results.
     for name, data in evidence.items():
         if name.startswith("./executed/"):
             path = results.student_folder(student) / f"{Path(name).stem}.html"
-            write_text(path, pages.for_notebook(f"{student}: {path.stem}", data))
+            write_text(path, pages.render_notebook(f"{student}: {path.stem}", data))
             results.give_to_caller(path)
 
 
@@ -82,16 +82,16 @@ def _write_student_files(results: Results, outcome: Outcome, new: Graded) -> Non
     folder.mkdir(parents=True, exist_ok=True)
     if new.evidence:
         path = results.evidence(outcome.student)
-        evidence = term_results.evidence_merged(path, new.evidence, new.outcome.parts)
+        evidence = term_results.merge_evidence(path, new.evidence, new.outcome.parts)
         write_bytes(path, evidence)
-        write_notebook_pages(results, outcome.student, term_results.unpacked(evidence))
+        write_notebook_pages(results, outcome.student, term_results.unpack_evidence(evidence))
     for name, format_report in REPORTS.items():
         if outcome.report:
             write_text(folder / name, format_report(outcome.report))
         else:
             (folder / name).unlink(missing_ok=True)  # it would show a former grade
     grade = Grade(outcome, Entry(student=outcome.student))
-    write_text(folder / "feedback.html", pages.for_student(grade))
+    write_text(folder / "feedback.html", pages.render_feedback(grade))
     results.give_to_caller(folder, *folder.iterdir())
 
 

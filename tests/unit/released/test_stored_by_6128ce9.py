@@ -126,6 +126,6 @@ def test_a_stored_grade_stays_when_its_copy_would_get_none(grade, teacher, work,
         total = grade(saved(old))[1]["points"]
     said, row = grade(saved(old) + b"\n")  # saved again, so its bytes are new
     assert total and row["points"] == total and "no grade" not in said
-    monkeypatch.setattr("halabctl.classroom.job.course", lambda: "newer")
+    monkeypatch.setattr("halabctl.classroom.job.digest_course", lambda: "newer")
     said, row = grade(saved(old), "--again")
     assert row["points"] == total and "no grade" in said and teacher.jobs == ["ada"]

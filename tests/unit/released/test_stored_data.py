@@ -113,7 +113,7 @@ def test_a_hand_in_and_its_results_of_0_2(tmp_path):
 
 def test_a_notebook_that_only_results_of_0_2_have_can_be_graded_again(tmp_path):
     evidence = unpack("class-0.2", tmp_path) / "results/students/ada/evidence.tar.xz"
-    job = term_results.stored_job(term_results.unpacked(evidence))
+    job = term_results.read_stored_job(term_results.unpack_evidence(evidence))
     copy = copies.make_copy_from_results(
         job.notebooks["01-environment"], "01-environment", job.variant
     )

@@ -40,5 +40,5 @@ class RecordedTerm:
 
     def points(self, student):
         """Chapter -> the mark of the student's attempt that counts."""
-        counts = self.record.counts(student)
+        counts = self.record.find_counting_attempts(student)
         return {name: self.marks[attempt.work] for name, attempt in counts.items()}

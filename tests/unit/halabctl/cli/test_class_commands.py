@@ -30,7 +30,7 @@ def graded(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(pool, "grade_all", grade_all)
     monkeypatch.setattr(class_commands, "as_root", lambda: None)
-    monkeypatch.setattr(job, "course", lambda: "")
+    monkeypatch.setattr(job, "digest_course", lambda: "")
     return seen
 
 

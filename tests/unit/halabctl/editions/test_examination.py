@@ -351,7 +351,7 @@ def test_faulty_checks_are_refused(real, code, message):
 def test_a_chapter_that_nobody_has_handed_in_counts_in_the_maximum(real):
 
     nobody = Some(outcome=Some(chapters=[]), entry=Some(due=["50-motd"]))
-    assert tables.points_by_chapter([nobody]) == {"50-motd": 3}
+    assert tables.find_max_points([nobody]) == {"50-motd": 3}
 
 
 @pytest.mark.lengthy

@@ -226,7 +226,7 @@ def test_a_file_that_is_named_like_a_solution_is_refused(desk):
         sandbox.edition.__wrapped__()
     sandbox.edition.cache_clear()
     (desk.out / "results").mkdir(parents=True)
-    Request((), desk.out / "results")._refuse_for_labs()  # a command that starts no lab
+    Request((), desk.out / "results")._refuse_unsafe_or_missing()  # a command that starts no lab
 
 
 def test_a_picture_that_is_named_like_a_solution_is_refused(desk):

@@ -28,6 +28,6 @@ def test_an_override_counts_once_after_a_classmate_has_earned_credit(monkeypatch
     ann = make_grade("ann", overrides=[Override("ann", CHAPTER, 3, "")])
     with api.Gradebook("sqlite:///:memory:") as gradebook:
         for grade in (ann, make_grade("bob", credit=6), ann):
-            platforms._into_nbgrader(grade, gradebook)
+            platforms._enter_grade(grade, gradebook)
         scores = [gradebook.find_submission(CHAPTER, name).score for name in ("ann", "bob")]
     assert scores == [3, 6]

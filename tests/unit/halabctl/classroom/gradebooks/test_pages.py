@@ -39,7 +39,7 @@ def test_the_most_frequent_mistake_comes_first_with_its_usual_message() -> None:
         outcome("bob", quorum="silence", members="two"),
         outcome("carl", quorum="no quorum"),
     ]
-    first, second = pages.mistakes(class_)
+    first, second = pages.collect_mistakes(class_)
     assert (first.title, len(first.students)) == ("the check quorum", 3)
     assert first.by_frequency == [("no quorum", ["alice", "carl"]), ("silence", ["bob"])]
     assert second.students == ["bob"]
@@ -47,13 +47,13 @@ def test_the_most_frequent_mistake_comes_first_with_its_usual_message() -> None:
 
 def test_the_teachers_page_names_everybody_and_runs_no_text_as_code() -> None:
     class_ = [outcome("<script>x</script>", quorum="<img src=x>"), Outcome(student="b", digest="")]
-    page = pages.for_teacher(grades(*class_), {"<script>x</script>": "x-1", "b": "b"})
+    page = pages.render_class(grades(*class_), {"<script>x</script>": "x-1", "b": "b"})
     assert "&lt;script&gt;x&lt;/script&gt;" in page and "<script>x" not in page
     assert "&lt;img src=x&gt;" in page and 'href="b/feedback.html"' in page
 
 
 def test_the_students_page_keeps_held_back_messages_secret() -> None:
-    page = pages.for_student(
+    page = pages.render_feedback(
         *grades(outcome("alice", quorum="no quorum", secret="the held-back reason"))
     )
     assert "no quorum" in page and "the check secret" in page
@@ -63,13 +63,13 @@ def test_the_students_page_keeps_held_back_messages_secret() -> None:
 def test_a_withheld_grade_links_to_its_evidence_but_a_failed_lab_has_none() -> None:
     withheld = Outcome(student="a", digest="", error="changed crm_mon", seconds=30)
     failed = Outcome(student="b", digest="", error="no memory")
-    page = pages.for_teacher(grades(withheld, failed), {"a": "a", "b": "b"})
+    page = pages.render_class(grades(withheld, failed), {"a": "a", "b": "b"})
     assert "a/evidence.tar.xz" in page and "b/evidence.tar.xz" not in page
 
 
 def test_the_teacher_sees_each_students_verdict_below_its_check() -> None:
     class_ = [outcome("a", quorum=""), outcome("b", members="")]
-    page = html.fromstring(pages.for_teacher(grades(*class_), {"a": "a", "b": "b"}))
+    page = html.fromstring(pages.render_class(grades(*class_), {"a": "a", "b": "b"}))
     rows = [[cell.xpath("string()") for cell in row] for row in page.iterfind(".//details//tr")]
     assert rows == [["student", "quorum", "members"], ["a", "✘", ""], ["b", "", "✘"]]
 
@@ -97,15 +97,15 @@ def test_the_teacher_sees_the_hardest_exercise_first_and_equal_answers_together(
     )
     hardest, easiest = class_answers.collect_answers(class_)
     assert (hardest.name, hardest.success_rate, easiest.success_rate) == ("key", 0.25, 1)
-    page = html.fromstring(pages.for_teacher(class_, {}, [hardest.page]))
+    page = html.fromstring(pages.render_class(class_, {}, [hardest.page]))
     assert page.xpath(f"//a[@href='{hardest.page}']/../../td[3]/text()") == ["25 %"]
-    page = html.fromstring(pages.for_exercise(hardest))
+    page = html.fromstring(pages.render_exercise(hardest))
     assert page.xpath("//pre/text()") == ["<b>scp</b> pacemaker01", "corosync-keygen"]
     assert page.xpath("//span/text()") == ["a: wrong", "b: wrong", "c: missing", "d: right"]
 
 
 def test_the_feedback_opens_with_the_costliest_answer_and_explains_the_credit():
-    page = html.fromstring(pages.for_student(*grades(answered("a", "wrong", "<b>scp</b>"))))
+    page = html.fromstring(pages.render_feedback(*grades(answered("a", "wrong", "<b>scp</b>"))))
     text = " ".join(page.find(".//main").text_content().split())
     assert (
         "3 of 4 points In 02-corosync, the exercise “key” cost 1 point: <b>scp</b> No key." in text

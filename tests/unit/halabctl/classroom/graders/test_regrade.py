@@ -87,7 +87,7 @@ def test_a_credit_holds_only_while_the_checks_stay_the_same(is_changed, verdict)
     before, after = Outcome(student="alice", digest="", report=graded("failed")), graded(verdict)
     credit.judge_by_own_cluster(before.chapters[0], find_required(solved(ONE), ONE, job.variant))
     credit.add_credit(before.chapters[0], 16)
-    before.parts = {ONE: Part(checks="other") if is_changed else job.as_part(ONE)}
+    before.parts = {ONE: Part(checks="other") if is_changed else job.make_part(ONE)}
     needs_no_lab = regrade._carry_over_credit(before, after, job)
     assert needs_no_lab == (not is_changed or verdict == "passed")
     assert before.chapters[0].credit > 0

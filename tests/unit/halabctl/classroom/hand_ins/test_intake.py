@@ -103,7 +103,9 @@ class Teacher:
                 self.marks[student] = " ".join(sorted(set(found)))
             done = outcome(student) if counted else Outcome(student=student, digest="")
             grades.append(Grade(done, plan.entry))
-        return {row["id"]: row for row in csv.DictReader(io.StringIO(tables.class_csv(grades)))}
+        return {
+            row["id"]: row for row in csv.DictReader(io.StringIO(tables.format_class_csv(grades)))
+        }
 
     def run(self, files, roster=ROSTER, *more):
         listed = ["--roster", self.write("roster.csv", roster)] if roster else []
@@ -124,7 +126,7 @@ def teacher(tmp_path, monkeypatch):
     made = Teacher(tmp_path)
     monkeypatch.setattr(pool, "grade_all", made.grade_all)
     monkeypatch.setattr(class_commands, "as_root", lambda: None)
-    monkeypatch.setattr(job, "course", lambda: "")
+    monkeypatch.setattr(job, "digest_course", lambda: "")
     return made
 
 

@@ -38,7 +38,7 @@ TITLES = "Identifier,Full name,Username,Group,Grade,Maximum Grade,Last modified 
 def seen(*attempts):
     known = []
     for one in attempts:
-        known = counting.with_attempt(known, one)
+        known = counting.add_attempt(known, one)
     return known
 
 
@@ -71,7 +71,7 @@ def a(work, when="", packed="", **more):
     ],
 )
 def test_which_attempt_counts(attempts, counts):
-    assert counting.counting(seen(*attempts)).work == counts
+    assert counting.find_counting(seen(*attempts)).work == counts
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_which_attempt_counts(attempts, counts):
     ],
 )
 def test_the_teacher_reads_why_a_file_counts_or_does_not(new, words):
-    assert counting.remark(seen(a("x", "2", place="week1"), new), new) == words
+    assert counting.explain_counting(seen(a("x", "2", place="week1"), new), new) == words
 
 
 def test_a_repetition_changes_nothing_and_with_times_neither_does_the_order():
@@ -100,12 +100,12 @@ def test_a_repetition_changes_nothing_and_with_times_neither_does_the_order():
             work = draw.choice(["x", "y", "z", "blank"])
             marks = {"guessed": draw.random() < 0.2, "aside": draw.random() < 0.2}
             attempts.append(a(work, answered=work != "blank", **marks, **times))
-        right = counting.counting(seen(*attempts))
+        right = counting.find_counting(seen(*attempts))
         orders = list(itertools.permutations(attempts)) if clocks else []
         for end in range(1, 5):
             orders.append([*attempts[:end], draw.choice(attempts[:end]), *attempts[end:]])
         for order in orders:
-            found = counting.counting(seen(*order))
+            found = counting.find_counting(seen(*order))
             assert (found and found.work) == (right and right.work), order
 
 
@@ -281,7 +281,7 @@ def test_a_correction_in_a_duplicated_check_is_a_new_attempt(term):
 
 def test_the_work_is_the_code_that_the_grader_runs():
     def work(text):
-        return job.work_digest(copies.make_copy(text.encode()))
+        return job.digest_work(copies.make_copy(text.encode()))
 
     once = edited(ONE, "hosts", "added below", "!date")
     twice = json.loads(once)
@@ -295,7 +295,7 @@ def test_an_update_of_the_course_makes_no_old_download_new(term, monkeypatch):
     first = term.download(ada={ONE: 5})
     term.run(first, "--to", "01")
     term.week("01", ada={ONE: 16})
-    monkeypatch.setattr(job, "work_digest", lambda copy: "with a further cell of ours")
+    monkeypatch.setattr(job, "digest_work", lambda copy: "with a further cell of ours")
     term.run(first)
     assert not term.labs and term.column("points")[0] == "16"
 
@@ -499,7 +499,9 @@ def test_old_downloads_start_no_lab_and_change_no_grade(term, old, order):
 @pytest.mark.lengthy
 def test_a_draft_that_old_results_left_out_counts_only_if_the_teacher_says_so(term, old):
     ada, path, kept = "ada@example.org", term.out / "class.json", Results(term.out)
-    kept.append(term_results.without(kept.outcomes[ada], [TWO]))  # she handed in nothing in week 2
+    kept.append(
+        term_results.drop_chapters(kept.outcomes[ada], [TWO])
+    )  # she handed in nothing in week 2
     record = json.loads(path.read_text())
     del record["attempts"][ada][TWO]
     path.write_text(json.dumps(record))
@@ -528,4 +530,4 @@ def test_a_known_file_of_old_results_is_not_new_in_a_download_of_another_name(pa
     known = migration.attempts(old, ONE, None)
     new = a("x", place="renamed/ada/01.ipynb", changed=1, packed="1" * packed)
     earlier = downloads.came_earlier(new, known, set())
-    assert counting.counting(counting.with_attempt(known, new, seen_before=earlier)).work == "y"
+    assert counting.find_counting(counting.add_attempt(known, new, seen_before=earlier)).work == "y"

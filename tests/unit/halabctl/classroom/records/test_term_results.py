@@ -172,8 +172,8 @@ def term(tmp_path, monkeypatch):
     made = Term(tmp_path)
     monkeypatch.setattr(pool, "grade_all", made.grade_all)
     monkeypatch.setattr(class_commands, "as_root", lambda: None)
-    monkeypatch.setattr(job, "course", lambda: "first")
-    monkeypatch.setattr(job, "_conditions", lambda: "first")
+    monkeypatch.setattr(job, "digest_course", lambda: "first")
+    monkeypatch.setattr(job, "_digest_conditions", lambda: "first")
     return made
 
 
@@ -265,7 +265,7 @@ def test_an_update_changes_no_grade_until_the_teacher_asks(term, monkeypatch, ch
 def test_each_chapter_is_graded_again_for_the_edition_that_it_was_made_for(term, monkeypatch):
     term.week("01", ada={ONE: 10})
     term.week("02", ada={TWO: answered(20, TWO, "ada")})
-    monkeypatch.setattr(job, "_conditions", lambda: "second")
+    monkeypatch.setattr(job, "_digest_conditions", lambda: "second")
     term.run("--again")
     assert term.labs == [("ada", "01"), ("ada", "02")] and term.column("points")[0] == "30"
 
@@ -303,7 +303,7 @@ def test_a_chapter_without_a_grade_holds_back_the_total_until_it_has_one(term, m
 
 def test_a_lab_that_fails_to_repeat_a_grading_leaves_the_grade(term, monkeypatch):
     term.week("01", ada={ONE: 10})
-    monkeypatch.setattr(job, "_conditions", lambda: "second")
+    monkeypatch.setattr(job, "_digest_conditions", lambda: "second")
     term.down = True
     assert "changed since 1" in term.run("--again", status=3)
     assert term.column("points")[0] == "10" and "an earlier grading" in term.column("notes")[0]
@@ -554,8 +554,8 @@ def test_a_regrade_leaves_a_chapter_whose_evidence_is_lost_or_whose_lab_failed(t
     (term.out / "students/ada/evidence.tar.xz").unlink()
     term.week("02", ada={TWO: 20})
     term.week("03", ada={THREE: "fail"}, status=3)
-    monkeypatch.setattr(job, "course", lambda: "second")
-    monkeypatch.setattr("halabctl.classroom.graders.regrade.present_course", job.course)
+    monkeypatch.setattr(job, "digest_course", lambda: "second")
+    monkeypatch.setattr("halabctl.classroom.graders.regrade.present_course", job.digest_course)
     assert "changed since 1 of" in term.run("--regrade")
     ada = term.table()["ada"]
     assert (ada[ONE], ada[TWO], ada["error"]) == ("10", "20", "03: no memory")
@@ -732,7 +732,7 @@ def test_an_edition_has_only_the_chosen_chapters(tmp_path):
 )
 def test_an_override_that_halab_cannot_apply_is_named_with_its_student(term, line):
     term.override("ada,01,3,", line)
-    overrides = overriding.sorted_out(term.out / "overrides.csv", PEOPLE, {ONE: 16})
+    overrides = overriding.read_overrides(term.out / "overrides.csv", PEOPLE, {ONE: 16})
     (line_at_fault,) = overrides.wrong
     right, student, why = overrides.valid, line_at_fault.student, line_at_fault.reason
     assert right == [Override("ada", ONE, 3, "")]
@@ -960,7 +960,7 @@ def test_the_class_page_links_to_an_executed_notebook_that_is_inert(term):
     ]
     term.week("01", ada={ONE: json.dumps(notebook)})
     assert f'href="students/ada/{ONE}.html">10 of 16' in (term.out / "class.html").read_text()
-    page = pages.for_notebook("ada", json.dumps(notebook).encode())
+    page = pages.render_notebook("ada", json.dumps(notebook).encode())
     assert "<script" not in page and page.count("&lt;script&gt;") == 4 and ">red " in page
     assert "default-src 'none'" in page
 
@@ -969,7 +969,9 @@ def test_the_class_page_links_to_an_executed_notebook_that_is_inert(term):
 def test_a_notebook_with_any_outputs_gets_a_page(outputs):
     notebook = json.loads(answered(10))
     next(one for one in notebook["cells"] if one["cell_type"] == "code")["outputs"] = outputs
-    assert "cannot read this notebook" in pages.for_notebook("ada", json.dumps(notebook).encode())
+    assert "cannot read this notebook" in pages.render_notebook(
+        "ada", json.dumps(notebook).encode()
+    )
 
 
 def test_the_plan_of_a_term_is_that_of_the_records():
@@ -1067,7 +1069,7 @@ def find_formulas(text):
 def test_a_name_stays_text_wherever_a_spreadsheet_splits(term, name):
     grades = [graded("ada", 5, name=name)]
     texts = [read_export(term, sheet).fill_in(grades, 16).text for sheet in exports_with(name)]
-    for text in [*texts, tables.class_csv(grades), tables.canvas_csv(grades)]:
+    for text in [*texts, tables.format_class_csv(grades), tables.format_canvas_csv(grades)]:
         assert name[-2:] in text and not find_formulas(text)
 
 
