@@ -124,7 +124,7 @@ def contents(app: Sphinx, optional: bool | None = None) -> str:
 def menu(app: Sphinx) -> str:
     """Make the book's menu from the first page's lists, because GitHub cannot show a toctree."""
     groups = {
-        "Part one": ["/notebooks/tour", "/notebooks/0[1-7]*"],
+        "Part one": ["/notebooks/tour", "/notebooks/0[1-7]*", "/notebooks/rehearsal"],
         "Part two": ["/notebooks/0[89]*", "/notebooks/1*"],
     }
     index = (Path(app.srcdir) / "docs" / "index.md").read_text()
@@ -163,7 +163,7 @@ def _read(
 ) -> None:
     """Replace a chapter or a generated part in what Sphinx has read (its event `source-read`)."""
     name = docname.removeprefix("notebooks/")
-    if name in (*chapters.names(), "tour"):
+    if name in (*chapters.names(), "tour", "rehearsal"):
         source[0] = nbformat.writes(_chapter(app, name))
     else:
         source[0] = GENERATED.sub(lambda found: parts[found[1]](), source[0])

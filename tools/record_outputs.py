@@ -15,6 +15,7 @@ from halab.core.paths import ROOT, RUNS
 from halab.core.settings import Settings
 from halab.course import chapters
 from halab.grading.report import Report
+from halabctl.editions.submission import UNGRADED
 
 #: The description of the kernel; everything else in a notebook's metadata comes from an editor.
 METADATA = {
@@ -86,13 +87,15 @@ def record(run: Path) -> list[str]:
     return names
 
 
-def _record_tour() -> None:
-    """The tour is no part of a run, so `make record` gives it to papermill."""
-    executed = nbformat.read(ROOT / "build" / "tour.ipynb", as_version=4)
-    nbformat.write(clean(executed), chapters.path("tour"))
+def _record_ungraded() -> None:
+    """Store the tour and the rehearsal. No run has them, so `make record` executes them apart."""
+    for name in UNGRADED:
+        if (executed := ROOT / "build" / name).exists():
+            nbformat.write(
+                clean(nbformat.read(executed, as_version=4)), chapters.path(executed.stem)
+            )
 
 
 if __name__ == "__main__":
-    if (ROOT / "build" / "tour.ipynb").exists():
-        _record_tour()
+    _record_ungraded()
     print("recorded", ", ".join(record(RUNS / "latest")))

@@ -3,9 +3,10 @@
 lock: setup ## write requirements.lock after a change of pyproject.toml (OPTIONS=--upgrade: newest versions)
 	$(PY) install/lock.py $(OPTIONS)
 
-record: setup ## run chapters 01 to 07 and the tour in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
+record: setup ## run chapters 01 to 07, the tour and the rehearsal in one lab, and store their outputs in notebooks/ (TO=14: up to chapter 14)
 	$(HALAB) run $(if $(TO),--to $(TO)) --labs 1
 	$(PY) -m papermill notebooks/tour.ipynb build/tour.ipynb
+	$(PY) -m papermill notebooks/rehearsal.ipynb build/rehearsal.ipynb
 	$(PY) -m tools.record_outputs
 
 diagrams: setup ## draw the chapters' diagrams again, and write the sheet of commands and the reference pages

@@ -70,10 +70,13 @@ def find_exclusion(member: Node, service: Service, name: str) -> str:
         if can_move([candidate]):
             return f"the constraint {candidate}"
     if can_move(candidates):  # several of them rule it out, each by itself
-        needed = [own for own in candidates if not can_move([c for c in candidates if c != own])]
+        needed = []
+        for candidate in candidates:
+            if not can_move([other for other in candidates if other != candidate]):
+                needed.append(candidate)
         return f"the constraints {' and '.join(needed)}"
     if can_move([], is_symmetric=True):
-        return "symmetric-cluster=false, without a constraint for this node,"
+        return "symmetric-cluster=false, without a constraint for this node"
     return ""
 
 
@@ -94,7 +97,7 @@ def list_permanent_constraints(cib: Element) -> list[str]:
 
 def _make_bans(cib: Element, service: Service, name: str) -> Element:
     """Return constraints that ban the address, and any primary role, from all nodes but one."""
-    roles = {service.resources[0]: {}}
+    roles: dict[str, dict[str, str]] = {service.resources[0]: {}}
     for resource in service.resources:
         clone = _find_clone(cib, resource)
         if clone and _is_promotable(cib, clone):

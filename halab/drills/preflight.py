@@ -1,4 +1,4 @@
-"""Refuse a drill before its first fault, if it could not judge the service or leave it as it was."""
+"""Refuse a drill before its first fault, if it could not judge the service fairly."""
 
 import math
 from collections.abc import Sequence
@@ -36,7 +36,7 @@ def prepare_service(
     client: ClientOptions,
     process_names: Sequence[str] = (),
 ) -> Service:
-    """Return the service that these faults will hit. Raises UsageError if a drill must not begin."""
+    """Return the service that these faults will hit. Raises UsageError to refuse the drill."""
     member = quorate_node(lab)
     _refuse_unfinished_work(member)
     service = find_service(member, resources, client, process_names)

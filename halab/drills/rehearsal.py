@@ -49,7 +49,7 @@ class Rehearsal:
         member = quorate_node(self._lab)
         for node in self._lab:
             if exclusion := placement.find_exclusion(member, self._service, node.name):
-                reason = f"the service is kept from {node.name} by {exclusion.rstrip(',')}"
+                reason = f"the service is kept from {node.name} by {exclusion}"
                 self._unusable[node.name] = Verdict("not drilled", (reason,))
         for fault in faults:
             waiting = [node.name for node in self._lab]

@@ -103,7 +103,7 @@ class Target:
             return Reply("no connection", is_answer=False)
 
     def refuse_redirect(self, reply: Reply) -> None:
-        """Raise UsageError if a reply is a redirect, which says nothing about the page behind it."""
+        """Raise UsageError for a redirect, which says nothing about the page behind it."""
         if not reply.redirect:
             return
         place = urlsplit(urljoin(self.url, reply.redirect))

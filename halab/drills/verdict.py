@@ -82,10 +82,9 @@ def judge(
         cause = "" if measurement.fencing else ", and fencing is off"
         problems.append(f"{holders} both held the address for {measurement.double:.1f} s{cause}")
     if history.lost_writes:
-        count = len(history.lost_writes)
         problems.append(
-            f"{count} of {history.writes} acknowledged writes {'is' if count == 1 else 'are'} lost, "
-            f"the first one with N={history.lost_writes[0]}"
+            f"the service has lost {len(history.lost_writes)} of {history.writes} acknowledged "
+            f"writes, the first one with N={history.lost_writes[0]}"
         )
     problems += further_problems
     if problems:

@@ -16,8 +16,8 @@ from halab.course.variant import Variant
 MANIFEST = "halab-submission.json"
 #: A notebook in the student's folder that only runs `halab submit`.
 HELPER = "hand-in.ipynb"
-#: Another notebook there that is no chapter.
-TOUR = "tour.ipynb"
+#: The notebooks of the course that are no chapters, and give no points.
+UNGRADED = ("tour.ipynb", "rehearsal.ipynb")
 HOW = """# Hand in
 
 1. Save all your chapters (File, Save All).

@@ -136,7 +136,8 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
             notes.append(note)
             print(re.sub(r"\[.*?\]\((.*?)\)", r"\1", note), flush=True)  # links as file names
 
-    for name in [Path(submission.TOUR).stem, *overview.rows, *overview.elsewhere]:
+    ungraded = [Path(name).stem for name in submission.UNGRADED]
+    for name in [*ungraded, *overview.rows, *overview.elsewhere]:
         tell(work_copies.provide(folder, name, settings.node_name, edition))
     pages.note_untouched(folder, settings.node_name)
     for page in NOTEBOOKS.glob("*.md"):

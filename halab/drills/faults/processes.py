@@ -35,7 +35,7 @@ NAME_THEM = "name them with `--process`: the name of a program, or the path of a
 
 
 class Process(NamedTuple):
-    """One line of LIST_PROCESSES. `unit` is systemd's, and `state` begins with T if it is frozen."""
+    """One line of LIST_PROCESSES. The `state` of a frozen process begins with T."""
 
     pid: str
     parent: str
@@ -53,7 +53,7 @@ def service_killed(node: Node, service: Service) -> Iterator[None]:
 
 @contextmanager
 def service_frozen(node: Node, service: Service) -> Iterator[None]:
-    """Stop the service's processes on a node with SIGSTOP. Those that remain continue afterwards."""
+    """Stop the service's processes on a node with SIGSTOP, until the end of the block."""
     pids = _join_pids(require_processes(node, service))
     with undone_by(node, f"kill -CONT {pids}"):
         node.run(f"kill -STOP {pids}")

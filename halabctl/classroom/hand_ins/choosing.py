@@ -22,7 +22,7 @@ from halabctl.classroom.hand_ins import copies, copying
 from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 from halabctl.classroom.records.counting import Attempt, find_counting, is_earlier
 from halabctl.editions import answered_cells, cell_matching
-from halabctl.editions.submission import HELPER, MANIFEST, TOUR
+from halabctl.editions.submission import HELPER, MANIFEST, UNGRADED
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
 MOST_NOTEBOOKS = 200
@@ -235,7 +235,7 @@ def _list_student_notebooks(hand_in: HandIn) -> list[HandInFile]:
     packages = [file.place for file in hand_in.others if file.place.match("halab/__init__.py")]
     test_folders = {place.parent.parent / name for place in packages for name in ("tests", "build")}
     notebooks = [file for file in hand_in.notebooks if test_folders.isdisjoint(file.place.parents)]
-    return [file for file in notebooks if file.place.name not in (HELPER, TOUR)]
+    return [file for file in notebooks if file.place.name not in (HELPER, *UNGRADED)]
 
 
 def _read_packing_times(hand_in: HandIn) -> dict[PurePosixPath, str]:
