@@ -19,7 +19,9 @@ from halab.drills.heal import problems
 from halab.host import packet_filter, saved_clusters
 from tests.live.livelab import Live, finish, labs
 
-BAN = "cli-ban-WebSite-on-pacemaker03"
+BAN = "students-ban"
+ADD_BAN = f"crm configure show {BAN} || crm configure location {BAN} WebSite -inf: pacemaker03"
+REMOVE_BAN = f"crm configure delete {BAN}"
 TOOK_BACK = "did not end in order, so halab is taking back its faults"
 
 
@@ -31,12 +33,12 @@ def live() -> Iterator[Live]:
 
 @pytest.fixture(autouse=True)
 def students_ban(live: Live) -> Iterator[None]:
-    assert ssh(live, "crm_resource --ban -r WebSite -N pacemaker03").ok
+    assert ssh(live, ADD_BAN).ok
     yield
     assert not saved_clusters.drill_note(live.settings.paths).exists()
     assert not tables(live)
     eventually(lambda: not live.within(lambda: list(problems(live.lab))), within=20, every=1)
-    assert ssh(live, "crm configure show | grep -o 'cli-[^ ]*'").stdout.split() == [BAN]
+    assert ssh(live, "crm configure show | grep -Eo '(cli|students)-[^ ]*'").stdout.split() == [BAN]
 
 
 def ssh(live: Live, command: str):
@@ -73,7 +75,7 @@ def kill_all(pid: int) -> None:
 @pytest.mark.parametrize("command", ["drill partition", "check 06"])
 def test_a_closed_terminal_repairs(live: Live, command: str) -> None:
     if command == "check 06":  # its drills need every node
-        ssh(live, "crm_resource --clear -r WebSite")
+        ssh(live, REMOVE_BAN)
     pid, terminal = pty.fork()
     if not pid:
         argv = [sys.executable, "-m", "halab", *command.split()]
@@ -92,7 +94,7 @@ def test_a_closed_terminal_repairs(live: Live, command: str) -> None:
     os.waitpid(pid, 0)
     eventually(lambda: not saved_clusters.in_a_run(paths), within=200)
     assert not saved_clusters.drill_note(paths).exists()
-    ssh(live, "crm_resource --ban -r WebSite -N pacemaker03")
+    ssh(live, ADD_BAN)
 
 
 @pytest.mark.parametrize(
@@ -110,12 +112,12 @@ def test_the_next_command_takes_back_the_fault_of_a_killed_drill(live: Live, fau
 
 
 def test_the_faults_of_a_killed_kernels_check_go(live: Live) -> None:
-    ssh(live, "crm_resource --clear -r WebSite")
+    ssh(live, REMOVE_BAN)
     kernel = python(live, "check('06-drills')")
     until_broken(live, "standby")
     kill_all(kernel.pid)
     finish(kernel)
-    done = ssh(live, "crm_resource --ban -r WebSite -N pacemaker03")
+    done = ssh(live, ADD_BAN)
     assert "its faults" in done.stderr
 
 

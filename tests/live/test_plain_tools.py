@@ -195,6 +195,7 @@ def test_papermill_and_nbval_take_the_tour_and_leave_the_students_nodes(new_lab,
     assert live.halab("ssh", "pacemaker01", "touch mine").ok
     typed(live, f"papermill notebooks/tour.ipynb {tmp_path}/tour.ipynb")
     assert "4 passed" in typed(live, "pytest --nbval notebooks/tour.ipynb")
+    assert "15 passed" in typed(live, "pytest --nbval notebooks/rehearsal.ipynb")
     assert live.halab("ssh", "pacemaker01", "test -e mine").ok
 
 

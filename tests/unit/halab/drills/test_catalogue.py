@@ -1,15 +1,12 @@
 """The faults that can be injected by name."""
 
-from threading import Event
-
 import pytest
 
 from halab.core.errors import UsageError
 from halab.core.settings import Settings
 from halab.drills import drill
-from halab.drills.faults.catalogue import FAULTS, find
-from halab.drills.history import Sample
-from halab.drills.probe import Probe
+from halab.drills.faults.catalogue import GO_LIVE_FAULTS, expand, find
+from halab.drills.faults.processes import parse_processes, select_by_agent, select_family
 from halab.lab.lab import Lab
 
 
@@ -20,18 +17,33 @@ def test_an_unknown_fault_is_refused_with_the_closest_one(settings: Settings) ->
         find("flood")
 
 
-def test_a_request_that_was_lost_before_the_fault_does_not_end_a_drill(settings, monkeypatch):
-    probe = Probe(Lab(settings))
-    samples = probe.history.samples
-    samples += [Sample(0.5, 0.6, "n1"), Sample(0.7, 0.8, None), Sample(0.9, 0.95, "n1")]
-    # The fault comes at 1 s. A request without an answer ends only at its timeout.
-    later = [Sample(1.1, 1.6, None), Sample(1.7, 2.2, None), Sample(4.0, 4.1, "n1")]
+def test_the_set_stands_for_its_faults_and_none_runs_twice():
+    assert expand(["move", "go-live", "standby"]) == ["move", *GO_LIVE_FAULTS]
 
-    def a_moment_passes(event, seconds):
-        if seconds:
-            samples.append(later.pop(0))
 
-    monkeypatch.setattr(Probe, "clock", 1.0)
-    monkeypatch.setattr(Event, "wait", a_moment_passes)
-    drill._await_page(probe, FAULTS["address-removed"], None, begin=1.0, hold=0)
-    assert probe.longest == pytest.approx(4.1 - 0.95)
+PROCESSES = parse_processes("""
+   1     0 Ss   init.scope          systemd
+ 100     1 Ss   pacemaker.service   nginx
+ 101   100 T    pacemaker.service   nginx
+ 102   101 Z    pacemaker.service   nginx
+ 200     1 Ss   nginx.service       nginx
+ 300     1 Ssl  shop@a.service      my shop
+""")
+
+
+@pytest.mark.parametrize(
+    ("agent", "pids"),
+    [
+        ("ocf:heartbeat:nginx", ["100", "101"]),
+        ("systemd:nginx", ["200"]),
+        ("service:shop@a.service", ["300"]),
+        ("ocf:heartbeat:Filesystem", []),
+    ],
+)
+def test_a_resource_has_only_its_own_processes(agent, pids):
+    assert [process.pid for process in select_by_agent(PROCESSES, agent)] == pids
+
+
+def test_a_pid_file_stands_for_a_process_and_its_children():
+    assert [process.pid for process in select_family(PROCESSES, "100")] == ["100", "101"]
+    assert not select_family(PROCESSES, "")

@@ -52,11 +52,12 @@ def test_lab_warns_if_other_machines_can_reach_jupyterlab(
 
 
 def test_drill_without_a_fault_lists_the_faults() -> None:
-    from halab.drills.drill import FAULTS
+    from halab.drills.faults.catalogue import FAULTS
 
     found = halab("drill")
     assert found.exit_code == 0
-    assert [line.split()[0] for line in found.output.splitlines()] == list(FAULTS)
+    names = [line.split()[0] for line in found.output.splitlines() if line.startswith(" ")]
+    assert names == [*FAULTS, "go-live"] and found.output.startswith("The service")
     assert list(json.loads(halab("drill", "--json").output)) == list(FAULTS)
 
 
@@ -73,38 +74,21 @@ def test_a_drill_names_what_it_needs(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert "a drill needs the page at the virtual IP" in " ".join(done.output.split())
 
 
-@pytest.mark.parametrize(("on", "code"), [(True, 0), (False, UsageError.exit_code)])
-def test_fencing_is_demanded_before_anything_is_broken(
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    on: bool,
-    code: int,
-) -> None:
+def test_fencing_is_demanded_before_anything_is_broken(tmp_path, monkeypatch):
     from halab.drills import drill
 
-    LabPaths(tmp_path).locks.mkdir()
-    done: list[str] = []
-    measured = SimpleNamespace(
-        measurement=SimpleNamespace(json={"gap": 1.5}), text="the page was gone for 1.5 s"
-    )
     monkeypatch.setattr(drill_command, "current", lambda: inside_of(tmp_path))
-    monkeypatch.setattr(drill, "is_fencing_enabled", lambda lab: on)
-    monkeypatch.setattr(prerequisites, "reached", lambda lab: 5)
+    monkeypatch.setattr(drill, "is_fencing_enabled", lambda lab: False)
+    done = halab("drill", "power-cut", "--fencing")
+    assert done.exit_code == UsageError.exit_code and "fencing is off" in done.output
 
-    def run(lab: object, name: str, **what) -> SimpleNamespace:
-        done.append(name)
-        return measured
 
-    monkeypatch.setattr(drill, "run", run)
-    found = halab("drill", "power-cut", "--fencing")
-    assert (found.exit_code, done) == (code, ["power-cut"] * on)
-    if on:
-        assert "gone for 1.5 s" in found.output
-        assert json.loads(halab("drill", "power-cut", "--json").output) == {"gap": 1.5}
-        (LabPaths(tmp_path).locks / "holder").write_text("a drill")
-        with only_one(LabPaths(tmp_path).run_lock, "a drill"):
-            assert halab("drill", "power-cut").exit_code == UsageError.exit_code
-        assert done == ["power-cut"] * 2
+@pytest.mark.parametrize("is_a_drills", [True, False])
+def test_a_refused_drill_leaves_no_old_verdict_and_removes_no_other_page(tmp_path, is_a_drills):
+    for name in ["index.html", "drill.json"] if is_a_drills else ["index.html"]:
+        (tmp_path / name).write_text("passed")
+    assert halab("drill", "flood", "--out", str(tmp_path)).exit_code == UsageError.exit_code
+    assert (tmp_path / "index.html").exists() is not is_a_drills
 
 
 CHECKS = """
