@@ -9,7 +9,7 @@ from halabctl.checker import runner
 
 def modules() -> dict[str, ModuleType]:
     """Return chapter -> its module in checks/."""
-    return {name: manifests.code(runner.find_module(name)) for name in runner.chapters()}
+    return {name: manifests.code(runner.find_module(name)) for name in runner.list_chapters()}
 
 
 def checks(module: ModuleType) -> dict[str, tuple[str, dict]]:

@@ -9,7 +9,7 @@ from halab.cluster import pacemaker
 from halab.core.errors import HalabError
 from halab.grading import traffic
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -106,7 +106,7 @@ def explain_address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
     sentence = f"{name} has {extra} besides its own address, {own_address}."
     if resource := _find_resource_with_ip(lab.node(name), extra.partition("/")[0]):
         return Finding(
-            because(sentence, f"the resource {resource} adds it"),
+            add_cause(sentence, f"the resource {resource} adds it"),
             f"set its parameter `ip` to the virtual IP, {lab.virtual_ip}",
             command=f"crm configure show {resource}",
         )
@@ -223,9 +223,9 @@ def explain_no_ping(node: Node, silent: list[str]) -> Finding:
     hint = ""
     with suppress(HalabError):
         if other.run("sysctl -n %s", option).stdout.strip() == "1":
-            sentence = because(sentence, f"`{option}` is 1 on {other.name}")
+            sentence = add_cause(sentence, f"`{option}` is 1 on {other.name}")
             hint = "set it to 0 with `sysctl`, so that this node answers pings"
-        elif finding := traffic.filtered(node, traffic.PING, sentence):
+        elif finding := traffic.explain_filter(node, traffic.PING, sentence):
             return finding
     return Finding(sentence, hint, command=f"ping -c 1 {other.name}")
 
@@ -250,7 +250,7 @@ def explain_no_way_out(node: Node, answer: str) -> Finding:
             f"`ip route replace default via {gateway}` on {node.name} lasts until the next boot",
             "ip route",
         )
-    if finding := traffic.filtered(node, traffic.WAY_OUT, symptom):
+    if finding := traffic.explain_filter(node, traffic.WAY_OUT, symptom):
         return finding
     rules = _grep_words(lab.host.run("nft list ruleset").stdout, "masquerade|snat")
     if not rules:
@@ -287,7 +287,7 @@ def explain_resolver(node: Node, want: str) -> Finding:
     hint = f"make {want} the only name server in that file"
     if set(servers) == {want}:
         fails = f"{where} names the right server, {want}, but the lookup of www.example.org fails."
-        return traffic.filtered(node, traffic.DNS, fails) or Finding(fails)
+        return traffic.explain_filter(node, traffic.DNS, fails) or Finding(fails)
     if want in servers:
         others = listed(server for server in servers if server != want)
         fault = f"names {others} besides the server {want}"

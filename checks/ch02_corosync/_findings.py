@@ -4,10 +4,10 @@ import re
 from itertools import zip_longest
 
 from halab.cluster import corosync
-from halab.cluster.redaction import from_line
+from halab.cluster.redaction import redact_line
 from halab.grading import planted_faults, traffic
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -142,7 +142,7 @@ def explain_lost_packets(lab: Lab, lost: dict[str, list[str]]) -> Finding | str:
     sentence = f"Packets from {listed(senders)} do not reach corosync at {port}."
     _, _, number, _, receiver = port.split()  # "UDP port NUMBER of NODE"
     flow = traffic.Flow(senders[0], receiver, "udp", int(number))
-    return traffic.filtered(lab.node(senders[0]), (flow,), sentence) or sentence
+    return traffic.explain_filter(lab.node(senders[0]), (flow,), sentence) or sentence
 
 
 def explain_membership(lab: Lab) -> Finding:
@@ -178,7 +178,7 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
         if f"Packet rejected from {address}:" in errors:  # tests/live/test_nat.py proves it
             cause = f"corosync rejects packets that arrive with the host's address, {address}"
             return Finding(
-                because(symptom, cause),
+                add_cause(symptom, cause),
                 "limit your rule in the exercise `nat` of chapter 01 to packets that leave through "
                 "eth0, and run only that cell again",
                 command="nft list table ip halab  # on the host",
@@ -190,7 +190,7 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
             return Finding(symptom, HOW_TO_SEARCH, command=journal)
         if undecrypted:
             return Finding(
-                because(symptom, "nodes with different keys cannot decrypt each other's packets"),
+                add_cause(symptom, "nodes with different keys cannot decrypt each other's packets"),
                 "copy one authkey to all nodes, and restart corosync on each",
                 command=digest,
             )
@@ -203,7 +203,7 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
             continue
         text = node.run("cat %s", corosync.file_read(node)).stdout
         unloaded = list(corosync.unloaded_options(text, corosync.cmap(node)))
-        if unloaded and not planted_faults.unsolved(lab):
+        if unloaded and not planted_faults.has_unsolved_fault(lab):
             return Finding(
                 f"{symptom.rstrip('.')}, and on {node.name}, {unloaded[0]}.",
                 "make the files right, then restart every corosync",
@@ -211,7 +211,7 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
             )
     if undecrypted:
         return Finding(
-            because(symptom, "the nodes cannot decrypt each other's packets"),
+            add_cause(symptom, "the nodes cannot decrypt each other's packets"),
             "their files are the same, so restart corosync on each: it keeps the key that it has "
             "read before",
             command=journal,
@@ -234,7 +234,7 @@ def describe_first_difference(texts: dict[str, str]) -> str:
     for number, pair in enumerate(zip_longest(odd_lines, usual_lines, fillvalue=""), start=1):
         if pair[0].strip() == pair[1].strip():
             continue
-        odd_line, usual_line = (from_line(line.strip()) for line in pair)
+        odd_line, usual_line = (redact_line(line.strip()) for line in pair)
         # If the rest is equal after a shift by one line, one file lacks just that line.
         if usual_line and usual_lines[number:] == odd_lines[number - 1 :]:
             return f"corosync.conf on {odd} lacks the line `{usual_line}`, which {usual} has"
@@ -288,7 +288,7 @@ def explain_no_quorum(node: Node, _: object) -> Finding | str:
         return f"On {node.name}, corosync runs without a quorum provider, so it counts no votes."
     sentence = f"{node.name} sees all {count} members, but has no quorum"
     if cause := find_wrong_votes(cmap, count):
-        return Finding(because(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
+        return Finding(add_cause(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
     needed = corosync.needed(node)
     return Finding(f"{sentence}, which needs {needed} votes." if needed else f"{sentence}.")
 
@@ -321,7 +321,7 @@ def explain_majority(node: Node, rules: list[str]) -> Finding:
         )
     sentence = f"On {node.name}, corosync is not set up for {count} votes, one for each node."
     if cause := find_wrong_votes(cmap, count):
-        return Finding(because(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
+        return Finding(add_cause(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
     return Finding(sentence)
 
 
@@ -356,7 +356,7 @@ def explain_slow_link(node: Node, observed: str) -> Finding:
     sentence = f"On {node.name}, {observed} after an interruption, which is too long."
     hint = f"shorten `token` {RELOAD}"
     if timers:
-        sentence = because(sentence, f"corosync.conf has {listed(timers)}")
+        sentence = add_cause(sentence, f"corosync.conf has {listed(timers)}")
         hint = f"delete the `knet_ping` and `knet_pong` options {RELOAD}"
     return Finding(sentence, hint, HOW_TO_RELOAD, "corosync-cmapctl | grep knet_p")
 

@@ -5,7 +5,7 @@ import re
 from halab.cluster import corosync, pacemaker
 from halab.cluster.pacemaker import Element, Status
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -126,7 +126,7 @@ def explain_other_cib(lab: Lab, digests: dict[str, str]) -> Finding | str:
     owner = node.run("stat -c %%U:%%G %s", folder).stdout.strip()
     if owner != "hacluster:haclient":
         return Finding(
-            because(sentence, f"{folder} belongs to {owner}"),
+            add_cause(sentence, f"{folder} belongs to {owner}"),
             "give that folder to hacluster:haclient, and restart pacemaker",
             command=f"ls -ld {folder}",
         )

@@ -11,7 +11,7 @@ from halab.grading.expect import (
     Finding,
     hinted,
     holder_names,
-    holders,
+    observe_holders,
     require,
     require_on_every_node,
     require_soon,
@@ -89,7 +89,7 @@ def test_one_holder(lab: Lab) -> None:
 
     with hinted(lambda: hint_at_second_resource(lab)):
         require_soon(
-            lambda: holders(lab),
+            lambda: observe_holders(lab),
             has_one_holder,
             within="resource",
             expected=f"one node holds {lab.virtual_ip}",
@@ -97,7 +97,7 @@ def test_one_holder(lab: Lab) -> None:
             says=lambda sights: _findings.explain_holders(lab, sights),
         )
         require_steady(
-            lambda: holders(lab),
+            lambda: observe_holders(lab),
             has_one_holder,
             expected=f"one node holds {lab.virtual_ip}, all the time",
             command=command,

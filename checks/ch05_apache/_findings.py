@@ -9,7 +9,7 @@ from halab.core.command import quote
 from halab.core.errors import HalabError
 from halab.grading import traffic
 from halab.grading.expect import Finding, holder_names
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -44,7 +44,7 @@ def explain_other_starter(node: Node, _: object) -> Finding:
         dependent = dependents[0] if dependents else "another unit"
         symptom = f"On {node.name}, the disabled {name} still starts at boot."
         hint = "remove that dependency, so that only the cluster starts Apache"
-        return Finding(because(symptom, f"{dependent} pulls it in"), hint)
+        return Finding(add_cause(symptom, f"{dependent} pulls it in"), hint)
     return Finding(sentence, "disable the service: a stop lasts only until the next boot", more)
 
 
@@ -65,7 +65,7 @@ def explain_page(lab: Lab, named: object) -> Finding:
         return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
     if listens(lab.virtual_ip, 80):
         return apache_findings.explain_wrong_page(node, sentence)
-    blocked = traffic.filtered(node, traffic.WEB, sentence)
+    blocked = traffic.explain_filter(node, traffic.WEB, sentence)
     return blocked or apache_findings.explain_not_listening(node, sentence)
 
 
@@ -139,13 +139,13 @@ def explain_timeout(cib: Element, now: object) -> Finding:
     written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
     symptom = f"The task asks for a default timeout of 240 s, but operations get {now}."
     if written is None:
-        sentence = because(symptom, "`op_defaults` has no `timeout`")
+        sentence = add_cause(symptom, "`op_defaults` has no `timeout`")
         hint = "set it there, not for one resource or operation"
     elif cib.findall(".//op_defaults/*[rule]/nvpair[@name='timeout']"):
         sentence = f"A rule limits `timeout` in `op_defaults`, so the default is {now}, not 240 s."
         hint = "remove the rule, so that the value always counts"
     else:
-        sentence = because(symptom, f"`op_defaults` has `timeout={written}`")
+        sentence = add_cause(symptom, f"`op_defaults` has `timeout={written}`")
         hint = "correct that value; a number without a unit means seconds"
     return Finding(sentence, hint, "`crm configure op_defaults timeout=240s`")
 

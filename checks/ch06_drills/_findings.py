@@ -6,7 +6,7 @@ import shlex
 from halab.cluster import corosync, effective, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.predictions import Registered
@@ -58,7 +58,7 @@ def _no_recovery(cib: Element, sentence: str) -> Finding | None:
     """The `on-fail` that keeps the cluster from restarting Apache, if there is one."""
     if cause := on_fail(cib, "WebSite", "monitor"):
         command = "crm configure show WebSite type:op_defaults"
-        return Finding(because(sentence, cause), REMOVE_ON_FAIL, command=command)
+        return Finding(add_cause(sentence, cause), REMOVE_ON_FAIL, command=command)
     return None
 
 
@@ -71,7 +71,7 @@ def _constrained(node: Node, sentence: str) -> Finding | None:
     if not quoted:
         return None
     return Finding(
-        because(sentence, f"the service has {listed(quoted)}"),
+        add_cause(sentence, f"the service has {listed(quoted)}"),
         "delete the constraints that prefer or ban a node",
         "`crm configure delete ID` deletes a constraint; its id follows the word `location`",
         LOCATIONS,
@@ -148,7 +148,7 @@ def token(node: Node, seen: str, low: float, high: float) -> Finding:
         hint = "copy the right file to all nodes, and reload corosync"
         return Finding(sentence, hint, "`scp` the file, then `corosync-cfgtool -R`", command)
     if own and own != cmap.get("totem.token"):
-        sentence = because(sentence, f"corosync has not loaded `token: {own}` from its file")
+        sentence = add_cause(sentence, f"corosync has not loaded `token: {own}` from its file")
         more = "`corosync-cfgtool -R`; read its errors"
         return Finding(sentence, "reload corosync", more, command)
     effective_token, consensus = corosync.timeouts(cmap)
@@ -206,7 +206,7 @@ def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
             "head /var/www/html/index.html; ip rule",
         )
     if "Address already in use" in reason:
-        sentence = because(sentence, "another program had Apache's port on that node")
+        sentence = add_cause(sentence, "another program had Apache's port on that node")
         return Finding(sentence, "stop that program, and disable it", command="ss -ltnp")
     step = "raise that operation's `timeout`" if "did not complete" in reason else "repair that"
     sentence = f"{sentence.rstrip('.')}; that node reported `{reason}`."
@@ -244,7 +244,7 @@ def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
     cause = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
     if "=ignore`" in cause:
         return Finding(
-            because(sentence, cause),
+            add_cause(sentence, cause),
             f"{REMOVE_ON_FAIL}, and check that the stop succeeds within its `timeout`",
             command="crm configure show ClusterIP type:op_defaults",
         )
@@ -273,7 +273,7 @@ def absent(node: Node, reason: str) -> Finding:
     command = "grep -rH '^[^#]*PCMK_node_start_state.*standby' /etc/default /etc/systemd/system"
     if node.answers and (lines := node.run(command).stdout.splitlines()):
         file, _, setting = lines[0].partition(":")
-        sentence = because(sentence, f"{file} has `{setting.strip()}`")
+        sentence = add_cause(sentence, f"{file} has `{setting.strip()}`")
         return Finding(sentence, "remove that line on that node", command=command)
     return Finding(sentence)
 

@@ -10,7 +10,7 @@ from halab.cluster import effective, pacemaker, redaction
 from halab.cluster.pacemaker import Element
 from halab.grading import traffic
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -58,7 +58,9 @@ def no_list(node: Node, working: Collection[str] = ()) -> Finding | None:
         return _no_key(node, key)
     if not FenceDevice(node.lab).running:
         return Finding("The fence device does not run on the host.", f"start it with {start}")
-    if found := traffic.filtered(node, traffic.FENCING, f"The device cannot answer {node.name}"):
+    if found := traffic.explain_filter(
+        node, traffic.FENCING, f"The device cannot answer {node.name}"
+    ):
         return found
     if others := [name for name in sorted(working or sums) if sums[name] not in ("", own)]:
         return Finding(
@@ -107,18 +109,18 @@ def no_device(node: Node, targets: list[str]) -> Finding:
     for device in able:
         name, show = device.name, f"crm configure show {device.name}"
         if effective.meta(node, name, "target-role").lower() == "stopped":
-            stopped = because(sentence, f"{name} has `target-role=Stopped`")
+            stopped = add_cause(sentence, f"{name} has `target-role=Stopped`")
             return Finding(stopped, "start that resource", f"`crm resource start {name}`", show)
         if device.agent not in stonith.list_agents(node):
             return Finding(
-                because(sentence, f"the agent `{device.agent}` of {name} is not installed there"),
+                add_cause(sentence, f"the agent `{device.agent}` of {name} is not installed there"),
                 "use the agent `fence_xvm`",
                 command=f"{show}; stonith_admin --list-installed",
             )
         if ids := effective.locations(node, cib, name):
             hint = "a node cannot use a device that is banned from it, so "
             if bans := [f"`{ban}`" for ban in ids if _has_negative_score(cib, ban)]:
-                sentence = because(sentence, f"{name} is banned by {listed(bans)}")
+                sentence = add_cause(sentence, f"{name} is banned by {listed(bans)}")
                 hint += "delete the ban"
             else:
                 quoted = listed(f"`{constraint}`" for constraint in ids)
@@ -201,7 +203,7 @@ def wrong_machine(lab: Lab, device: stonith.Device, node: str) -> Finding:
     )
     if device.argument in device.params:
         cause = f"`{device.argument}={machine}` names one machine for all targets"
-        sentence = because(sentence, cause)
+        sentence = add_cause(sentence, cause)
         hint = "delete that parameter, and name each node's machine in `pcmk_host_map`"
         more = f"`crm resource param {device.name} delete {device.argument}`"
     return Finding(
@@ -275,7 +277,7 @@ def fencing_off(node: Node) -> Finding:
         ids = listed(f"`{one.get('id')}`" for one in sets)
         cause += f" in the one that wins among the property sets {ids}"
         hint = "switch it on in `cib-bootstrap-options`, which wins over the other sets"
-    sentence = because(sentence, cause)
+    sentence = add_cause(sentence, cause)
     return Finding(sentence, hint, f"`crm configure property {name}=true`", PROPERTIES)
 
 
@@ -336,11 +338,11 @@ def false_success(node: Node, drill: Drill, sentence: str) -> Finding:
         if f"'{action}'" in drill.attempts[-1] and device.runs(action) not in ("reboot", "off"):
             given = f"`{setting(device, action)}={device.runs(action)}`"
             cause = f"{device.name} cuts no power with {given}"
-            return Finding(because(sentence, cause), "delete that parameter", command=show)
+            return Finding(add_cause(sentence, cause), "delete that parameter", command=show)
     if device.agent == "fence_xvm":
         return Finding(sentence, command=show)
     return Finding(
-        because(sentence, f"the agent `{device.agent}` of {device.name} only reported success"),
+        add_cause(sentence, f"the agent `{device.agent}` of {device.name} only reported success"),
         "replace that device with one that uses `fence_xvm`",
         command=f"{show} type:fencing_topology",
     )
@@ -364,12 +366,12 @@ def unfenced(node: Node, drill: Drill) -> Finding:
         cause = "the fencer found no device for it"
         if pacemaker.cib(node).find(".//fencing-level") is not None:
             cause = "the fencer could not use the devices that `fencing_topology` names"
-        sentence = because(sentence, cause)
+        sentence = add_cause(sentence, cause)
         step = "let `fencing_topology` name only devices that exist and run, or delete it"
         command = f"{PRIMITIVES} type:fencing_topology"
     elif last.startswith("Delaying"):
         delays = _quoted(_options(node) | params, "pcmk_delay_.*|priority-fencing-delay")
-        sentence = because(sentence, f"the fencer waited for {listed(delays or ['a delay'])}")
+        sentence = add_cause(sentence, f"the fencer waited for {listed(delays or ['a delay'])}")
         step = "shorten or delete that delay"
         command = f"{PRIMITIVES} type:property"
     return Finding(sentence, f'the fencer wrote "{last}"; {step}', command=command)
@@ -397,7 +399,7 @@ def minority(node: Node) -> Finding | None:
     if policy not in ("ignore", "suicide", "fence"):
         return None
     return Finding(
-        because(
+        add_cause(
             "When the check cut a node off, that node fenced without quorum.",
             f"the cluster has `no-quorum-policy={policy}`",
         ),

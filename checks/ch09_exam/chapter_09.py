@@ -98,7 +98,7 @@ def formatted(spec: Specification) -> text_layout.Text:
     for item in re.split(r"\n(?= ?\d+\. )", items):
         number, _, text = item.partition(". ")
         blocks.append(("item", f"{number}. {' '.join(text.split())}"))
-    return text_layout.Text(blocks + text_layout.prose(end).blocks)
+    return text_layout.Text(blocks + text_layout.lay_out_prose(end).blocks)
 
 
 def begun(lab: Lab) -> bool:

@@ -8,7 +8,7 @@ import re
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
-from halab.cluster.redaction import from_line, from_parameters
+from halab.cluster.redaction import redact_line, redact_parameters
 from halab.core.errors import StudentError
 
 #: Elements whose id is a name that means something.
@@ -53,10 +53,10 @@ def _without_secrets(setting: str, *roots: Element) -> str:
         for pair in root.iterfind(".//instance_attributes/nvpair"):
             name, value = pair.get("name", ""), pair.get("value", "")
             if name not in SWITCHED_OFF and setting.endswith(text := f" {name}={value}"):
-                setting = f"{setting.removesuffix(text)} {from_parameters({name: value})[0]}"
+                setting = f"{setting.removesuffix(text)} {redact_parameters({name: value})[0]}"
     if " recipient " in setting:
         setting = re.sub(r" value=(?!/).*", " value=…", setting)
-    return from_line(setting)
+    return redact_line(setting)
 
 
 def settings(root: Element) -> set[str]:

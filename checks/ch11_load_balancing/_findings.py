@@ -7,7 +7,7 @@ from typing import NamedTuple
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, holder_names, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -114,7 +114,7 @@ def unbalanced(lab: Lab, found: dict[str, str]) -> Finding | None:
     if not lab.holder() and node.name not in place.split():  # the place is the virtual IP
         return None
     if flaw := balance_flaw(_haproxy_text(node), idle):
-        return Finding(because(sentence, f"its {FILE} {flaw}"), RELOAD, command=f"cat {FILE}")
+        return Finding(add_cause(sentence, f"its {FILE} {flaw}"), RELOAD, command=f"cat {FILE}")
     if len(idle) < len(lab.nodes):
         return Finding(sentence, "its file names these servers, so find out why it avoids them")
     return Finding(sentence, command="journalctl --unit haproxy")
@@ -160,10 +160,10 @@ def failed_drill(
     sentence = f"With the HAProxy of {whose}{when}, {symptom}."
     if unloaded:
         more = "`systemctl reload haproxy` on that node"
-        return Finding(because(sentence, unloaded), "reload HAProxy there", more)
+        return Finding(add_cause(sentence, unloaded), "reload HAProxy there", more)
     if flaw := flaw_of(_haproxy_text(lab.node(names[0]))):
         return Finding(
-            because(sentence, f"{FILE} on {names[0]} {flaw.cause}"),
+            add_cause(sentence, f"{FILE} on {names[0]} {flaw.cause}"),
             f"as a result, {flaw.effect}; {RELOAD}",
             command=f"cat {FILE}",
         )
@@ -189,7 +189,7 @@ def unserved(side: Lab) -> Finding | None:
         return Finding(sentence)
     each = listed(f"{name} has {line}" for name, line in has.items())
     hint = f"give all nodes the same `{option}`; {RESTART}"
-    return Finding(because(sentence, each), hint, command=f"grep {option} {KEEPALIVED}")
+    return Finding(add_cause(sentence, each), hint, command=f"grep {option} {KEEPALIVED}")
 
 
 def left_behind(side: Lab, mover: str, finding: str) -> Finding:
@@ -224,7 +224,7 @@ def death_ignored(cib: Element) -> Finding:
         values += [one.get("value") for one in cib.findall(f"{path}//nvpair[@name='on-fail']")]
         if values := [one for one in values if one != "restart"]:
             return Finding(
-                because(sentence, f"the monitor has `on-fail={values[0]}`"),
+                add_cause(sentence, f"the monitor has `on-fail={values[0]}`"),
                 f"remove that option from {where}",
                 command="crm configure show | grep on-fail",
             )

@@ -7,7 +7,7 @@ from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -212,7 +212,7 @@ def stale(lab: Lab, behind: list[str]) -> Finding:
     except StudentError as error:
         hint = f"{behind[0]} does not show the table: {error.seen}"
         if "unlogged" in hint:
-            sentence = because(sentence, "the table `rows` is unlogged")
+            sentence = add_cause(sentence, "the table `rows` is unlogged")
             hint = "such a table writes no WAL, so set it to logged"
     return Finding(sentence, hint, command=command)
 
@@ -266,7 +266,7 @@ def not_synchronous(node: Node, _: object, *, restarted: bool = False) -> Findin
     hint = f"{step}, and reload; every node needs that, because each may become the primary"
     sentence = f"{where}, {wrong}."
     if not database.flaw_of(written, others):
-        sentence = because(sentence, "the server has not loaded the good value from its files")
+        sentence = add_cause(sentence, "the server has not loaded the good value from its files")
         hint = "reload each server"
     command = f"psql -h {node.name} -U app -c 'show {NAMES}'"
     return Finding(sentence, hint, "`select pg_reload_conf()` reloads", command)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from halab.cluster import corosync, effective, pacemaker
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -83,7 +83,7 @@ def slow_link(lab: Lab) -> Finding:
     )
     hint = ""
     if pings:
-        sentence = because(sentence, f"corosync.conf has {listed(pings)}")
+        sentence = add_cause(sentence, f"corosync.conf has {listed(pings)}")
         hint = (
             f"corosync must notice a dead link well within the token of {token} ms, so lower or "
             f"remove the `knet_ping` options, {RELOAD}"
@@ -101,7 +101,7 @@ def alone(node: Node, problem: str) -> Finding:
     if rules:
         kind = "constraints" if len(rules) > 1 else "constraint"
         names = listed(f"`{name}`" for name in sorted(rules))
-        sentence = because(sentence, f"the site has the location {kind} {names}")
+        sentence = add_cause(sentence, f"the site has the location {kind} {names}")
         hint = "remove each location constraint that keeps the site from a member"
     return Finding(sentence, hint, command="crm configure show; crm_simulate -sL")
 

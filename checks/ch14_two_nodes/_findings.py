@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from halab.cluster import effective, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, describe, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -112,7 +112,7 @@ def preferences(cib: Element) -> str:
 
 def moves(node: Node, cib: Element) -> Finding:
     return Finding(
-        because(
+        add_cause(
             f"The site would leave {node.name} as soon as {pair.get_peer(node).name} is ready.",
             f"the stickiness ({_settings(cib, 'resource-stickiness')}) does not outweigh the "
             f"preference ({preferences(cib)})",
@@ -159,7 +159,7 @@ def fence_loop(lab: Lab, problem: str) -> Finding:
     for node in members(lab):
         if ("wait_for_all", "0") in corosync_conf.read_section(node, "quorum"):
             return Finding(
-                because(problem, f"{node.name} has `wait_for_all: 0`"),
+                add_cause(problem, f"{node.name} has `wait_for_all: 0`"),
                 f"a node that boots must wait for the other one, so remove that line from {FILE}",
                 command=f"ssh {node.name} grep -A 6 ^quorum {FILE}",
             )

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -50,7 +50,7 @@ def barred(spare: Node) -> Finding:
     if not left:
         return Finding(sentence, "`crm_simulate -sL` shows its promotion score")
     return Finding(
-        because(sentence, f"the constraint `{left[0]}` is left from earlier"),
+        add_cause(sentence, f"the constraint `{left[0]}` is left from earlier"),
         "delete it while both disks are UpToDate",
     )
 
@@ -77,7 +77,7 @@ def stale(lab: Lab, problem: str) -> Finding:
     for node in members(lab):
         if (policy := drbd.options(node).get("fencing")) != "resource-and-stonith":
             return Finding(
-                because(sentence, f"DRBD runs with `fencing {policy}` on {node.name}"),
+                add_cause(sentence, f"DRBD runs with `fencing {policy}` on {node.name}"),
                 f"choose the policy that holds writes back until the handler ends; {drbd.ADJUST}",
                 "write `fencing resource-and-stonith;` in the section `disk`",
                 "drbdsetup show --show-defaults data | grep fencing",
@@ -92,7 +92,7 @@ def returned(lab: Lab, problem: str) -> Finding:
     sentence = f"The drill did not end with a working secondary: {problem}."
     if all(drbd.mounts(node) for node in members(lab)):
         return Finding(
-            because(sentence, "both nodes have mounted the data"),
+            add_cause(sentence, "both nodes have mounted the data"),
             "only the cluster may mount the data, and never the disk below DRBD; remove that mount "
             "from /etc/fstab or the units of the node that has booted",
             command="findmnt; cat /etc/fstab",
@@ -101,7 +101,7 @@ def returned(lab: Lab, problem: str) -> Finding:
     flaw = _handler_flaw(lab, "crm-unfence-peer.sh", "after-resync-target", "unfence-peer")
     if not left or not flaw:
         return Finding(sentence)
-    sentence = because(sentence, flaw.clause)
+    sentence = add_cause(sentence, flaw.clause)
     hint = f"{flaw.step}. Then delete the constraint `{left[0]}` while both disks are UpToDate"
     return Finding(sentence, hint, command=f"pcs constraint --full; {DUMP}")
 
@@ -129,9 +129,9 @@ def loss(lab: Lab, problem: str) -> Finding | None:
     msgwait = re.search(r"\(msgwait\)\s*: (\d+)", dump)
     if msgwait and (too_short := _list_short_timeouts(options, int(msgwait[1]))):
         cause = f"its fencing gave up before `msgwait` ({msgwait[1]} s), at {listed(too_short)}"
-        return Finding(because(symptom, cause), f"raise that timeout: {hint}", command=command)
+        return Finding(add_cause(symptom, cause), f"raise that timeout: {hint}", command=command)
     timeouts = listed(f"`{key}={value}`" for key, value in options.items() if "timeout" in key)
-    sentence = because(symptom, "its fencing kept failing")
+    sentence = add_cause(symptom, "its fencing kept failing")
     return Finding(sentence, f"{hint}; you have set {timeouts}", command=command)
 
 

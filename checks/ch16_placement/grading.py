@@ -12,7 +12,7 @@ from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
 from halab.core.shell import Shell
 from halab.grading.expect import Finding, Mismatch
-from halab.grading.finding import safely
+from halab.grading.finding import explain_safely
 from halab.grading.verdict_parts import Evidence
 from halab.lab.lab import Lab
 
@@ -130,7 +130,7 @@ def _verdict(shell: Shell, name: str, rows: list[Row], unswapped: list[Row]) -> 
             evidence.extend(_scores(shell, same))
 
     if " run" in wrong.should:  # scores do not decide an order or a restart
-        safely(show_scores)
+        explain_safely(show_scores)
     if table[1:]:
         evidence.append(Evidence(title="The customer's other wishes up to then:", table=table))
     title = "To repeat these events, run this on the node of the puzzle's cell:"

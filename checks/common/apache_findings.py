@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
 
-from halab.cluster.redaction import from_parameters
+from halab.cluster.redaction import redact_parameters
 from halab.core.command import quote
 from halab.grading import traffic
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.node import Node
 
 from ..trouble import is_diagnosis_running
@@ -75,7 +75,7 @@ def explain_start_error(node: Node, parameters: Mapping[str, str], error: str) -
             command=config_test,
         )
     suspects = [
-        setting for setting in from_parameters(parameters) if setting.partition("=")[2] in error
+        setting for setting in redact_parameters(parameters) if setting.partition("=")[2] in error
     ]
     hint = "correct what this error names" + "".join(
         f"; WebSite has `{setting}`" for setting in suspects
@@ -90,7 +90,7 @@ def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Fin
     port = target.port or (443 if target.scheme == "https" else 80)
     if target.hostname and (lines := _quote_wrong_listen_lines(node, target.hostname, port)):
         return Finding(
-            because(
+            add_cause(
                 f"Apache starts on {name}, but the agent gets no page from its `statusurl`, {url}.",
                 f"this URL means port {port} of {target.hostname}, but {name} has {lines}",
             ),
@@ -99,7 +99,7 @@ def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Fin
             "/etc/apache2/ports.conf",
             f"{SHOW_WEBSITE}; {SHOW_LISTEN}, on {name}",
         )
-    given = listed(f"`{setting}`" for setting in from_parameters(parameters))
+    given = listed(f"`{setting}`" for setting in redact_parameters(parameters))
     pattern = f"`testregex={parameters['testregex']}`" if "testregex" in parameters else "HTML"
     return Finding(
         f"Apache starts on {name}, but the agent gets no status page that matches {pattern}.",
@@ -143,7 +143,7 @@ def explain_lost_requests(node: Node) -> Finding:
     name = node.name
     sentence = f"Requests to port 80 of {name} get lost, so no client could reach Apache there."
     hint = f"`tcpdump -n port 80` on {name} shows whether they arrive"
-    return traffic.filtered(node, traffic.WEB, sentence) or Finding(sentence, hint)
+    return traffic.explain_filter(node, traffic.WEB, sentence) or Finding(sentence, hint)
 
 
 def explain_not_listening(node: Node, sentence: str) -> Finding:
@@ -151,7 +151,7 @@ def explain_not_listening(node: Node, sentence: str) -> Finding:
     if not (lines := _quote_wrong_listen_lines(node, node.lab.virtual_ip, 80)):
         return Finding(sentence, f"`ss -ltnp` on {node.name} shows where Apache listens now")
     return Finding(
-        because(sentence, f"its configuration has only {lines}"),
+        add_cause(sentence, f"its configuration has only {lines}"),
         "let Apache listen on port 80 of the virtual IP",
         "`Listen 80` covers every address; Apache reads it at `crm resource restart WebSite`",
         f"{SHOW_LISTEN}; ss -ltn, on {node.name}",
@@ -167,13 +167,13 @@ def explain_wrong_page(node: Node, sentence: str, working: Iterable[Node] = ()) 
     names = set(re.findall(rf"{node.lab.settings.node_name}\d+", page.stdout))
     if names != {node.name}:
         return Finding(
-            sentence if page.ok else because(sentence, f"{PAGE} is missing on {node.name}"),
+            sentence if page.ok else add_cause(sentence, f"{PAGE} is missing on {node.name}"),
             f"write {PAGE} on {node.name}, with that node's own name and no other",
             "it must say `My Test Site - ` and the name that `uname -n` prints there",
             f"cat {PAGE}{on_node}",
         )
     if not node.run("setpriv --reuid www-data --regid www-data --clear-groups cat %s", PAGE).ok:
-        sentence = because(sentence, f"Apache's user, www-data, cannot read {PAGE}")
+        sentence = add_cause(sentence, f"Apache's user, www-data, cannot read {PAGE}")
         return Finding(sentence, "correct the permissions", command=f"namei -l {PAGE}{on_node}")
     # A directive that a working node has, too, cannot be the cause.
     harmless = []
@@ -182,7 +182,7 @@ def explain_wrong_page(node: Node, sentence: str, working: Iterable[Node] = ()) 
     hint = f"{PAGE} is right, so ask Apache which site answers, and read its log"
     suspects = _httpd.select_diverting(_httpd.read_directives(node))
     if lines := [directive for directive in suspects if directive not in harmless]:
-        sentence = because(sentence, f"Apache's configuration has {listed(lines)}")
+        sentence = add_cause(sentence, f"Apache's configuration has {listed(lines)}")
         hint = f"correct or remove that setting, so that every client gets {PAGE}"
     return Finding(
         sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{on_node}"

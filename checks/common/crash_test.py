@@ -36,7 +36,7 @@ def wait_for(
 
     After `patience` seconds, give up as soon as the cluster has settled without that state.
     """
-    judge, patient_until = settled.judge(), time.monotonic() + patience
+    judge, patient_until = settled.make_judge(), time.monotonic() + patience
 
     def is_hopeless(answer: object) -> bool:
         return bool(judge and time.monotonic() > patient_until and judge(answer))

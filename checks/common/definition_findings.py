@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.cluster.redaction import from_parameters
+from halab.cluster.redaction import redact_parameters
 from halab.grading.expect import Finding, listed
 from halab.lab.node import Node
 
@@ -75,7 +75,7 @@ def explain_refusal(
             f"`crm resource param {resource} delete nic`, then `crm resource cleanup`",
             f"crm configure show {resource}; ip -brief link",
         )
-    settings = listed(f"`{setting}`" for setting in from_parameters(definition.params))
+    settings = listed(f"`{setting}`" for setting in redact_parameters(definition.params))
     hint = f"compare that with its parameters, which are {settings}"
     if "findif" in reason:
         hint += f": they must fit the node's network, {node.lab.settings.subnet}"

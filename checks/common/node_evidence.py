@@ -17,7 +17,7 @@ KEEPS_OUT = "rejected|unable to form|Invalid packet|bad magic|Unsupported versio
 def explain_invisible_character(lab: Lab, path: str) -> Finding | None:
     """Explain a character in a file that looks like a space, or like nothing."""
     for node in lab:
-        if finding := invisible.in_file(node.name, path, node.run("cat %s", path).stdout):
+        if finding := invisible.explain_in_file(node.name, path, node.run("cat %s", path).stdout):
             return finding
     return None
 

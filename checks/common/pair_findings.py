@@ -25,7 +25,7 @@ def explain_cannot_fence(node: Node, target: Node, problem: str) -> Finding:
         return without_cause
     key = stonith.find_key_file(node)
     if node.run("test -e %s", key).ok:
-        return traffic.filtered(node, traffic.FENCING, symptom) or without_cause
+        return traffic.explain_filter(node, traffic.FENCING, symptom) or without_cause
     if target.run("test -e %s", key).ok:
         hint = f"copy that file from {target.name}"
     else:

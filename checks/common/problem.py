@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from halab.grading.expect import Finding
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.node import Node
 
 
@@ -20,7 +20,7 @@ class Cause:
 
     def explain(self, symptom: str, more: str = "", command: str = "") -> Finding:
         """Return a finding whose sentence has the symptom and this cause."""
-        return Finding(because(symptom, self.clause), self.step, more, command)
+        return Finding(add_cause(symptom, self.clause), self.step, more, command)
 
 
 class Problem(str):

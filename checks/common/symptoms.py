@@ -10,7 +10,7 @@ from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element, Status
 from halab.core.errors import HalabError, StudentError
 from halab.grading.expect import Finding, describe, listed
-from halab.grading.finding import because
+from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -253,7 +253,7 @@ def explain_no_holder(lab: Lab) -> Finding:
         ip = definition.params.get("ip") if definition else None
         if ip and ip != str(lab.virtual_ip):
             return Finding(
-                because(sentence, f"ClusterIP has `ip={ip}`"),
+                add_cause(sentence, f"ClusterIP has `ip={ip}`"),
                 "correct that parameter",
                 command="crm configure show ClusterIP",
             )
@@ -318,7 +318,7 @@ def explain_misplaced_apache(
         started = pacemaker.status(holder).resources.get("WebSite", ())
         if strays := [name for name in apache if name not in (*started, *held)]:
             return Finding(
-                because(
+                add_cause(
                     f"Only {holder.name} has the address, but Apache runs on {where}.",
                     f"something outside the cluster has started it on {listed(strays)}",
                 ),

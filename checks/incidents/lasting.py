@@ -73,7 +73,7 @@ def in_setup(lab: Lab, chapters: Collection[str]) -> bool:
         return False
     with suppress(HalabError):  # a boot would also read the units anew
         lab.each(lambda node: node.run("systemctl daemon-reload"))
-    with short_waits(0), FACT_CACHE.shared(True), finding.unexplained():
+    with short_waits(0), FACT_CACHE.shared(True), finding.skip_explanations():
         has_service = manifests.with_service().name in chapters
         if has_service and _fails(partial(_require_service, lab, cib)):
             return True
@@ -87,7 +87,7 @@ def in_setup(lab: Lab, chapters: Collection[str]) -> bool:
 
 def in_recovery(lab: Lab, chapters: Collection[str]) -> bool:
     """Whether a healthy cluster is configured so that it would not recover from a failure."""
-    with FACT_CACHE.shared(True), finding.unexplained():
+    with FACT_CACHE.shared(True), finding.skip_explanations():
         for name in _among(OF_RECOVERY, chapters):
             check = partial(_run, name, lab)
             with short_waits(0):

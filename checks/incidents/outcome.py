@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from halab.access.http import ask
 from halab.cluster import corosync, effective, pacemaker
-from halab.cluster.redaction import from_line
+from halab.cluster.redaction import redact_line
 from halab.core import machine_load, manifests, progress_events
 from halab.core.errors import HalabError, LabError
 from halab.core.manifests import AfterIncident, Manifest
@@ -109,7 +109,7 @@ def logged(lab: Lab, pattern: str) -> list[str]:
                     lines_by_ending.setdefault(line[-50:], prefix + line)
         if lines_by_ending:
             break
-    lines = [from_line(" ".join(line.split())) for line in lines_by_ending.values()]
+    lines = [redact_line(" ".join(line.split())) for line in lines_by_ending.values()]
     return [_shortened(line, pattern) for line in lines[:3]]
 
 
@@ -302,7 +302,7 @@ def _down(lab: Lab, *, untouched: bool = False) -> str:
         return ""
     seen = _complaint(lab)
     if (
-        seen and machine_load.is_overloaded() and settled.views(lab) is None
+        seen and machine_load.is_overloaded() and settled.read_views(lab) is None
     ):  # the cluster is still at work
         _rule_out_load(lab, seen)
     return seen

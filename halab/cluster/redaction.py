@@ -18,43 +18,47 @@ HARMLESS = r"""
     | pgctl | psql | pgdata | pgdba | pghost | pgport | config | logfile | socketdir | tmpdir
     | rep_mode | node_list | master_ip | repuser | replication_slot_name | restart_on_promote
     | device | directory | fstype | drbd_resource"""
-#: corosync's `token` is a time.
+#: The word `token` before a value, unless that is a short number: corosync's `token` is a time.
 TOKEN = r"(?<![a-z])token(?=\ ?=(?!\ ?\d{1,5}(?:m?s)?(?![^\s`,;\"'])))"
-#: A secret inside a sentence. The group precedes it.
+#: A secret inside a sentence, such as `passwd=abc`. The group is the key in front of it.
 IN_PROSE = re.compile(
     rf"""(?ix) ( (?:passw(?:or)?d(?:[_-]script)?|secret|[_-]kg|{TOKEN}) \ ?=\ ?
     | \b(?:auth_pass|stats\ auth|shared-secret)\ + )
     (?: '[^'\n]*' | "[^"\n]*" | [^`\n]+(?=`(?!\w)) | [^\s`]+ )"""
 )
+#: The password in `scheme://user:password@host`.
 IN_URL = re.compile(r"(://[^\s/:@]+:)[^\s/]+(?=@)")
 #: curl's `-u user:password`. Only a word without quotes and escapes surely ends at the next blank.
 IN_OPTION = re.compile(
     r"""(?x) ( (?<!\S) (?:-[a-zA-Z]*[uU]|--(?:proxy-)?user) [\ =]* (["'])? [^\s:]*: )
     (?(2) .+ | (?: [^\s\\"'`$]+(?!\S) | \S.* ) )"""
 )
-#: In a line of a file or of a log, all that follows such a word may be a secret.
-ANNOUNCED = (
+#: A word that announces a secret in a line of a file or of a log, with the separator behind it.
+SECRET_KEY = (
     r"""(?P<word> pass(?:w(?:or)?d(?:[_-]script)?|phrase) | (?<![a-z])(?:pass|pwd?|psk|auth)
     | secret\w* | _token | [_-]key | [_-]kg | authorization | credentials? | community """
     rf"""| key(?=\s*[:=]) | {TOKEN} | --token | unknown\ option\ '[\w-]+(?==) ) ["']? [\s:=]+
     (?![\s:=]|$|authentication\ failed|No\ such\ file|Permission\ denied)"""
 )
-IN_LINE = re.compile(f"(?ix) {ANNOUNCED}")
+FIRST_KEY = re.compile(f"(?ix) {SECRET_KEY}")
 #: Once a line has spoken of a secret, the value of any unknown name or option may be another one.
-IN_REST = re.compile(
-    rf"""(?ix) {ANNOUNCED} | (?<![\w-]) (?!(?:{HARMLESS})=) [\w-]+ \s*=\s*
+FURTHER_KEY = re.compile(
+    rf"""(?ix) {SECRET_KEY} | (?<![\w-]) (?!(?:{HARMLESS})=) [\w-]+ \s*=\s*
     | (?<!\S) --?[a-z] (?:[\w-]*[\s=]+)? | ["']:\s* | [,;]\s*[\w-]+:\s+
     | ://[^\s/:@]+:(?!\d+/|…@)"""
 )
 #: Pacemaker logs each change of the CIB, where the id of a parameter ends with its name.
-IN_CHANGE = re.compile(
+IN_CIB_CHANGE = re.compile(
     rf"""(?x) ( -instance_attributes-(?:\d+-)? (?!(?:\d+-)?(?:{HARMLESS}|standby|maintenance)["'])
     [\w-]+ ["'] .*? \bvalue= ) .+"""
 )
 #: A value whose end is certain: it is in quotes, or we have hidden it already.
-CLOSED = re.compile(r"""(?:"[^"\\]*"|'[^'\\]*'|…)(?=[,;)}]*(?:$|\s+(?:[\w-]|"[\w-]+":)))""")
+DELIMITED_VALUE = re.compile(
+    r"""(?:"[^"\\]*"|'[^'\\]*'|…)(?=[,;)}]*(?:$|\s+(?:[\w-]|"[\w-]+":)))"""
+)
+#: Any message of strerror(3), such as "Permission denied".
 SYSTEM_ERRORS = "|".join(re.escape(os.strerror(number)) for number in errno.errorcode)
-#: What follows such a word in a message that only mentions a secret.
+#: What follows an announcing word that only mentions a secret, as in "password is required".
 MENTION = re.compile(
     rf"""(?ix) (?<=ipc\ credentials)[ ]\( | :[ ](?:{SYSTEM_ERRORS}) (?:$|[.,]|[ ]\()
     | [ ] (?:file|type|method|packet|plugins?) (?:$|[.,:]?[ ])
@@ -66,53 +70,54 @@ MENTION = re.compile(
 )
 
 
-def from_parameters(parameters: Mapping[str, str]) -> list[str]:
-    """A resource's parameters as `name=value`, with only the values that we know to be harmless.
+def redact_parameters(parameters: Mapping[str, str]) -> list[str]:
+    """Return a resource's parameters as `name=value`, with only the values known to be harmless.
 
-    >>> from_parameters({"ip": "10.0.0.1", "hexadecimal_kg": "c0ffee"})
+    >>> redact_parameters({"ip": "10.0.0.1", "hexadecimal_kg": "c0ffee"})
     ['ip=10.0.0.1', 'hexadecimal_kg=…']
     """
     return [
-        f"{name}={from_line(value) if re.fullmatch(HARMLESS, name, re.X) else '…'}"
+        f"{name}={redact_line(value) if re.fullmatch(HARMLESS, name, re.X) else '…'}"
         for name, value in parameters.items()
     ]
 
 
-def from_prose(text: str) -> str:
-    """The text without the values of passwords.
+def redact_prose(text: str) -> str:
+    """Return a sentence of a verdict with `…` in place of each password.
 
-    >>> from_prose("it has `passwd=a b` and `url=http://me:x@host/`")
+    >>> redact_prose("it has `passwd=a b` and `url=http://me:x@host/`")
     'it has `passwd=…` and `url=http://me:…@host/`'
     """
-    return _without_logins(IN_PROSE.sub(r"\1…", text))
+    return _redact_logins(IN_PROSE.sub(r"\1…", text))
 
 
-def from_line(line: str) -> str:
+def redact_line(line: str) -> str:
     """Return a line of a log or of a diff with `…` in place of each secret.
 
     If we cannot tell where a secret ends, the rest of the line is dropped.
 
-    >>> from_line('passwd="a b" ip=10.0.0.1 secret=c d')
+    >>> redact_line('passwd="a b" ip=10.0.0.1 secret=c d')
     'passwd=… ip=10.0.0.1 secret=…'
     """
     is_diff = line.startswith(("+ ", "- "))  # in a file, any word can be a password
-    line = IN_CHANGE.sub(r"\1…", line)
+    line = IN_CIB_CHANGE.sub(r"\1…", line)
     redacted = ""
     position = 0  # `redacted` covers the line up to here
-    key = IN_LINE.search(line)
+    key = FIRST_KEY.search(line)
     while key:
         is_mention = key["word"] and not is_diff and MENTION.match(line, key.end("word"))
         if is_mention:
-            key = IN_REST.search(line, key.end("word"))
+            key = FURTHER_KEY.search(line, key.end("word"))
             continue
         redacted += f"{line[position : key.end()]}…"
         # Without `=` or `:`, a second word may belong to the secret, as in `auth "user" secret`.
         is_assignment = key[0].rstrip().endswith(("=", ":"))
-        value = CLOSED.match(line, key.end()) if is_assignment else None
+        value = DELIMITED_VALUE.match(line, key.end()) if is_assignment else None
         position = value.end() if value else len(line)
-        key = IN_REST.search(line, position)
-    return _without_logins(redacted + line[position:])
+        key = FURTHER_KEY.search(line, position)
+    return _redact_logins(redacted + line[position:])
 
 
-def _without_logins(text: str) -> str:
+def _redact_logins(text: str) -> str:
+    """Hide the passwords in URLs, and in curl's `-u user:password`."""
     return IN_OPTION.sub(r"\1…", IN_URL.sub(r"\1…", text))

@@ -182,7 +182,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     A chapter's verdicts go to the run's report when `halab run` started this kernel (HALAB_REPORT);
     everything else goes to `runs/checks/LAB`. Raises LabError when the lab failed.
     """
-    known = checked_chapters.chapters()
+    known = checked_chapters.list_chapters()
     if chapter not in known:
         raise unknown("chapter", chapter, known)
     clusters.refuse_tour(current())

@@ -16,12 +16,12 @@ __all__ = ["check", "debrief", "give_up", "hint", "leave", "start", "ticket"]
 
 def start(name: str | None = None, *, level: int | None = None, seed: int | None = None) -> None:
     """Break a healthy cluster, and show the ticket. Without a name, halab draws an incident."""
-    given = {"level": level, "seed": seed}
+    values = {"level": level, "seed": seed}
     if level not in (None, 1, 2, 3):
         raise UsageError(f"there is no level {level!r}", fix="the levels are 1, 2 and 3")
     if seed is not None and not (str(seed).isdecimal() and int(seed) <= 10**9):
         raise UsageError(f"{seed!r} is no seed", fix="give a whole number from 0 to 1000000000")
-    options = [f"--{key}={value}" for key, value in given.items() if value is not None]
+    options = [f"--{key}={value}" for key, value in values.items() if value is not None]
     _run("start", *options, *(["--", str(name)] if name else []))
 
 
@@ -41,18 +41,18 @@ def check(*, explain: bool = False) -> None:
     `explain` shows the last result with all its details, if the cluster is as it was then. Raises
     LabError if the check could not observe the cluster.
     """
-    words = ["check", "--stay", *(["--explain"] if explain else [])]
+    arguments = ["check", "--stay", *(["--explain"] if explain else [])]
     if questions.is_interactive():
-        _run(*words)
+        _run(*arguments)
         return
     # An error would end a hand-in's notebook, and cost the points of its other incidents, too.
-    hand_in = saved_clusters.is_grading_lab(load().paths)
-    ignored_errors = (StudentError, LabError) if hand_in else (StudentError,)
+    is_hand_in = saved_clusters.is_grading_lab(load().paths)
+    ignored_errors = (StudentError, LabError) if is_hand_in else (StudentError,)
     with suppress(*ignored_errors):
         try:
-            _run(*words)
-        except LabError:  # nobody is there to ask again
-            _run(*words)
+            _run(*arguments)
+        except LabError:  # there was no verdict, and no person is here to try again
+            _run(*arguments)
 
 
 def give_up() -> None:

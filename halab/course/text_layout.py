@@ -121,12 +121,12 @@ def fill(text: str, width: int = WIDTH, first_indent: str = "", later_indent: st
     return wrapper.fill(text)
 
 
-def prose(text: str) -> Text:
+def lay_out_prose(text: str) -> Text:
     """Lay out paragraphs, such as hints."""
     return Text(_split_paragraphs(text))
 
 
-def titled(text: str) -> Text:
+def lay_out_titled(text: str) -> Text:
     """Lay out paragraphs of which the first one is the title, such as a ticket."""
     title, _, body = text.partition("\n\n")
     return Text([*_split_paragraphs(title, "title"), *_split_paragraphs(body)])

@@ -99,7 +99,7 @@ class CommandClient:
         words += re.findall(r"(?<!\S)-\w([^\s'\"]{3,})", self._command)  # as in mysql's -pSECRET
         for word in sorted(words, key=len, reverse=True):
             line = line.replace(word, "…")
-        return redaction.from_line(re.sub(r"\d{6,}", "N", line))[:200]
+        return redaction.redact_line(re.sub(r"\d{6,}", "N", line))[:200]
 
 
 def _choose_bystander(lab: Lab, address: IPv4Address) -> Node:

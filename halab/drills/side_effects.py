@@ -157,4 +157,4 @@ def parse_pending(cib: Element) -> list[Action]:
 
 def _make_safe(line: str) -> str:
     """Return a node's line without secrets and control characters, and cut if it is long."""
-    return "".join(filter(str.isprintable, redaction.from_line(line)))[:300]
+    return "".join(filter(str.isprintable, redaction.redact_line(line)))[:300]

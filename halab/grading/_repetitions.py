@@ -24,7 +24,7 @@ MAX_PREFIX_LENGTH = 60
 BLANK = ("", "none", "nothing", "no")
 
 
-def condensed(parts: Parts) -> Parts:
+def condense(parts: Parts) -> Parts:
     """Return the verdict without the observations and evidence that only repeat something."""
     if not parts.observed and not parts.expected:
         return parts  # an error of the lab, or an `assert`: its message stays as it is

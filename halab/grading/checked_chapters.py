@@ -1,4 +1,4 @@
-"""Which chapters have checks, and whether these break the cluster."""
+"""List the chapters that have checks, and tell whether their checks break the cluster."""
 
 from pathlib import Path
 
@@ -8,11 +8,15 @@ from halab.core.paths import CHECKS, NOTEBOOKS
 
 
 def breaks_cluster(name: str) -> bool:
-    """True if the checks of this chapter, or of the chapter of this check, break the cluster."""
-    return any(one.breaks for one in manifests.read_all().values() if one.name[:2] == name[:2])
+    """Tell whether the checks of a chapter break the cluster. `name` may also be a check's id."""
+    return any(
+        manifest.breaks
+        for manifest in manifests.read_all().values()
+        if manifest.name[:2] == name[:2]
+    )
 
 
-def chapters(folder: Path | None = None) -> list[str]:
+def list_chapters(folder: Path | None = None) -> list[str]:
     """Return the names of the chapters that have checks, in order: `01-environment`, …
 
     Without `folder`, these are ours and the teacher's. A teacher's chapter replaces ours of the
@@ -24,7 +28,7 @@ def chapters(folder: Path | None = None) -> list[str]:
         teachers_numbers = manifests.numbers_of_teachers(folders[1:])
         for path in CHECKS.glob("*/test_*.py"):
             number = path.stem.split("_")[1]
-            if _is_of_its_folder(path) and number not in teachers_numbers:
+            if _is_in_its_chapters_folder(path) and number not in teachers_numbers:
                 modules.append(path)
     module_names = sorted({path.stem.removeprefix("test_") for path in modules})
     # A module's name has only "_". The notebook's name says which of them stand for "-".
@@ -34,6 +38,6 @@ def chapters(folder: Path | None = None) -> list[str]:
     return [spellings.get(name, name.replace("_", "-")) for name in module_names]
 
 
-def _is_of_its_folder(module: Path) -> bool:
-    """Whether this is the one module of checks that a chapter's folder has."""
+def _is_in_its_chapters_folder(module: Path) -> bool:
+    """Tell whether a module of checks lies in the folder of its own chapter."""
     return module.parent == our_checks.folder_of(module.stem.removeprefix("test_"))

@@ -1,4 +1,4 @@
-"""What a check says: what it expected, what it observed, and the command that shows it.
+"""The functions with which a check compares the cluster with what it expects.
 
     >>> require(2 == 3, expected="3 members", observed=2, command="corosync-quorumtool")
     Traceback (most recent call last):
@@ -42,15 +42,16 @@ lazy from halab.lab.node import Node
 
 
 class Mismatch(StudentError):
-    """A check's finding.
+    """The error that a check raises when the cluster is not as expected.
 
-    `fix` is the command that shows what was observed; `share`, from 0 to 1, how much is right.
-    `hint` names the cause and the remedy where the check has found them. It replaces the hint that
-    the check has for all its findings. `unobserved`: there was no wrong answer, only a missing one.
+    `fix` is the command that shows what was observed.
     """
 
+    #: How much is right, from 0 to 1.
     share = 0.0
+    #: The remedy, if the check has found the cause. It replaces the hint of the check's marker.
     hint = ""
+    #: True if there was no wrong answer, only a missing one.
     unobserved = False
     #: The first line of the verdict; without it, `halab.grading.verdict_prose` makes one.
     sentence = ""
@@ -65,7 +66,7 @@ class Mismatch(StudentError):
 
     @classmethod
     def about_value(cls, expected: str, value: object, command: str) -> Mismatch:
-        """A mismatch that describes `value` in words, and keeps it for the verdict's table."""
+        """Return a mismatch that describes `value` in words, and keeps it for the table."""
         mismatch = cls(expected, describe(value), command)
         mismatch.raw_value = value
         return mismatch
@@ -75,18 +76,21 @@ class Mismatch(StudentError):
         """A row for each node's answer, unless a check has rewritten `seen`."""
         value = self.raw_value
         if isinstance(value, dict) and value and describe(value) == self.seen:
-            return [Row(of=in_words(key), text=_inner(answer)) for key, answer in value.items()]
+            return [
+                Row(of=in_words(key), text=_describe_answer(answer))
+                for key, answer in value.items()
+            ]
         return [Row(text=in_words(self.seen))]
 
     def explain(self, says: Callable[..., Finding | str | None] | None, *seen: object) -> Mismatch:
-        """Take the sentence and the advice that `says(*seen)` has."""
-        found = finding.safely(lambda: says(*seen)) if says else ""
-        if isinstance(found, str):
-            found = Finding(found)
-        self.sentence = _one_line(found.sentence) or self.sentence
-        self.fix = found.command or self.fix
-        if found.hint:
-            self.hint = f"{_one_line(found.hint)}\n{found.more}".strip()
+        """Take the sentence and the advice from `says(*seen)`, and return this mismatch."""
+        explanation = finding.explain_safely(lambda: says(*seen)) if says else ""
+        if isinstance(explanation, str):
+            explanation = Finding(explanation)
+        self.sentence = _join_lines(explanation.sentence) or self.sentence
+        self.fix = explanation.command or self.fix
+        if explanation.hint:
+            self.hint = f"{_join_lines(explanation.hint)}\n{explanation.more}".strip()
         return self
 
     def __str__(self) -> str:
@@ -101,7 +105,7 @@ class _NotRunning(Unobserved):
     """Stands in for the answer of a node that does not run. `seen` is the node's state."""
 
 
-def _one_line(text: str) -> str:
+def _join_lines(text: str) -> str:
     return " ".join(text.splitlines())
 
 
@@ -117,11 +121,11 @@ def hinted(find: Callable[[], Finding | str | None]) -> Iterator[None]:
         yield
     except Mismatch as mismatch:
         if not mismatch.unobserved:
-            found = finding.safely(find)
-            if isinstance(found, Finding):
-                mismatch.explain(lambda: found)
+            explanation = finding.explain_safely(find)
+            if isinstance(explanation, Finding):
+                mismatch.explain(lambda: explanation)
             else:
-                mismatch.hint = found or mismatch.hint
+                mismatch.hint = explanation or mismatch.hint
         raise
 
 
@@ -155,30 +159,30 @@ def require_soon[T](
     `says` gets that answer, unless it was an exception. Notebooks call this `halab.eventually`.
     """
     unobserved = False
-    last: list[T] = []
+    last_answer: list[T] = []  # the last answer; empty if `ask` raised instead
 
     def poll() -> T:
         nonlocal unobserved
         unobserved = False
-        last.clear()
+        last_answer.clear()
         try:
-            last.append(ask())
-            return last[0]
+            last_answer.append(ask())
+            return last_answer[0]
         except Unobserved:
             unobserved = True
             raise
 
     try:
         return eventually(
-            poll, holds, within=within, what=expected, retry=retry, give_up=settled.judge()
+            poll, holds, within=within, what=expected, retry=retry, give_up=settled.make_judge()
         )
-    except DeadlinePassed as passed:
-        # A DeadlinePassed from inside `ask` is about something else, and is the lab's.
-        if passed.expected.startswith(expected):
-            mismatch = Mismatch.about_value(expected, passed.seen, command)
+    except DeadlinePassed as timeout:
+        # Only our own deadline is a finding. One that `ask` has raised is the lab's error.
+        if timeout.expected.startswith(expected):
+            mismatch = Mismatch.about_value(expected, timeout.seen, command)
             mismatch.unobserved = unobserved
-            if last:
-                mismatch.explain(says, *last)
+            if last_answer:
+                mismatch.explain(says, *last_answer)
             raise mismatch from None
         raise
 
@@ -225,8 +229,8 @@ def require_on_every_node[T](
     def ask_all() -> dict[str, T | StudentError]:
         nonlocal wrong
         answers = lab.each(lambda node: attempt(node, ask))
-        wrong = {name: answer for name, answer in answers.items() if not _is(answer, want)}
-        return _collapsed(wrong) if len(wrong) == len(lab.nodes) else wrong
+        wrong = {name: answer for name, answer in answers.items() if not _is_wanted(answer, want)}
+        return _merge_equal_answers(wrong) if len(wrong) == len(lab.nodes) else wrong
 
     try:
         require_soon(
@@ -238,15 +242,15 @@ def require_on_every_node[T](
         )
     except Mismatch as mismatch:
         mismatch.share = 1 - len(wrong) / len(lab.nodes)
-        silent = all(isinstance(answer, Unobserved) for answer in wrong.values())
-        mismatch.unobserved = silent and not must_answer
+        are_all_silent = all(isinstance(answer, Unobserved) for answer in wrong.values())
+        mismatch.unobserved = are_all_silent and not must_answer
         mismatch.right_nodes = tuple(node.name for node in lab.nodes if node.name not in wrong)
         if not mismatch.unobserved:
             _explain_first(mismatch, lab, wrong, says)
         raise
 
 
-def _is(answer: object, want: object) -> bool:
+def _is_wanted(answer: object, want: object) -> bool:
     """Whether an answer is the wanted one. For yes or no, a command's success counts."""
     if isinstance(answer, Result) and isinstance(want, bool):
         return answer.ok == want
@@ -254,7 +258,7 @@ def _is(answer: object, want: object) -> bool:
 
 
 def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | None) -> None:
-    """Explain one node's answer. A node without power comes first: it explains the others'."""
+    """Explain the first wrong answer. A node without power comes first: it may cause the rest."""
     for name, answer in wrong.items():
         if isinstance(answer, _NotRunning):
             mismatch.sentence = f"{name} is {answer.seen}."
@@ -269,8 +273,8 @@ def _explain_first(mismatch: Mismatch, lab: Lab, wrong: dict, says: Callable | N
             return
 
 
-def _collapsed[T](answers: dict[str, T | StudentError]) -> dict[str, T | StudentError]:
-    """One entry for "every node" when several nodes gave the same answer."""
+def _merge_equal_answers[T](answers: dict[str, T | StudentError]) -> dict[str, T | StudentError]:
+    """Merge the answers into one entry "every node", if there are several and all are the same."""
     texts = {describe(answer) for answer in answers.values()}
     if len(answers) > 1 and len(texts) == 1:
         return {"every node": next(iter(answers.values()))}
@@ -289,12 +293,12 @@ def attempt[T](node: Node, ask: Callable[[Node], T]) -> T | StudentError:
 
 
 def all_equal[T](answers: dict[str, T]) -> bool:
-    """Whether all nodes gave the same answer, whatever it is."""
+    """Tell whether all nodes gave the same answer, whatever it is."""
     return len(set(answers.values())) == 1
 
 
-def holders(lab: Lab) -> dict[str, Sight]:
-    """For each node, whether it holds the virtual IP, as seen from outside: never `UNKNOWN`.
+def observe_holders(lab: Lab) -> dict[str, Sight]:
+    """Return node name -> whether it holds the virtual IP, as seen from outside; never `UNKNOWN`.
 
     Raises LabError when a node cannot be observed.
     """
@@ -307,27 +311,27 @@ def holders(lab: Lab) -> dict[str, Sight]:
 
 
 def holder_names(lab: Lab) -> list[str]:
-    """The names of the nodes that hold the virtual IP, as seen from outside. Raises LabError."""
-    sights = holders(lab)
+    """Return the nodes that hold the virtual IP, as seen from outside. Raises LabError."""
+    sights = observe_holders(lab)
     return [name for name, sight in sights.items() if sight is Sight.HELD]
 
 
 def describe(value: object) -> str:
-    """A value in words: yes or no, a list with commas, `node: answer` for several nodes."""
+    """Put a value into words: yes or no, a list with commas, `node: answer` for several nodes."""
     if isinstance(value, CommandFailed):
         return value.one_line.splitlines()[0]
     if isinstance(value, StudentError):
         lines = in_words(value.seen or "").splitlines()
         return f"{lines[0] if lines else 'no answer'} (expected: {value.expected})"
     if isinstance(value, dict):
-        rows = [f"{in_words(key)}: {_inner(answer)}" for key, answer in value.items()]
+        rows = [f"{in_words(key)}: {_describe_answer(answer)}" for key, answer in value.items()]
         return "; ".join(rows) or "nothing"
     if isinstance(value, KeysView | ValuesView | ItemsView):  # such as `answers.values()`
         return in_words(list(value))
     return in_words(value)
 
 
-def _inner(answer: object) -> str:
+def _describe_answer(answer: object) -> str:
     """Describe one node's answer.
 
     If that is itself about nodes, arrows keep it from looking like those nodes' own answers.
@@ -337,5 +341,5 @@ def _inner(answer: object) -> str:
     rows = []
     for key, value in answer.items():
         separator = " → " if NODE.fullmatch(str(key)) else ": "
-        rows.append(f"{in_words(key)}{separator}{_inner(value)}")
+        rows.append(f"{in_words(key)}{separator}{_describe_answer(value)}")
     return "; ".join(rows)

@@ -8,9 +8,9 @@ from threading import Event
 from halab.core import answers
 from halab.core.errors import HalabError
 
-#: Stands in for an explanation that has a defect. Mutants and journeys look for it.
+#: The sentence of a verdict whose explanation has crashed. Our tests on live labs look for it.
 DEFECT = "The evidence below holds, but the check could not explain it"
-_unexplained = Event()
+_skipping_explanations = Event()
 
 
 @dataclass(frozen=True)
@@ -27,30 +27,34 @@ class Finding:
     command: str = ""
 
 
-def because(symptom: str, cause: str) -> str:
-    """One sentence for both. A cause that a check has tested belongs there, and not in the hint.
+def add_cause(symptom: str, cause: str) -> str:
+    """Join a symptom and its cause into one sentence.
 
-    >>> because("The page is gone.", "Apache has stopped")
+    >>> add_cause("The page is gone.", "Apache has stopped")
     'The page is gone, because Apache has stopped.'
     """
     return f"{symptom.rstrip('.')}, because {cause}."
 
 
 @contextmanager
-def unexplained() -> Iterator[None]:
-    """Look for no explanations in this block. They can take far longer than the verdict."""
-    _unexplained.set()
+def skip_explanations() -> Iterator[None]:
+    """Skip all explanations in this block, because they can take far longer than the verdict."""
+    _skipping_explanations.set()
     try:
         yield
     finally:
-        _unexplained.clear()
+        _skipping_explanations.clear()
 
 
-def safely(explain: Callable[[], Finding | str | None]) -> Finding | str:
-    """What `explain` returns, or nothing. The verdict stands already, and must not depend on it."""
-    if _unexplained.is_set():
+def explain_safely(explain: Callable[[], Finding | str | None]) -> Finding | str:
+    """Call `explain`, and never let an error in it change the verdict.
+
+    Return its finding or sentence; an empty text if it has none, or if the lab does not answer.
+    """
+    if _skipping_explanations.is_set():
         return ""
-    # Evidence that an older check has kept lacks the answers to newer questions.
+    # In a regrade, the recorded answers may lack one that `explain` asks for. That must not turn
+    # the verdict into an error, so we forget such a question afterwards.
     unanswered = answers.recording.unanswered
     try:
         return explain() or ""

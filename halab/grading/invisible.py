@@ -1,4 +1,7 @@
-"""Name the characters that look like a space, or like nothing. Text from a web page has them."""
+"""Find and name characters that look like a space or like nothing, for verdicts.
+
+Students get them by pasting text from a web page.
+"""
 
 import shlex
 import unicodedata
@@ -6,71 +9,87 @@ import unicodedata
 from halab.core.plain_values import listed
 from halab.grading.finding import Finding
 
-#: Each sentence of this module has these words.
-NAMED = "has an invisible character"
+#: Each finding of this module has these words in its sentence.
+PHRASE = "has an invisible character"
 
 
-def characters_in(text: str) -> list[str]:
-    """The invisible characters beyond ASCII, each once."""
-    return [sign for sign in dict.fromkeys(text) if not (sign.isascii() or sign.isprintable())]
+def find_characters(text: str) -> list[str]:
+    """Return the invisible characters beyond ASCII in a text, each once."""
+    return [
+        character
+        for character in dict.fromkeys(text)
+        if not (character.isascii() or character.isprintable())
+    ]
 
 
-def name_of(character: str) -> str:
-    """A character's name and number.
+def describe_character(character: str) -> str:
+    """Return a character's name and code point.
 
-    >>> name_of("\\xa0")
+    >>> describe_character("\\xa0")
     'a no-break space (U+00A0)'
     """
-    usual = "carriage return" if character == "\r" else "control character"
-    name = unicodedata.name(character, usual).lower()
+    fallback = "carriage return" if character == "\r" else "control character"
+    name = unicodedata.name(character, fallback).lower()
     return f"{'an' if name[0] in 'aeio' else 'a'} {name} (U+{ord(character):04X})"
 
 
 def is_quoted(character: str, text: str) -> bool:
-    """Whether a message has the character itself, or an escape such as `\\xa0` for it."""
-    return any(form in text for form in (character, ascii(character)[1:-1], _as_bytes(character)))
+    """Tell whether a text has the character itself, or an escape sequence for it."""
+    return any(
+        form in text for form in (character, ascii(character)[1:-1], _escape_bytes(character))
+    )
 
 
-def in_file(node: str, path: str, text: str, wanted: list[str] | None = None) -> Finding | None:
-    """Name the first invisible character outside the comments of a file, and replace them all.
+def explain_in_file(
+    node: str, path: str, text: str, wanted: list[str] | None = None
+) -> Finding | None:
+    """Return a finding about the first invisible character outside a file's comments, if any.
 
-    `wanted` are the characters to look for; by default, those of `characters_in`.
+    Its hint is a command that replaces them all. `wanted` are the characters to look for; by
+    default, all invisible ones.
     """
     lines = [line.partition("#")[0] for line in text.split("\n")]
     code = "\n".join(lines)
-    found = [sign for sign in wanted or characters_in(code) if sign in code]
-    if not found:
+    characters = [character for character in wanted or find_characters(code) if character in code]
+    if not characters:
         return None
-    number = next(number for number, line in enumerate(lines, start=1) if found[0] in line)
-    script = "; ".join(f"s/{_as_bytes(sign)}/{_replacement(sign)}/g" for sign in found)
+    number = next(number for number, line in enumerate(lines, start=1) if characters[0] in line)
+    script = "; ".join(
+        f"s/{_escape_bytes(character)}/{_choose_replacement(character)}/g"
+        for character in characters
+    )
     return Finding(
-        f"On {node}, line {number} of {path} {NAMED}: {name_of(found[0])}.",
+        f"On {node}, line {number} of {path} {PHRASE}: {describe_character(characters[0])}.",
         f"run `sed -i --follow-symlinks '{script}' {shlex.quote(path)}` on each node that has it, "
         "and then restart what reads the file",
         command=f"LC_ALL=C sed -n {number}l {shlex.quote(path)}",
     )
 
 
-def in_quote(text: str) -> Finding | None:
-    """Name the invisible characters in a value that a verdict quotes."""
-    found = characters_in(text)
-    if not found:
+def explain_in_quote(text: str) -> Finding | None:
+    """Return a finding about the invisible characters in a value that a verdict quotes, if any."""
+    characters = find_characters(text)
+    if not characters:
         return None
-    shown = listed(f"`{ascii(sign)[1:-1]}`" for sign in found)
+    escapes = listed(f"`{ascii(character)[1:-1]}`" for character in characters)
     return Finding(
-        f"Your text {NAMED}: {listed(map(name_of, found))}, shown here as {shown}.",
+        f"Your text {PHRASE}: {listed(map(describe_character, characters))}, shown here as {escapes}.",
         "type that text again instead of pasting it",
     )
 
 
-def spelt_out(text: str) -> str:
-    """The text with an escape such as `\\xa0` for each invisible character."""
-    return text.translate({ord(sign): ascii(sign)[1:-1] for sign in characters_in(text)})
+def spell_out(text: str) -> str:
+    """Return the text with an escape sequence in place of each invisible character."""
+    return text.translate(
+        {ord(character): ascii(character)[1:-1] for character in find_characters(text)}
+    )
 
 
-def _as_bytes(character: str) -> str:
+def _escape_bytes(character: str) -> str:
+    """Return a character's UTF-8 bytes as escape sequences, as sed and Apache write them."""
     return "".join(f"\\x{byte:02x}" for byte in character.encode(errors="replace"))
 
 
-def _replacement(character: str) -> str:
+def _choose_replacement(character: str) -> str:
+    """Return a blank for a kind of space, and an empty text for any other character."""
     return " " if unicodedata.category(character) == "Zs" else ""

@@ -7,10 +7,10 @@ points of the check that has found it.
 
 from threading import Event
 
-#: The checker clears it before each check.
+#: Set once the running check has called `needs_met`. The checker clears it before each check.
 met = Event()
 
 
 def needs_met() -> None:
-    """Whatever this check finds from here on, the checks that need it will run."""
+    """Let the checks that need the running one run, even if it fails after this call."""
     met.set()

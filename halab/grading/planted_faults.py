@@ -1,4 +1,7 @@
-"""Does the student have to find a fault of ours? Then a verdict must not show its cause."""
+"""Tell whether the student is looking for a fault that we have planted.
+
+Such a fault is a diagnosis or an incident. While one is open, no verdict may show its cause.
+"""
 
 from contextlib import suppress
 
@@ -6,20 +9,22 @@ from halab.core.errors import HalabError
 from halab.lab import incident_record
 from halab.lab.lab import Lab
 
-#: Lists the diagnoses that have begun, on the first node. The dot ends a whole list.
+#: Lists the diagnoses that have left their mark on the first node. A final dot shows that the
+#: output is complete.
 MARKS = "ls /var/lib | sed -n 's/^halab-trouble-//p'; echo ."
-#: The mark of this diagnosis stays for good, and no evidence shows its cause, a cluster property.
-NO_SECRET = "forgotten"
+#: We ignore this diagnosis: its mark is never removed, and its cause is a cluster property, which
+#: no evidence shows.
+IGNORED_DIAGNOSIS = "forgotten"
 
 
-def marked(marks: str) -> bool:
+def has_open_diagnosis(marks: str) -> bool:
     """Whether this output of `MARKS` names a diagnosis, or is incomplete."""
-    return set(marks.split()) - {NO_SECRET} != {"."}
+    return set(marks.split()) - {IGNORED_DIAGNOSIS} != {"."}
 
 
-def unsolved(lab: Lab) -> bool:
-    """Whether an incident or a diagnosis is open, or may be."""
+def has_unsolved_fault(lab: Lab) -> bool:
+    """Tell whether an incident or a diagnosis is open. If we cannot find out, assume that it is."""
     with suppress(HalabError):
         if not incident_record.current(lab.settings.paths):
-            return marked(lab.nodes[0].run(MARKS).stdout)
+            return has_open_diagnosis(lab.nodes[0].run(MARKS).stdout)
     return True

@@ -39,7 +39,8 @@ OUTCOMES = {0: "passed", 1: "falls short", 3: "lab error"}
 #: The id of the row with the credit of a second pass is the chapter's name, and this.
 CREDIT = "/carried-forward"
 
-_GUARDS = (
+#: The note about guards for a report of an earlier release, which does not say which they are.
+_GENERAL_GUARD_NOTE = (
     "Some checks only guard the cluster, so they earn their points in full once you have half of "
     "this chapter's other points, and in proportion below that."
 )
@@ -88,16 +89,18 @@ class Check(BaseModel):
 
     @property
     def as_verdict(self) -> verdict_prose.Verdict:
-        return self._worded(str)
+        """The message in words, ready to be shown."""
+        return self._make_verdict(str)
 
-    def _worded(self, reword: Callable[[str], str]) -> verdict_prose.Verdict:
+    def _make_verdict(self, reword: Callable[[str], str]) -> verdict_prose.Verdict:
         # A program that empties the message hides its parts, too.
         if self.parts and self.shown_message:
-            return verdict_prose.worded(self.parts, reword)
-        return verdict_prose.worded(Parts(sentence=self.shown_message), reword)
+            return verdict_prose.make_verdict(self.parts, reword)
+        return verdict_prose.make_verdict(Parts(sentence=self.shown_message), reword)
 
     def as_html(self, reword: Callable[[str], str] = str) -> str:
-        return verdict_prose.html(self._worded(reword))
+        """Return the message as HTML. `reword` changes our own texts, such as commands."""
+        return verdict_prose.as_html(self._make_verdict(reword))
 
 
 class ExerciseVerdict(BaseModel):
@@ -135,13 +138,13 @@ class Chapter(BaseModel):
     @property
     def points(self) -> float:
         """The points earned."""
-        return sum(c.points for c in self.checks)
+        return sum(check.points for check in self.checks)
 
     @computed_field  # type: ignore[prop-decorator]
     @property
     def max_points(self) -> float:
         """The points that could be earned with the checks that were run."""
-        return sum(c.max_points for c in self.checks)
+        return sum(check.max_points for check in self.checks)
 
     @property
     def credit(self) -> float:
@@ -158,22 +161,22 @@ class Chapter(BaseModel):
     @property
     def is_full(self) -> bool:
         """True if no point is missing."""
-        return all(c.points >= c.max_points for c in self.checks)
+        return all(check.points >= check.max_points for check in self.checks)
 
     @property
     def exit_code(self) -> int:
         """0: all passed; 1: the student's work falls short; 3: the lab failed, or nothing ran."""
-        found = {c.verdict for c in self.checks}
-        if "error" in found or not found:
+        verdicts = {check.verdict for check in self.checks}
+        if "error" in verdicts or not verdicts:
             return 3
-        return 1 if found & {"failed", "skipped"} else 0
+        return 1 if verdicts & {"failed", "skipped"} else 0
 
     @property
     def score(self) -> str:
         """The points in words, with the number of held-back checks that were not run."""
         if not self._scored:
-            good = sum(c.verdict == "passed" for c in self.checks)
-            return f"{good} of {len(self.checks)} checks passed"
+            passed = sum(check.verdict == "passed" for check in self.checks)
+            return f"{passed} of {len(self.checks)} checks passed"
         score = f"{self.points:g} of {self.max_points:g} points"
         if self.not_run == 0:
             return score
@@ -182,10 +185,14 @@ class Chapter(BaseModel):
         return f"{score}; {self.not_run} held-back checks were not run"
 
     def weigh_guards(self, guards: Mapping[str, float]) -> None:
-        """Let doing nothing earn nothing. `guards`: id -> the points that it has if it fails."""
-        others = [c for c in self.checks if c.id not in guards and not c.held_back]
-        half = sum(c.max_points for c in others) / 2
-        share = min(sum(c.points for c in others) / half, 1) if half else 1
+        """Scale the guards' points, so that a student who does nothing earns nothing.
+
+        Guards earn in full once half of the chapter's other points are earned. `guards` maps the id
+        of each guard to the partial points that it has if it fails.
+        """
+        others = [check for check in self.checks if check.id not in guards and not check.held_back]
+        half = sum(check.max_points for check in others) / 2
+        share = min(sum(check.points for check in others) / half, 1) if half else 1
         for check in self.checks:
             if check.id in guards:
                 earned = check.max_points if check.is_good else guards[check.id]
@@ -194,13 +201,22 @@ class Chapter(BaseModel):
     @property
     def guard_note(self) -> str:
         """Why checks that passed lack points; empty if none does."""
-        lacking = any(c.is_good and c.points < c.max_points for c in self.checks)
-        if not (lacking and self._scored):
+        lacks_points = any(
+            check.is_good and check.points < check.max_points for check in self.checks
+        )
+        if not (lacks_points and self._scored):
             return ""
         if not any(check.guard for check in self.checks):  # a report of an earlier release
-            return _GUARDS
-        others = [c for c in self.checks if not (c.guard or c.held_back or c.is_credit)]
-        earned, worth = sum(c.points for c in others), sum(c.max_points for c in others)
+            return _GENERAL_GUARD_NOTE
+        others = [
+            check
+            for check in self.checks
+            if not (check.guard or check.held_back or check.is_credit)
+        ]
+        earned, worth = (
+            sum(check.points for check in others),
+            sum(check.max_points for check in others),
+        )
         return (
             "Some checks only guard the cluster, so they earn their points in full once you have "
             f"{worth / 2:g} of this chapter's {worth:g} other points; you have {earned:g}, so a "
@@ -220,13 +236,13 @@ class Chapter(BaseModel):
 
     def __str__(self) -> str:
         """The table as text, without times, so that a notebook's output stays the same."""
-        width = max((len(c.title) for c in self.checks), default=0)
+        width = max((len(check.title) for check in self.checks), default=0)
         lines = [f"{self.name}: {self.score}"]
-        for c in self.checks:
-            sign = SIGNS[c.verdict]
-            score = c.score if self._scored else ""
-            lines.append(f"  {sign} {c.title:<{width}}  {c.verdict:<7}  {score}".rstrip())
-            for line in c.shown_message.splitlines():
+        for check in self.checks:
+            sign = SIGNS[check.verdict]
+            score = check.score if self._scored else ""
+            lines.append(f"  {sign} {check.title:<{width}}  {check.verdict:<7}  {score}".rstrip())
+            for line in check.shown_message.splitlines():
                 lines.append(f"      {line}")
         lines += filter(None, (self.guard_note, self._note))
         return "\n".join(lines)
@@ -267,7 +283,7 @@ class Report(BaseModel):
     )
 
     def chapter(self, name: str) -> Chapter:
-        """The chapter with this name; a new one is added if there is none."""
+        """Return the chapter with this name, and add it if there is none."""
         for chapter in self.chapters:
             if chapter.name == name:
                 return chapter
@@ -276,8 +292,8 @@ class Report(BaseModel):
 
     @property
     def exit_code(self) -> int:
-        """That of the worst chapter; 3 without any chapter."""
-        return max((c.exit_code for c in self.chapters), default=3)
+        """The exit code of the worst chapter; 3 without any chapter."""
+        return max((chapter.exit_code for chapter in self.chapters), default=3)
 
     def save(self, path: Path) -> None:
         """Write the report atomically, readable by everyone. Raises OSError."""
@@ -289,11 +305,11 @@ class Report(BaseModel):
         A report about another instance of the lab is replaced. Returns the report that is there
         now. Raises OSError; LabError when something else is at `path`.
         """
-        kept = self.load(path) if path.exists() else self
+        stored = self.load(path) if path.exists() else self
         others = []
-        if kept.lab == self.lab:
+        if stored.lab == self.lab:
             graded = {chapter.name for chapter in self.chapters}
-            others = [chapter for chapter in kept.chapters if chapter.name not in graded]
+            others = [chapter for chapter in stored.chapters if chapter.name not in graded]
         report = self.model_copy(update={"chapters": [*others, *self.chapters]})
         report.save(path)
         return report
@@ -311,22 +327,22 @@ class Report(BaseModel):
         return "\n".join(map(str, self.chapters))
 
 
-def lab_facts(about: dict) -> LabFacts:
-    """The report's `lab` from what the lab host recorded about itself."""
-    settings = about["settings"]
+def make_lab_facts(host_record: dict) -> LabFacts:
+    """Return the report's `lab` from what the lab host has recorded about itself."""
+    settings = host_record["settings"]
     return LabFacts(
         name=settings["name"],
         engine=settings["engine"],
         release=settings["release"],
-        image_digest=about["image_digest"],
-        instance=about["instance"],
-        start=about["start"],
-        versions=about["versions"],
+        image_digest=host_record["image_digest"],
+        instance=host_record["instance"],
+        start=host_record["start"],
+        versions=host_record["versions"],
     )
 
 
 def json_schema() -> str:
-    """The report's JSON schema (draft 2020-12), as text."""
+    """Return the report's JSON schema (draft 2020-12), as text."""
     schema = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **Report.model_json_schema(by_alias=True, mode="serialization"),
@@ -334,8 +350,8 @@ def json_schema() -> str:
     return json.dumps(schema, indent=1) + "\n"
 
 
-def summary(chapters: Iterable[Chapter]) -> list[tuple[str, str, str]]:
-    """(chapter, points, verdict) rows for a table."""
+def summarize(chapters: Iterable[Chapter]) -> list[tuple[str, str, str]]:
+    """Return a row of (chapter, points, verdict) for each chapter."""
     rows = []
     for chapter in chapters:
         points = f"{chapter.points:g}/{chapter.max_points:g}"

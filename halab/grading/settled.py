@@ -1,4 +1,4 @@
-"""Has the cluster settled on a wrong answer? Then a check need not wait until its deadline.
+"""Tell whether the cluster has settled on a wrong answer, so that a check can stop waiting.
 
 A cluster needs time after a change, so a check asks again when an answer is wrong. But the answer
 stays wrong if nothing is in progress and nothing changes any more. That is the case when, for
@@ -33,7 +33,7 @@ lazy from halab.lab.node import Node
 #: (`CHECK_WAITS`) do not make this shorter, but a slow machine makes it longer.
 QUIET = 3.0
 #: Seconds after which it is worth looking at the cluster: most answers become right before.
-FIRST = 1.0
+FIRST_LOOK = 1.0
 #: Prints a line for each service that starts or stops, and then whether these two are active.
 SERVICES = """\
 systemctl list-jobs --no-legend
@@ -55,13 +55,13 @@ class InProgressError(StudentError):
 
 
 class View(NamedTuple):
-    """What one node sees: the members, how long corosync takes to miss one, and the CIB's digest.
+    """What one node sees of the cluster. A field is empty if its daemon does not run."""
 
-    Each is empty where the daemon does not run.
-    """
-
+    #: The ids of corosync's members.
     members: tuple[int, ...] = ()
+    #: Seconds that corosync takes to notice a lost member.
     notices_after: float = 0
+    #: A digest of the CIB, with its status section.
     cib: str = ""
 
 
@@ -83,7 +83,7 @@ class Settled:
             self._last_answer = repr(answer)
             self._last_views = None
             self._has_settled = False
-            self._next_look = now + seconds(FIRST)
+            self._next_look = now + seconds(FIRST_LOOK)
         if self._has_settled:
             return True
         if now >= self._next_look:
@@ -93,11 +93,11 @@ class Settled:
 
     def _look_at_cluster(self) -> None:
         with answers.recording.paused():
-            new_views = views(self._lab)
+            new_views = read_views(self._lab)
             self._has_settled = (
                 new_views is not None
                 and new_views == self._last_views
-                and nothing_follows(self._lab, new_views)
+                and will_stay_unchanged(self._lab, new_views)
             )
         self._last_views = new_views
         detection_times = [view.notices_after for view in (new_views or {}).values()]
@@ -106,32 +106,40 @@ class Settled:
         )  # this answer is older than what the nodes say: the next one counts
 
 
-def views(lab: Lab) -> dict[str, View] | None:
-    """What each running node sees. None: something is in progress, or a node does not answer."""
-    seen = _look(lab)
-    if seen and len({view.members for view in seen.values() if view.members}) > 1:
-        # A split that the machine's load has caused ends once corosync runs, as it just has.
-        return seen if _look(lab) == seen else None
-    return seen
+def read_views(lab: Lab) -> dict[str, View] | None:
+    """Return node name -> view for the running nodes.
+
+    Return None if something is in progress, or if a node does not answer.
+    """
+    node_views = _read_views_once(lab)
+    if node_views and len({view.members for view in node_views.values() if view.members}) > 1:
+        # The nodes disagree about the members. If the machine's load has caused that split, it
+        # ends as soon as corosync gets to run, which it just did. So look a second time.
+        return node_views if _read_views_once(lab) == node_views else None
+    return node_views
 
 
-def _look(lab: Lab) -> dict[str, View] | None:
+def _read_views_once(lab: Lab) -> dict[str, View] | None:
+    """Ask each running node once for its view. Return None if the cluster is still changing."""
     try:
         states = lab.each(lambda node: node.state)
-        seen = lab.each(_view, tuple(n for n in lab if states[n.name] == NodeState.RUNNING))
+        node_views = lab.each(
+            _read_view, tuple(node for node in lab if states[node.name] == NodeState.RUNNING)
+        )
     except HalabError:
         return None
     if NodeState.UNKNOWN in states.values():
         return None  # a machine that reboots is silent
-    # The ids of the members need not be the numbers of their nodes: that is a mistake to be found.
-    for members, count in Counter(view.members for view in seen.values()).items():
+    # As many nodes must share a view as it has members. We count, and compare no ids, because a
+    # student may have given the nodes wrong ids.
+    for members, count in Counter(view.members for view in node_views.values()).items():
         if count < len(members):
             return None  # corosync has not noticed a loss yet, or members come and go
-    return seen
+    return node_views
 
 
-def _view(node: Node) -> View:
-    """What one node sees. Raises InProgressError, and the errors of a node that does not answer."""
+def _read_view(node: Node) -> View:
+    """Return one node's view. Raises InProgressError, and the errors of a silent node."""
     if not node.placed and node.runs("sshd"):
         return View()  # sshd starts after the network: this node has booted with a wrong address
     try:
@@ -144,7 +152,9 @@ def _view(node: Node) -> View:
     if not has_corosync:
         return View()
     cmap = corosync.cmap(node)
-    joined = sorted(k for k, state in corosync.members(cmap).items() if state == "joined")
+    joined = sorted(
+        node_id for node_id, state in corosync.members(cmap).items() if state == "joined"
+    )
     notices_after = sum(corosync.timeouts(cmap)) / 1000
     if not has_pacemaker:
         return View(tuple(joined), notices_after)
@@ -153,35 +163,35 @@ def _view(node: Node) -> View:
     # A side without quorum may not fence, so it calls the others unclean as long as it is alone.
     if (status.unclean and status.quorum) or not any(state in controller for state in IDLE):
         raise InProgressError(f"pacemaker has nothing to do on {node.name}")
-    text = etree.tostring(pacemaker.cib(node))
-    return View(tuple(joined), notices_after, hashlib.sha256(text).hexdigest())
+    cib_xml = etree.tostring(pacemaker.cib(node))
+    return View(tuple(joined), notices_after, hashlib.sha256(cib_xml).hexdigest())
 
 
-def nothing_follows(lab: Lab, views: dict[str, View]) -> bool:
-    """Will the cluster leave everything as it is, as far as it can tell?
+def will_stay_unchanged(lab: Lab, views: dict[str, View]) -> bool:
+    """Tell whether the cluster will leave everything as it is, as far as we can foresee.
 
     An idle DC may still wait for transition-delay, or until a failure or a rule expires. And a
     monitor operation would soon find a resource that does not run, and the cluster would repair it.
     """
 
-    def stays(node: Node) -> bool:
+    def will_stay(node: Node) -> bool:
         graph = scheduler.graph(node, pacemaker.cib(node))
-        later = time.time() + seconds("election")  # no check waits longer
-        if len(graph) or float(graph.get("recheck-by", later)) < later:
+        horizon = time.time() + seconds("election")  # no check waits longer
+        if len(graph) or float(graph.get("recheck-by", horizon)) < horizon:
             return False
         status = pacemaker.status(node)
         if status.unclean:  # it may find the others again at any moment
             return False
         for name, places in status.resources.items():
             if node.name in places and name not in status.devices:
-                found = node.run("crm_resource --resource %s --force-check", name, timeout=20)
-                if found.status not in RUNNING:
+                result = node.run("crm_resource --resource %s --force-check", name, timeout=20)
+                if result.status not in RUNNING:
                     return False
         return True
 
     with_pacemaker = tuple(lab.node(name) for name, view in views.items() if view.cib)
     try:
-        return all(lab.each(stays, with_pacemaker).values())
+        return all(lab.each(will_stay, with_pacemaker).values())
     except HalabError:
         return False
 
@@ -205,6 +215,6 @@ def let_transition_end(node: Node) -> None:
 watched: Lab | None = None
 
 
-def judge() -> Settled | None:
-    """A judge for one wait; None outside of checks, and when kept answers stand for the lab."""
+def make_judge() -> Settled | None:
+    """Return a `Settled` for one wait; None outside of checks, and in a regrade without a lab."""
     return Settled(watched) if watched and not answers.recording.is_playing_back else None

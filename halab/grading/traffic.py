@@ -1,4 +1,4 @@
-"""Do the packets of a service arrive? Finds the filter on their way, in both directions."""
+"""Find the packet filter rule that drops a service's packets or their replies, for verdicts."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -20,7 +20,11 @@ ANY_PORT = 50000
 
 
 class Flow(NamedTuple):
-    """Who begins, who answers, and where. `address` replaces the receiver's own."""
+    """The packets of a service. `sender` and `receiver` are `HOST`, `OUTSIDE` or `NODE`.
+
+    `address` is the destination if that is not the receiver's own address: a multicast address, or
+    "virtual" for the virtual IP.
+    """
 
     sender: str
     receiver: str
@@ -38,8 +42,8 @@ WEB = (Flow(HOST, NODE, "tcp", 80, "virtual"),)
 FENCING = (Flow(NODE, HOST, "udp", 1229, "225.0.0.12"), Flow(HOST, NODE, "tcp", 1229))
 
 
-class Blocked(NamedTuple):
-    """The machine with the filter, the packets in words, and the rule."""
+class Blockage(NamedTuple):
+    """A rule that drops packets: its machine, those packets in words, and the rule itself."""
 
     machine: str
     packets: str
@@ -53,17 +57,17 @@ class Blocked(NamedTuple):
         )
 
 
-def filtered(node: Node, flows: tuple[Flow, ...], sentence: str) -> Finding | None:
+def explain_filter(node: Node, flows: tuple[Flow, ...], sentence: str) -> Finding | None:
     """Return a finding that begins with `sentence`, if a filter drops these flows of this node."""
     lab = node.lab
-    rules = lab.each(_rules) | {HOST: lab.host.run(RULES).stdout}
+    rules = lab.each(_read_rules) | {HOST: lab.host.run(RULES).stdout}
     # While the fence device waits for one node, it answers no other, so any node's filter counts.
     only_node = "" if flows == FENCING else node.name
     symptom = sentence.removesuffix(".")
-    for blockage in blocked(lab, rules, flows, only_node):
+    for blockage in find_blockages(lab, rules, flows, only_node):
         if not blockage.drop.certain:
             continue
-        if planted_faults.unsolved(lab):
+        if planted_faults.has_unsolved_fault(lab):
             # Keep the rule secret. With None, the caller would go on to blame something else.
             return Finding(f"{symptom}.")
         tool = "iptables-save" if blockage.drop.rule.startswith("-") else "nft list ruleset"
@@ -75,32 +79,40 @@ def filtered(node: Node, flows: tuple[Flow, ...], sentence: str) -> Finding | No
     return None
 
 
-def _rules(node: Node) -> str:
+def _read_rules(node: Node) -> str:
+    """Return a node's packet filter rules; an empty text if it does not answer."""
     with suppress(HalabError):
         if node.state == "running":
             return node.run(RULES, timeout=2).stdout or node.lab.engine.packet_filter(node.identity)
     return ""
 
 
-def blocked(
+def find_blockages(
     lab: Lab, rules: dict[str, str], flows: tuple[Flow, ...], only: str = ""
-) -> Iterator[Blocked]:
-    """What these rules (machine -> text) do to the flows of all nodes, or `only` to one's."""
+) -> Iterator[Blockage]:
+    """Yield each rule that drops one of these flows. `rules` is machine name -> its rules.
+
+    With `only`, look only at the packets from and to that node.
+    """
     nodes = [node.name for node in lab]
     for flow in flows:
         ends = [nodes if end == NODE else [end] for end in (flow.sender, flow.receiver)]
-        kind = flow.protocol.upper()
-        what = f"packets to {kind} port {flow.port}" if flow.port else f"{kind} packets"
+        protocol = flow.protocol.upper()
+        description = (
+            f"packets to {protocol} port {flow.port}" if flow.port else f"{protocol} packets"
+        )
         for sender, receiver in product(*ends):
             if sender == receiver or only not in ("", sender, receiver):
                 continue
-            request, reply = _packets(lab, flow, sender, receiver)
-            yield from _on_the_way(lab, rules, sender, receiver, request, what)
+            request, reply = _make_packets(lab, flow, sender, receiver)
+            yield from _trace_packet(lab, rules, sender, receiver, request, description)
             if flow.address in ("", "virtual"):  # a multicast address sends no reply
-                yield from _on_the_way(lab, rules, receiver, sender, reply, f"replies to {what}")
+                yield from _trace_packet(
+                    lab, rules, receiver, sender, reply, f"replies to {description}"
+                )
 
 
-def _packets(lab: Lab, flow: Flow, sender: str, receiver: str) -> tuple[dict, dict]:
+def _make_packets(lab: Lab, flow: Flow, sender: str, receiver: str) -> tuple[dict, dict]:
     """Return the first packet of a flow and the reply, each as nft's field -> its value."""
     addresses = {node.name: node.address for node in lab} | {"virtual": lab.virtual_ip}
     addresses |= {HOST: lab.settings.host_address, OUTSIDE: lab.settings.outside_address}
@@ -156,9 +168,9 @@ def _list_hops(bridge: str, sender: str, receiver: str) -> list[_Hop]:
     return hops
 
 
-def _on_the_way(
+def _trace_packet(
     lab: Lab, rules: dict[str, str], sender: str, receiver: str, packet: dict, description: str
-) -> Iterator[Blocked]:
+) -> Iterator[Blockage]:
     """Yield each rule that drops one packet on its way from `sender` to `receiver`."""
     for hop in _list_hops(lab.settings.bridge, sender, receiver):
         fields = packet | {"iif": hop.iif, "oif": hop.oif}
@@ -168,4 +180,4 @@ def _on_the_way(
         is_bridged = hop.iif == hop.oif
         for drop in firewall_rules.drops(rules.get(hop.machine, ""), hop.hooks, fields):
             is_certain = drop.certain and not is_bridged
-            yield Blocked(hop.machine, description, drop._replace(certain=is_certain))
+            yield Blockage(hop.machine, description, drop._replace(certain=is_certain))

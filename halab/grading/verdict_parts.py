@@ -1,4 +1,4 @@
-"""A verdict's message as fields. Pages and terminals show these, and never read the text again."""
+"""The fields of a verdict's message, from which pages and terminals make their text."""
 
 from operator import not_
 

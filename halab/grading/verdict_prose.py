@@ -1,4 +1,4 @@
-"""A verdict as prose, from its fields. Only reports of earlier releases have none to show."""
+"""Put the fields of a verdict into words: for a page, for a terminal, and for the report."""
 
 import re
 from collections.abc import Callable
@@ -8,7 +8,7 @@ from html import escape
 from halab.core.notebook_wording import WORD
 from halab.core.plain_values import listed
 from halab.core.template import render
-from halab.grading._repetitions import condensed
+from halab.grading._repetitions import condense
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
 #: What a row can be about: one node, or several as in `pacemaker01 and pacemaker02`.
@@ -16,9 +16,12 @@ NODE = re.compile(r"[a-z]{3,12}\d\d|every node")
 NODES = re.compile(rf"(?:{NODE.pattern})(?:(?:, | and )(?:{NODE.pattern}))*")
 #: What follows a command, but is no part of it: ", on pacemaker01".
 PLACE = re.compile(r",(?= (?:on|in) [\w ]+$)")
+#: A command or a value in backticks.
 CODE = re.compile(r"`([^`\n]+)`")
 #: Names that a capital letter would change, besides those that `WORD` knows.
-NAME = re.compile(r"(systemd|sshd|crmsh|knet|sbd|nft|ip|ifup|dnsmasq|qnetd|keepalived|curl|psql) ")
+LOWER_CASE_NAME = re.compile(
+    r"(systemd|sshd|crmsh|knet|sbd|nft|ip|ifup|dnsmasq|qnetd|keepalived|curl|psql) "
+)
 #: A command that breaks or moves something, as the check has done.
 DISTURBS = re.compile(
     r"""(?x) \b(?:p?kill|killall)\b (?!.*USR1) | power_off | halab\ drill | ocf-tester
@@ -26,13 +29,16 @@ DISTURBS = re.compile(
     | \b(?:systemctl|virsh|crm\ (?:--\w+\ )*(?:node|resource)|pcs\ \w+)
       \ (?:stop|restart|destroy|suspend|reboot|shutdown|standby|fence|ban|move)\b"""
 )
-#: Longer evidence is folded.
-LONGEST = 240
+#: Observations with more characters are folded away, or cut off in a sentence.
+MAX_LENGTH = 240
 
 
 @dataclass
 class Verdict:
-    """What is wrong, what to do, and the evidence as rows of (mark, text)."""
+    """A verdict that is ready to be shown: what is wrong, what to do, and what the check saw.
+
+    `place` says where to run `command`. Each of `rows` is a mark, such as a cross, and a text.
+    """
 
     sentence: str = ""
     advice: list[str] = field(default_factory=list)
@@ -45,39 +51,39 @@ class Verdict:
 
     @property
     def label(self) -> str:
-        """What introduces the command."""
+        """The words in front of the command."""
         if DISTURBS.search(self.command):
             return "This repeats the test, and disturbs the cluster"
         return "See for yourself"
 
     @property
-    def long(self) -> bool:
-        """Whether the evidence would push the advice out of sight."""
-        return len(self.expected) + sum(len(text) for _, text in self.rows) > LONGEST
+    def is_long(self) -> bool:
+        """True if the rows are so long that a page should fold them away."""
+        return len(self.expected) + sum(len(text) for _, text in self.rows) > MAX_LENGTH
 
 
-def worded(parts: Parts, reword: Callable[[str], str] = str) -> Verdict:
+def make_verdict(parts: Parts, reword: Callable[[str], str] = str) -> Verdict:
     """Put the fields into words. `reword` changes our own texts, but nothing that a node said."""
-    parts = condensed(parts)
+    parts = condense(parts)
     command, *place = PLACE.split(reword(parts.command), maxsplit=1)
     # An error's fix is often a bare command, which must stay as it is.
     advice = [f"Next step: {reword(parts.fix)}"] if parts.fix else []
     advice += [_as_sentence(reword(text)) for text in (parts.hint, parts.more) if text]
     return Verdict(
-        sentence=reword(parts.sentence) or _contrast(parts.expected, parts.observed),
+        sentence=reword(parts.sentence) or _make_default_sentence(parts.expected, parts.observed),
         advice=advice,
         command=command,
         place="".join(place),
         expected=parts.expected,
-        rows=_marked(parts.observed, parts.right),
+        rows=_mark_rows(parts.observed, parts.right),
         read=parts.read,
         evidence=parts.evidence,
     )
 
 
 def as_message(parts: Parts) -> str:
-    """The fields as lines with labels, for a pipe and for programs."""
-    parts = condensed(parts)
+    """Return the fields as lines with labels, which is the `message` of a report."""
+    parts = condense(parts)
     labelled = {
         "expected": parts.expected,
         "observed": "; ".join(map(str, parts.observed)),
@@ -92,27 +98,28 @@ def as_message(parts: Parts) -> str:
     return "\n".join(filter(None, [*lines, *map(str, parts.evidence)]))
 
 
-def _contrast(expected: str, observed: list[Row]) -> str:
-    """The first sentence for a check that has none of its own."""
+def _make_default_sentence(expected: str, observed: list[Row]) -> str:
+    """Make a first sentence from what was expected and observed, for a check that has none."""
     if not expected or not observed:
         return ""
-    place, seen = "The", "; ".join(map(str, observed))
+    opening, observation = "The", "; ".join(map(str, observed))
     if len(observed) == 1 and NODES.fullmatch(observed[0].of):
-        place, seen = f"On {observed[0].of}, the", observed[0].text
-    if len(seen) > LONGEST:
-        seen = f"{seen[:LONGEST]}…"
-    return f"{place} check expected “{expected}”, but found “{seen}”."
+        opening, observation = f"On {observed[0].of}, the", observed[0].text
+    if len(observation) > MAX_LENGTH:
+        observation = f"{observation[:MAX_LENGTH]}…"
+    return f"{opening} check expected “{expected}”, but found “{observation}”."
 
 
 def _as_sentence(text: str) -> str:
-    if WORD.match(text) and not NAME.match(text):
+    """Give a hint a capital letter and a full stop, unless that changes a name or a command."""
+    if WORD.match(text) and not LOWER_CASE_NAME.match(text):
         text = text[0].upper() + text[1:]
     # A full stop behind a command or a path would be copied with it.
     ends_with_plain_word = re.search(r"(\s[a-zA-Z][\w'-]*|\s\d+|[)”])\Z", text)
     return f"{text}." if ends_with_plain_word else text
 
 
-def _marked(observed: list[Row], right_nodes: list[str]) -> list[tuple[str, str]]:
+def _mark_rows(observed: list[Row], right_nodes: list[str]) -> list[tuple[str, str]]:
     """Return (mark, text) for each row of observations.
 
     If we know which nodes are right, the others get a cross. Otherwise, if one node differs from
@@ -132,10 +139,11 @@ def _marked(observed: list[Row], right_nodes: list[str]) -> list[tuple[str, str]
     return [("≠" if has_odd_node and node_counts.get(text) == 1 else "", text) for text in texts]
 
 
-def html(verdict: Verdict) -> str:
-    """The finding, then the advice, then the evidence. All text is escaped."""
-    return render("message.html.j2", verdict=verdict, code=with_code)
+def as_html(verdict: Verdict) -> str:
+    """Return a verdict as HTML: the finding, the advice, and the evidence. All text is escaped."""
+    return render("message.html.j2", verdict=verdict, code=mark_up_code)
 
 
-def with_code(text: str) -> str:
+def mark_up_code(text: str) -> str:
+    """Escape a text for HTML, and turn what is in backticks into code."""
     return CODE.sub(r"<code>\1</code>", escape(text))

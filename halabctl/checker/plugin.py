@@ -47,7 +47,7 @@ import pytest
 from halab import our_checks
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-from halab.cluster.redaction import from_prose
+from halab.cluster.redaction import redact_prose
 from halab.core import answers, manifests, progress_events
 from halab.core.errors import HalabError, StudentError
 from halab.core.fact_cache import FACT_CACHE
@@ -55,7 +55,7 @@ from halab.core.settings import Settings
 from halab.core.timeouts import seconds, short_waits
 from halab.grading import needs, settled, verdict_prose
 from halab.grading.expect import require_soon
-from halab.grading.report import SIGNS, Check, Report, lab_facts
+from halab.grading.report import SIGNS, Check, Report, make_lab_facts
 from halab.grading.verdict_parts import Evidence, Parts
 from halab.host import student_side
 from halab.host.lab_host import Host
@@ -375,7 +375,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo) -> Itera
     if outcome.verdict in ("failed", "warning"):
         message = verdict_prose.as_message(parts)
     else:
-        message = from_prose(outcome.message)
+        message = redact_prose(outcome.message)
     if report := item.config.stash.get(REPORT, None):
         _enter_verdict(
             report,
@@ -510,7 +510,7 @@ def _enter_verdict(
 
 def _open_report(path: Path) -> Report:
     """Load the report at `path`, or make an empty one if that is about another lab instance."""
-    facts = lab_facts(Host(current().settings).record.model_dump())
+    facts = make_lab_facts(Host(current().settings).record.model_dump())
     if path.exists():
         report = Report.load(path)
         if report.lab == facts:
@@ -553,7 +553,7 @@ def _find_chapter(module: Path, checks: Path) -> str:
     """Return the name of the chapter that has the number of this module."""
     stem = module.stem.removeprefix("test_").replace("_", "-")
     for folder in _list_public_folders(checks):
-        for name in runner.chapters(folder):
+        for name in runner.list_chapters(folder):
             if name[:2] == stem[:2]:
                 return name
     return stem

@@ -36,7 +36,7 @@ from halab.core.settings import PREFIX, load
 from halab.core.timeouts import CHECK_WAITS, seconds
 from halab.drills import lab_lock
 from halab.drills.drill_notes import IN_DRILL
-from halab.grading.checked_chapters import breaks_cluster, chapters
+from halab.grading.checked_chapters import breaks_cluster, list_chapters
 from halab.grading.report import Report
 from halab.host.lab_host import Host
 from halabctl.checker.busy import mark_busy
@@ -310,8 +310,8 @@ def _read_held_back_counts(path: Path) -> dict[str, int]:
     except ValueError as error:
         raise UsageError(f"{path} is not TOML: {error}", fix=example) from None
     for name, number in numbers.items():
-        if name not in chapters():
-            wrong = unknown("chapter", name, chapters())
+        if name not in list_chapters():
+            wrong = unknown("chapter", name, list_chapters())
             raise UsageError(f"{path}: {wrong.expected}", fix=wrong.fix)
         if type(number) is not int or number < 0:
             raise UsageError(f"{path}: {name} is not a number of checks: {number!r}", fix=example)

@@ -11,7 +11,7 @@ import pytest
 
 from halab import our_checks
 from halab.cluster.errors import Unobserved
-from halab.cluster.redaction import from_prose
+from halab.cluster.redaction import redact_prose
 from halab.core.conditions import NoCondition
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
 from halab.core.plain_values import in_words
@@ -97,7 +97,7 @@ def make_parts(error: BaseException | None, verdict: str, message: str) -> Parts
 
 def _make_printable(value: object) -> str:
     """Return a value in words, without passwords, and without bytes that JSON cannot hold."""
-    return from_prose(in_words(value)).encode(errors="backslashreplace").decode()
+    return redact_prose(in_words(value)).encode(errors="backslashreplace").decode()
 
 
 def _describe_crash(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> Outcome:

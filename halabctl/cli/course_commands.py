@@ -246,7 +246,7 @@ def check(
         _refuse_output(evidence.absolute(), outputs)
     for stale in filter(None, [*outputs, evidence]):
         _forget(stale)
-    known = runner.chapters()
+    known = runner.list_chapters()
     names = [named(name, known) for name in chapters]
     if more and not more.is_dir():
         raise UsageError(f"--checks: no such folder: {more}", fix="name an existing folder")

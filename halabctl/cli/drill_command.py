@@ -162,7 +162,7 @@ def _require_writable(folder: Path) -> None:
 
 def _describe_interruption(error: BaseException) -> str:
     if isinstance(error, HalabError):
-        return " ".join(redaction.from_prose(error.one_line).split())
+        return " ".join(redaction.redact_prose(error.one_line).split())
     return "halab itself has failed" if isinstance(error, Exception) else "it was interrupted"
 
 

@@ -214,7 +214,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
             line("the incident has not begun; `halab incident leave` brings your own cluster back")
             raise
     advice = notebook_wording.with_functions(ADVICE) if _is_for_cell() else ADVICE
-    _show(text_layout.titled(f"{text}\n\n{advice}"))
+    _show(text_layout.lay_out_titled(f"{text}\n\n{advice}"))
     return 0
 
 
@@ -236,14 +236,14 @@ def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
 @inside
 def ticket(lab: Lab) -> None:
     """Show the ticket again."""
-    _show(text_layout.titled(_ask(lab, "ticket")))
+    _show(text_layout.lay_out_titled(_ask(lab, "ticket")))
 
 
 @incident.command()
 @inside
 def hint(lab: Lab) -> None:
     """Show one more of three hints."""
-    _show(text_layout.prose(_ask(lab, "hint")))
+    _show(text_layout.lay_out_prose(_ask(lab, "hint")))
 
 
 @incident.command()
@@ -324,7 +324,9 @@ def give_up(lab: Lab, stay: bool) -> None:
     """End the incident, and show its debriefing."""
     with _alone(lab):
         answer = _ask(lab, "give-up")
-        _show(_load_debriefing(lab) or text_layout.prose(answer))  # a hand-in gets no debriefing
+        _show(
+            _load_debriefing(lab) or text_layout.lay_out_prose(answer)
+        )  # a hand-in gets no debriefing
         _leave_unless(lab, stay)
 
 

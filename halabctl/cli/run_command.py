@@ -18,7 +18,7 @@ from halab.core.paths import RUNS
 from halab.core.timeouts import seconds
 from halab.course import chapters, clusters
 from halab.drills import lab_lock
-from halab.grading.report import Report, summary
+from halab.grading.report import Report, summarize
 from halab.host import saved_clusters
 from halab.host.lab_host import Host
 from halabctl import chapter_choice
@@ -294,7 +294,7 @@ def _print_report(report: Report, folder: Path, *, as_json: bool) -> None:
         if short:
             verdict_table.show(report.model_copy(update={"chapters": short}))
     table = Table("chapter", "points", "verdict", title=str(folder))
-    for row in summary(report.chapters):
+    for row in summarize(report.chapters):
         table.add_row(*row)
     screen.print(table)
     if as_json:

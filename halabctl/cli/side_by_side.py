@@ -19,7 +19,7 @@ from halab.core.command import python
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.timeouts import eventually
 from halab.course import chapters, clusters
-from halab.grading.report import Chapter, Report, lab_facts
+from halab.grading.report import Chapter, Report, make_lab_facts
 from halabctl.cli.lab_host_entry import as_owner
 from halabctl.file_trees import remove_tree
 from halabctl.root_side import lent_folders
@@ -74,7 +74,7 @@ class SideBySide:
         self.folder = folder
         self.on_cell: Callable[[str, int, int], None] = lambda chapter, done, cells: None
         self.sections: dict[str, str] = {}
-        self.report = Report(schema=1, lab=lab_facts(host.record.model_dump()), is_copy=True)
+        self.report = Report(schema=1, lab=make_lab_facts(host.record.model_dump()), is_copy=True)
         self._host, self._schedule, self._notebooks = host, schedule, notebooks
         self._command = clusters.new_command()
         self._running: list[_Started] = []

@@ -16,7 +16,7 @@ EVENT = re.compile(r"(?m)^ *(\d{1,9}):(\d\d)  (.+)$")
 def lay_out(debriefing: str) -> text_layout.Text:
     """Split an old debriefing at its headings, each of which has an indented text below it."""
     introduction, *headings_and_bodies = HEADING.split(text_layout.CONTROLS.sub("?", debriefing))
-    blocks = text_layout.prose(introduction).blocks
+    blocks = text_layout.lay_out_prose(introduction).blocks
     timeline = None
     for heading, body in zip(headings_and_bodies[::2], headings_and_bodies[1::2], strict=True):
         text = re.sub(r"(?m)^  ", "", body)

@@ -101,7 +101,7 @@ def _wait_for_boot(node: Node, line: Callable[[str], None]) -> bool:
 def wait_until_settled(lab: Lab) -> None:
     """Wait until no service starts and pacemaker has nothing to do. Raises DeadlinePassed."""
     eventually(
-        lambda: stays(lambda: settled.views(lab), samples=2),
+        lambda: stays(lambda: settled.read_views(lab), samples=2),
         within="election",
         every=0.3,
         what="the cluster has settled",

@@ -28,7 +28,7 @@ from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.course import batch_runs, bookmarks, chapters, clusters
-from halab.grading.report import Report, lab_facts
+from halab.grading.report import Report, make_lab_facts
 from halab.host import saved_clusters, student_side
 from halabctl import chapter_choice
 from halabctl.editions import lessons, student_edition
@@ -85,7 +85,7 @@ class Run:
         """The verdicts so far; before the first one, an empty report about this lab."""
         if self.path.exists():
             return Report.load(self.path)
-        facts = lab_facts(self.lab.host.record.model_dump())
+        facts = make_lab_facts(self.lab.host.record.model_dump())
         return Report(schema=1, lab=facts, is_copy=student_side.here())
 
     def execute(self, line: Callable[[str], None]) -> int:

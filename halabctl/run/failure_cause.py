@@ -168,8 +168,10 @@ def _is_short_of_time() -> bool:
 
 def _has_settled(lab: Lab) -> bool:
     """Tell whether the cluster stays the same for a few seconds, and has nothing more to do."""
-    views_before = settled.views(lab)
+    views_before = settled.read_views(lab)
     if views_before is None:
         return False
     Event().wait(settled.QUIET)
-    return settled.views(lab) == views_before and settled.nothing_follows(lab, views_before)
+    return settled.read_views(lab) == views_before and settled.will_stay_unchanged(
+        lab, views_before
+    )

@@ -41,14 +41,16 @@ def wait_until_healthy(lab: Lab, chapter: str) -> None:
 
 def _find_problems(lab: Lab, chapter: str) -> list[str]:
     """Return what keeps the lab from being healthy and settled at the end of a chapter."""
-    views = settled.views(lab)
+    views = settled.read_views(lab)
     if not views:
         return ["a service or the cluster is still busy"]
     problems = list_missing_results(lab, chapter)
     with_pacemaker = tuple(lab.node(name) for name, view in views.items() if view.cib)
     for name, node_problems in lab.each(_find_pacemaker_problems, with_pacemaker).items():
         problems += [f"{name}: {problem}" for problem in node_problems]
-    if not problems and not (settled.nothing_follows(lab, views) and settled.views(lab) == views):
+    if not problems and not (
+        settled.will_stay_unchanged(lab, views) and settled.read_views(lab) == views
+    ):
         return ["the cluster is still changing"]
     return problems
 

@@ -244,7 +244,7 @@ def _sum_outages(attempt: Attempt, end: float) -> float:
 
 
 def _wrap(text: str) -> str:
-    return repr(text_layout.prose(text))
+    return repr(text_layout.lay_out_prose(text))
 
 
 def _open(lab: Lab) -> Attempt:

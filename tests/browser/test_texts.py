@@ -18,8 +18,8 @@ from tests.chromium import violations
 from tests.debriefings import MARKUP
 
 CELLS = {
-    "ticket": "text_layout.titled('Incident emden, level 3, seed 1\\n\\n' + find('emden').ticket)",
-    "hints": "text_layout.prose('\\n\\n'.join(find('aarhus').hints))",
+    "ticket": "text_layout.lay_out_titled('Incident emden, level 3, seed 1\\n\\n' + find('emden').ticket)",
+    "hints": "text_layout.lay_out_prose('\\n\\n'.join(find('aarhus').hints))",
     "debriefing": "debriefings.lay_out(STORED)",
     "specification": "exam.formatted(exam.specification(Settings()))",
     "markup": "debriefings.lay_out(WITH_MARKUP)",

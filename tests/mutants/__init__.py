@@ -26,7 +26,7 @@ from halabctl.checker import runner
 Break = Callable[[Lab], Iterator[None]]
 #: Stage -> the numbers of the chapters whose checks are graded there.
 GRADED = {"05": ("01", "02", "03", "04", "05")}
-GRADED |= {name[:2]: (name[:2],) for name in runner.chapters(CHECKS) if name > "06"}
+GRADED |= {name[:2]: (name[:2],) for name in runner.list_chapters(CHECKS) if name > "06"}
 #: The first stage, and the default of a mutant.
 FIRST = min(GRADED)
 
@@ -118,11 +118,11 @@ def stages() -> list[str]:
 @cache
 def graded_at(stage: str) -> list[str]:
     """Return the names of the chapters whose checks are graded at a stage."""
-    return [name for name in runner.chapters() if name[:2] in GRADED[stage]]
+    return [name for name in runner.list_chapters() if name[:2] in GRADED[stage]]
 
 
 #: Number -> name of each chapter with checks.
-CHAPTERS = {name[:2]: name for name in runner.chapters()}
+CHAPTERS = {name[:2]: name for name in runner.list_chapters()}
 
 
 def _ids(words: str) -> frozenset[str]:

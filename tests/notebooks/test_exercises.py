@@ -78,7 +78,7 @@ def test_each_chapter_has_three_to_nine_exercises() -> None:
     assert {
         name: 3 <= count <= 9
         for name, count in Counter(e.chapter for e in CHECKED + INCIDENTS).items()
-    } == dict.fromkeys(runner.chapters(), True) | {"09-exam": False, "16-placement": False}
+    } == dict.fromkeys(runner.list_chapters(), True) | {"09-exam": False, "16-placement": False}
 
 
 def test_names_are_unique_over_all_chapters() -> None:
@@ -125,7 +125,7 @@ def test_few_exercises_can_be_copied_and_each_chapter_from_02_on_has_a_diagnosis
     kinds = Counter(e.kind for e in EXERCISES)
     assert "" not in kinds and kinds["copy"] <= len(CHECKED) / 4
     without = ("08-incidents", "09-exam", "16-placement", "17-monitoring")
-    lessons = [name for name in runner.chapters()[1:] if name not in without]
+    lessons = [name for name in runner.list_chapters()[1:] if name not in without]
     assert [e.chapter for e in EXERCISES if e.kind == "diagnose"] == lessons
 
 

@@ -57,7 +57,7 @@ def test_a_file_imports_under_its_qualified_name_and_uses_no_bare_one(file):
 
 @pytest.mark.lengthy
 def test_the_checker_collects_all_our_checks_and_counts_none_as_held_back(about, path):
-    argv = runner.pytest_command(runner._list_modules(runner.chapters(), None), path, None, ())
+    argv = runner.pytest_command(runner._list_modules(runner.list_chapters(), None), path, None, ())
     status, output = runner.run_pytest([*argv, "--collect-only"], 200, verbose=False)
     assert status == 0, output
     found = [one for chapter in Report.load(path).chapters for one in chapter.checks]

@@ -44,7 +44,9 @@ def test_a_mutant_names_only_checks_that_are_graded_at_its_stage() -> None:
 
 
 def test_every_chapter_is_graded_at_some_stage() -> None:
-    assert {chapter for stage in stages() for chapter in graded_at(stage)} == set(runner.chapters())
+    assert {chapter for stage in stages() for chapter in graded_at(stage)} == set(
+        runner.list_chapters()
+    )
     assert set(stages()) <= set(GRADED)
 
 

@@ -12,7 +12,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from halab.cluster import pacemaker
-from halab.cluster.redaction import from_line, from_parameters
+from halab.cluster.redaction import redact_line, redact_parameters
 from halab.core.errors import StudentError
 from halab.grading.verdict_parts import Evidence
 from halabctl.checker.failure_evidence.survey import Operation, Survey, Unit
@@ -237,7 +237,7 @@ def _describe_failed_operation(failure: pacemaker.Element, survey: Survey) -> Ev
     # A reason such as "[findif] failed" says too little.
     if agent_errors and len(exit_reason.split()) < 3:
         # Hide secrets first: `LINE_PREFIX` would remove the `password:` that announces one.
-        error = LINE_PREFIX.sub("", from_line(agent_errors[0]))
+        error = LINE_PREFIX.sub("", redact_line(agent_errors[0]))
     if not error:
         return Evidence(title=f"{event}:", lines=lines)
     return Failure(
@@ -285,7 +285,7 @@ def _describe_parameters(survey: Survey, resource: str) -> list[str]:
             pairs = primitive.findall("instance_attributes/nvpair")
             if primitive.get("id") == resource and pairs:
                 parameters = {pair.get("name", ""): pair.get("value", "") for pair in pairs}
-                return [f"parameters now: {' '.join(from_parameters(parameters))}"]
+                return [f"parameters now: {' '.join(redact_parameters(parameters))}"]
     return []
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from threading import Thread
 
-from halab.cluster.redaction import from_line
+from halab.cluster.redaction import redact_line
 from halab.core import answers, machine_load
 from halab.core.plain_values import listed
 from halab.core.timeouts import seconds
@@ -41,7 +41,9 @@ def gather_evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidenc
         if answers.recording.is_playing_back or incident_record.current(lab.settings.paths):
             return []
         surveys, rules = _survey_lab(lab, services)
-        if not planted_faults.marked(surveys.get(lab.nodes[0], Survey()).diagnosis_marks):
+        if not planted_faults.has_open_diagnosis(
+            surveys.get(lab.nodes[0], Survey()).diagnosis_marks
+        ):
             # One piece at a time, so that a defect in a later search keeps the earlier pieces.
             for piece in _search_surveys(lab, services, surveys, rules, parts):
                 evidence.append(_make_printable(piece))
@@ -133,7 +135,7 @@ def _find_blocking_rules(
 ) -> Iterator[Evidence]:
     """Yield each filter rule that drops these services' packets, unless `sentence` names it."""
     flows = tuple(flow for name in reversed(services) for flow in SERVICES[name].flows)
-    blockages = traffic.blocked(lab, rules, flows)
+    blockages = traffic.find_blockages(lab, rules, flows)
     handled = set()
     for blockage in sorted(blockages, key=lambda blockage: not blockage.drop.certain):
         machine, drop = blockage.machine, blockage.drop
@@ -162,5 +164,5 @@ def _make_printable(piece: Evidence) -> Evidence:
 
 
 def _make_line_printable(line: str) -> str:
-    text = "".join(sign if sign.isprintable() else ascii(sign)[1:-1] for sign in from_line(line))
+    text = "".join(sign if sign.isprintable() else ascii(sign)[1:-1] for sign in redact_line(line))
     return text if len(text) <= MAX_WIDTH else f"{text[:MAX_WIDTH]}…"

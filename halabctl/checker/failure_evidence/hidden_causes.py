@@ -70,8 +70,8 @@ def find_invisible_characters(
     suspects = []
     for node_name, survey in surveys.items():
         for path, file in survey.files.items():
-            characters = invisible.characters_in(file.text) + line_ends
-            finding = invisible.in_file(node_name, path, file.text, characters)
+            characters = invisible.find_characters(file.text) + line_ends
+            finding = invisible.explain_in_file(node_name, path, file.text, characters)
             if not finding:
                 continue
             is_quoted = any(invisible.is_quoted(character, messages) for character in characters)

@@ -22,12 +22,12 @@ def put_cause_first(parts: Parts, finding_hint: str, evidence: list[Evidence]) -
     `finding_hint` is the advice of the check's finding, not that of its marker. An invisible
     character goes before all other causes, because the error that it causes makes no sense alone.
     """
-    if invisible.NAMED in parts.sentence:  # the check has found the character itself
+    if invisible.PHRASE in parts.sentence:  # the check has found the character itself
         return parts
     hidden_causes = [piece for piece in evidence if isinstance(piece, HiddenCause)]
     if hidden_causes and isinstance(hidden_causes[0], InvisibleCharacter):
         return _open_with_hidden_cause(parts, hidden_causes[0])
-    if finding := invisible.in_quote(join_texts(parts)):
+    if finding := invisible.explain_in_quote(join_texts(parts)):
         return _open_with_hidden_cause(parts, InvisibleCharacter.from_finding(finding))
     if failure := _choose_failure(parts, finding_hint, evidence):
         return _open_with_failure(parts, failure)
@@ -38,11 +38,11 @@ def put_cause_first(parts: Parts, finding_hint: str, evidence: list[Evidence]) -
 
 def _open_with_hidden_cause(parts: Parts, cause: HiddenCause) -> Parts:
     changes = {
-        "sentence": f"{cause.title} {invisible.spelt_out(parts.sentence)}".strip(),
-        "observed": [Row(of=row.of, text=invisible.spelt_out(row.text)) for row in parts.observed],
+        "sentence": f"{cause.title} {invisible.spell_out(parts.sentence)}".strip(),
+        "observed": [Row(of=row.of, text=invisible.spell_out(row.text)) for row in parts.observed],
         "hint": cause.hint,
         # The check's own advice still counts if this was not the only mistake.
-        "more": invisible.spelt_out(parts.hint),
+        "more": invisible.spell_out(parts.hint),
         "command": cause.command or parts.command,
     }
     return parts.model_copy(update=changes)

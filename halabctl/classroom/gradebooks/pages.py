@@ -17,7 +17,7 @@ import itables.options
 from halab.core.errors import StudentError
 from halab.core.template import render
 from halab.grading.report import SIGNS, Check
-from halab.grading.verdict_prose import with_code
+from halab.grading.verdict_prose import mark_up_code
 from halabctl.classroom.gradebooks import tables
 from halabctl.classroom.gradebooks.class_answers import ClassAnswers, collect_answers
 from halabctl.classroom.gradebooks.losses import Loss, find_consequences, find_losses
@@ -146,7 +146,7 @@ def render_feedback(grade: Grade, worth: dict[str, float] | None = None) -> str:
         find_consequences=find_consequences,
         worth=worth,
         signs=SIGNS,
-        code=with_code,
+        code=mark_up_code,
     )
 
 

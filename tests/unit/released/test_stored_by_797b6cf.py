@@ -308,7 +308,7 @@ def test_a_teachers_chapter_keeps_its_record_its_code_and_its_checks(course, tmp
         "01-environment",
         "50-banner",
     ]
-    assert "50-banner" in runner.chapters(course)
+    assert "50-banner" in runner.list_chapters(course)
     assert manifests.code(record.code).trouble.name == "silent"
     assert callable(manifests.code(course / "test_50_banner.py").test_mode)
     assert halab("student", "edition", "--chapters", "01,50").exit_code == 0

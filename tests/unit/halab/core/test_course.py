@@ -109,5 +109,5 @@ def test_halab_names_no_resource_of_the_course():
 def test_a_teachers_chapter_hides_ours_of_its_number(add, own, ours):
     add("", own)
     add("", "18-next")
-    assert own in chapters.names() and ours not in [*chapters.names(), *runner.chapters()]
+    assert own in chapters.names() and ours not in [*chapters.names(), *runner.list_chapters()]
     assert manifests.read_all()["18-next"].after == own

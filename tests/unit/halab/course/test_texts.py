@@ -28,7 +28,7 @@ def test_the_texts_of_all_incidents_fit_and_keep_their_words(width):
     for one in catalogue().values():
         for text in (one.ticket, *one.hints, one.debriefing):
             text = filled(text, one.drawn(1, Settings()))
-            plain = text_layout.prose(service._wrap(text)).plain(width)
+            plain = text_layout.lay_out_prose(service._wrap(text)).plain(width)
             assert plain.split() == text.split()
             assert all(len(line) <= width or " " not in line for line in plain.splitlines())
 
@@ -59,7 +59,7 @@ def test_markup_stays_text():
     [("a `b <i>` c", ["b <i>"], "a b <i> c"), ("a `b` c ` d", ["b"], "a b c ` d")],
 )
 def test_backticks_mark_a_command(text, code, shown):
-    page = lxml.html.fromstring(text_layout.prose(text)._repr_html_())
+    page = lxml.html.fromstring(text_layout.lay_out_prose(text)._repr_html_())
     assert (page.xpath("//code/text()"), page.text_content().strip()) == (code, shown)
 
 
@@ -99,7 +99,7 @@ def test_the_specification_is_a_list_of_eleven():
 def test_a_cell_displays_the_text_of_a_command_and_rewords_only_its_messages(
     monkeypatch, tmp_path, capsys
 ):
-    text = text_layout.titled("Incident\n\nA teacher's `halab incident hint`")
+    text = text_layout.lay_out_titled("Incident\n\nA teacher's `halab incident hint`")
     monkeypatch.setenv(text_layout.FOR_CELL, "1")
     command._show(text)
     (tmp_path / "out").write_text(capsys.readouterr().out + "Run `halab incident hint`.\n")

@@ -10,7 +10,7 @@ from halab.grading.expect import (
     all_equal,
     describe,
     hinted,
-    holders,
+    observe_holders,
     require,
     require_on_every_node,
     require_soon,
@@ -137,7 +137,7 @@ def test_an_address_that_cannot_be_seen_is_the_labs_failure(
         Lab, "holders", lambda lab: {"pacemaker01": Sight.UNKNOWN, "pacemaker02": Sight.HELD}
     )
     with pytest.raises(LabError, match="can be seen"):
-        holders(Lab(settings))
+        observe_holders(Lab(settings))
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from tests.released import DATA
 
 
 def parse(message):
-    return verdict_prose.worded(verdict_messages.parse_message(message))
+    return verdict_prose.make_verdict(verdict_messages.parse_message(message))
 
 
 def test_an_old_message_is_shown_whole_even_without_its_migration():
@@ -29,14 +29,14 @@ def test_each_word_of_each_recorded_message_is_shown():
     stored = (DATA / "messages-6128ce9b.txt").read_text().replace("NODE", "pacemaker01")
     for text in stored.split("\f\n"):
         words = set(re.findall(r"\w+", verdict_messages.LABEL.sub("", text).lower())) - set(BLANK)
-        assert words <= set(re.findall(r"\w+", verdict_prose.html(parse(text)).lower()))
+        assert words <= set(re.findall(r"\w+", verdict_prose.as_html(parse(text)).lower()))
 
 
 @given(
     st.lists(st.sampled_from(["\nobserved: ", "\nhint: ", "`", "<img>", "; abc01: ", "x" * 400]))
 )
 def test_no_message_becomes_markup(pieces):
-    assert "<img" not in verdict_prose.html(parse("".join(pieces)))
+    assert "<img" not in verdict_prose.as_html(parse("".join(pieces)))
 
 
 def test_failures_come_first_with_a_row_for_each_node_and_skipped_checks_share_a_line():
@@ -90,6 +90,6 @@ def test_what_a_node_says_about_others_stays_in_its_row():
 
 
 def test_the_place_of_a_command_is_no_code():
-    assert "<code>ss -ltn</code> on node03" in verdict_prose.html(
+    assert "<code>ss -ltn</code> on node03" in verdict_prose.as_html(
         parse("shown by: ss -ltn, on node03")
     )

@@ -9,7 +9,7 @@ import pytest
 from halab.core.error_data import ErrorData
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.grading import verdict_prose
-from halab.grading._repetitions import condensed
+from halab.grading._repetitions import condense
 from halab.grading.expect import Mismatch, describe, require
 from halab.grading.verdict_parts import Evidence, Parts, Row
 from halabctl.checker import verdict as check_verdict
@@ -29,7 +29,7 @@ ERROR = "Failed to access httpd status page"
     ],
 )
 def test_only_commands_that_look_are_an_invitation(command, only_looks):
-    verdict = verdict_prose.worded(Parts(command=command))
+    verdict = verdict_prose.make_verdict(Parts(command=command))
     assert (verdict.command, verdict.label == "See for yourself") == (command, only_looks)
 
 
@@ -75,7 +75,7 @@ def test_require_puts_any_value_into_words(value, words):
 
 @pytest.mark.parametrize("text", ["[::]:80 (98)", "set stonith-enabled to True", "['a']"])
 def test_the_words_of_a_check_stay_as_they_are(text):
-    assert condensed(Parts(sentence=text, expected="a")).sentence == text
+    assert condense(Parts(sentence=text, expected="a")).sentence == text
 
 
 def test_an_error_is_quoted_once():
@@ -95,11 +95,11 @@ def test_an_error_is_quoted_once():
 
 def test_a_failure_on_several_nodes_is_named_once():
     row = Row(text="A on node01: failed, A on node02: failed, A on node03: failed twice")
-    (shown,) = condensed(Parts(observed=[row])).observed
+    (shown,) = condense(Parts(observed=[row])).observed
     assert shown.text == "A on node01 and node02: failed, A on node03: failed twice"
 
 
 def test_apache_names_each_error_once():
     error = "(98)Address already in use: AH00072: could not bind to"
     parts = Parts(sentence=f'"{error} [::]:80 {error} 0.0.0.0:80 AH00015: no logs".', expected="a")
-    assert condensed(parts).sentence == f'"{error} [::]:80 AH00015: no logs".'
+    assert condense(parts).sentence == f'"{error} [::]:80 AH00015: no logs".'

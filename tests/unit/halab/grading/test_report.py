@@ -15,8 +15,8 @@ from halab.grading.report import (
     LabFacts,
     Report,
     json_schema,
-    lab_facts,
-    summary,
+    make_lab_facts,
+    summarize,
 )
 
 SCHEMA_FILE = Path(__file__).parents[4] / "halab" / "grading" / "report.schema.json"
@@ -199,7 +199,7 @@ def test_the_html_table_shows_a_message_as_text_and_never_as_markup() -> None:
 def test_the_summary_has_one_row_per_chapter() -> None:
     both = report(verdict("passed", 2))
     both.chapters += [Chapter(name="03", checks=[verdict("failed")]), Chapter(name="04")]
-    assert summary(both.chapters) == [
+    assert summarize(both.chapters) == [
         ("02-corosync", "2/2", "passed"),
         ("03", "0/2", "falls short"),
         ("04", "0/0", "lab error"),
@@ -207,7 +207,7 @@ def test_the_summary_has_one_row_per_chapter() -> None:
 
 
 def test_the_labs_facts_come_from_what_its_host_recorded(about: dict) -> None:
-    assert lab_facts(about).model_dump() == {
+    assert make_lab_facts(about).model_dump() == {
         "name": "halab",
         "engine": "lxc",
         "release": "trixie",

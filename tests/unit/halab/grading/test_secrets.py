@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from halab.cluster.redaction import from_line, from_parameters, from_prose
+from halab.cluster.redaction import redact_line, redact_parameters, redact_prose
 from tests.mutants import MUTANTS
 
 #: Messages of libqb, pacemaker, knet and the fence agents.
@@ -31,7 +31,7 @@ NO_SECRETS = [
 
 @pytest.mark.parametrize("line", MENTIONS + NO_SECRETS)
 def test_a_line_that_only_mentions_a_secret_stays_whole(line):
-    assert from_line(line) == from_prose(line) == line
+    assert redact_line(line) == redact_prose(line) == line
 
 
 @pytest.mark.parametrize(
@@ -55,14 +55,14 @@ def test_a_line_that_only_mentions_a_secret_stays_whole(line):
     ],
 )
 def test_a_line_goes_on_only_where_the_end_of_a_secret_is_certain(line, shown):
-    assert from_line(line) == shown
+    assert redact_line(line) == shown
 
 
 @pytest.mark.parametrize(
     "text", ["`hexadecimal_kg=X`", "`token=X`", 'password_script="echo X"', "`curl -u a:X`"]
 )
 def test_a_sentence_hides_them_too(text):
-    assert "X" not in from_prose(f"it has {text}, which fails")
+    assert "X" not in redact_prose(f"it has {text}, which fails")
 
 
 def test_only_harmless_parameters_show_their_values():
@@ -72,13 +72,13 @@ def test_only_harmless_parameters_show_their_values():
         "passwd=… token=… ip=10.0.0.1 ipx=… plug=a:1;b:2 statusurl=http://a:…@b/ "
         "testregex=My.Test.Site"
     )
-    assert " ".join(from_parameters(given)) == shown
-    assert from_line(shown) == shown
+    assert " ".join(redact_parameters(given)) == shown
+    assert redact_line(shown) == shown
 
 
 def test_the_words_that_mutants_must_show_pass_the_filter():
     for words in {one.shows for one in MUTANTS.values()}:
-        assert from_prose(from_line(words)) == words
+        assert redact_prose(redact_line(words)) == words
 
 
 # The rules of 0.6.0.
@@ -117,7 +117,7 @@ def lines_with_secrets(count):
         yield " ".join(filter(None, parts))
 
 
-@pytest.mark.parametrize(("new", "old"), [(from_line, OLD_LINE), (from_prose, OLD_PROSE)])
+@pytest.mark.parametrize(("new", "old"), [(redact_line, OLD_LINE), (redact_prose, OLD_PROSE)])
 def test_every_secret_that_an_older_release_hid_stays_hidden(new, old):
     hidden = 0
     for line in lines_with_secrets(3000):

@@ -103,7 +103,7 @@ def test_an_answer_that_changes_during_the_last_look_is_awaited(
     lab: FakeLab, clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     last_look = Mock(return_value=True)
-    monkeypatch.setattr(settled, "nothing_follows", last_look)
+    monkeypatch.setattr(settled, "will_stay_unchanged", last_look)
     judge = Settled(lab)
     while not last_look.called:
         assert not judge("wrong")
@@ -222,7 +222,7 @@ def test_only_a_side_with_quorum_is_about_to_fence_unclean_nodes(lab, clock, quo
     """Otherwise, an incident that splits the cluster gets no verdict on a busy machine."""
     status = lab[1].says["crm_mon"].replace('unclean="false"', 'unclean="true"', 1)
     lab[1].says["crm_mon"] = status.replace('with_quorum="true"', f'with_quorum="{quorum}"')
-    assert (settled.views(lab) is None) == is_at_work
+    assert (settled.read_views(lab) is None) == is_at_work
     assert ends_after(Settled(lab), clock, lambda: "wrong") == 20
 
 
@@ -231,8 +231,8 @@ def test_only_a_split_that_lasts_is_at_rest(lab, monkeypatch, heals):
     """Otherwise, a repaired cluster fails its incident because the machine was busy."""
     split = [settled.View((node.number,)) for node in lab]
     later = [settled.View((1, 2, 3))] * 3 if heals else split
-    monkeypatch.setattr(settled, "_view", Mock(side_effect=split + later))
-    assert (settled.views(lab) is None) == heals
+    monkeypatch.setattr(settled, "_read_view", Mock(side_effect=split + later))
+    assert (settled.read_views(lab) is None) == heals
 
 
 def test_a_failure_that_expires_soon_is_awaited(

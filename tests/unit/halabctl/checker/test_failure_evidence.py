@@ -161,17 +161,17 @@ def test_a_defect_costs_only_the_rest_of_the_evidence(shown, monkeypatch):
 
 def test_a_stateful_firewall_stops_the_fence_device_but_not_corosync(settings):
     rules = {"pacemaker02": (CAPTURED / "firewall-nft.txt").read_text().replace("540", "440")}
-    (one,) = traffic.blocked(Lab(settings), rules, traffic.COROSYNC + traffic.FENCING)
+    (one,) = traffic.find_blockages(Lab(settings), rules, traffic.COROSYNC + traffic.FENCING)
     assert "of pacemaker02 drops packets to TCP port 1229" in str(one)
 
 
 def test_the_filter_of_one_node_explains_why_the_device_answers_no_other(settings, monkeypatch):
     lab, rules = Lab(settings), (CAPTURED / "firewall-nft.txt").read_text()
-    monkeypatch.setattr(traffic, "_rules", lambda node: rules if node.number == 3 else "")
+    monkeypatch.setattr(traffic, "_read_rules", lambda node: rules if node.number == 3 else "")
     monkeypatch.setattr(type(lab.host), "run", lambda *_: SimpleNamespace(stdout=""))
     monkeypatch.setattr(traffic.planted_faults, "unsolved", lambda _: False)
-    assert "filter of pacemaker03" in traffic.filtered(lab[1], traffic.FENCING, "").sentence
-    assert traffic.filtered(lab[1], traffic.WEB, "") is None
+    assert "filter of pacemaker03" in traffic.explain_filter(lab[1], traffic.FENCING, "").sentence
+    assert traffic.explain_filter(lab[1], traffic.WEB, "") is None
 
 
 @pytest.mark.parametrize(
@@ -185,11 +185,11 @@ def test_the_filter_of_one_node_explains_why_the_device_answers_no_other(setting
 )
 def test_no_rule_is_named_while_the_student_searches(settings, monkeypatch, incident, marks, named):
     lab, rules = Lab(settings), (CAPTURED / "firewall-nft.txt").read_text()
-    monkeypatch.setattr(traffic, "_rules", lambda _: rules)
+    monkeypatch.setattr(traffic, "_read_rules", lambda _: rules)
     monkeypatch.setattr(type(lab.host), "run", lambda *_: SimpleNamespace(stdout=""))
     monkeypatch.setattr(type(lab[1]), "run", lambda *_: SimpleNamespace(stdout=marks))
     monkeypatch.setattr(gather.incident_record, "current", lambda _: incident)
-    found = traffic.filtered(lab[1], traffic.FENCING, "No answer")
+    found = traffic.explain_filter(lab[1], traffic.FENCING, "No answer")
     assert ("filter" in found.sentence) == bool(found.hint) == named
 
 

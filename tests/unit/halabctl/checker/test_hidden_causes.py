@@ -63,7 +63,7 @@ def test_it_is_named_in_a_value_that_comes_from_no_file(verdict):
 def test_the_advised_command_repairs_the_file(tmp_path):
     file = tmp_path / "a b"
     file.write_text("\ufefftotem {\n\xa0version:\u202f2\n")
-    hint = invisible.in_file("node", str(file), file.read_text()).hint
+    hint = invisible.explain_in_file("node", str(file), file.read_text()).hint
     subprocess.run(["sh", "-c", re.findall("`(.*)`", hint)[0]], check=True)
     assert file.read_text() == "totem {\n version: 2\n"
 

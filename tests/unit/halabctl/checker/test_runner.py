@@ -157,7 +157,7 @@ def test_options_of_the_callers_pytest_do_not_reach_the_checks(
 def test_chapters_are_named_by_their_files_in_order(write: Write) -> None:
     for name in ("test_03_pacemaker", "test_01_environment"):
         write("", name)
-    assert runner.chapters() == ["01-environment", "03-pacemaker"]
+    assert runner.list_chapters() == ["01-environment", "03-pacemaker"]
 
 
 @forked

@@ -313,7 +313,7 @@ def test_names_may_have_digits_capitals_and_underscores_and_each_case_counts(rea
     name = "51-IPv6_a-b"
     shutil.copy(real.path, real.folder / f"{name}.ipynb")
     (real.folder / "test_51_IPv6_a_b.py").write_text(CASES)
-    assert name in runner.chapters() and maximum_points.points(name) == 5
+    assert name in runner.list_chapters() and maximum_points.points(name) == 5
     TypeAdapter(list[verbs.CheckName]).validate_python(list(maximum_points.checks([name])))
     TypeAdapter(verbs.ChapterName).validate_python(name)
     TypeAdapter(verbs.KeptName).validate_python(f"{name}-{'0' * 12}")
