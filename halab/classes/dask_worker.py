@@ -21,13 +21,13 @@ from halabctl.run.other_labs import count_possible_labs
 async def dask_setup(worker: Worker) -> None:
     """Prove that this worker can grade; Dask calls this when the worker starts."""
     try:
-        await asyncio.to_thread(prove, worker.state.nthreads)
+        await asyncio.to_thread(prove_can_grade, worker.state.nthreads)
     except HalabError as error:
         print(f"halab: {error}", file=sys.stderr, flush=True)
         os._exit(error.exit_code)  # Dask would log an exception, and go on
 
 
-def prove(threads: int) -> None:
+def prove_can_grade(threads: int) -> None:
     """Start one lab and end it again. Raises UsageError or LabError if this worker cannot grade.
 
     `threads` is the number of labs that the worker will run side by side.
@@ -42,9 +42,9 @@ def prove(threads: int) -> None:
     leftovers.remove()
     env = {**os.environ, "HALAB_NAME": f"grade-proof-{os.getpid()}"}
     try:
-        started = subprocess.run(python("halab", "up"), env=env, capture_output=True, text=True)
+        result = subprocess.run(python("halab", "up"), env=env, capture_output=True, text=True)
     finally:
         subprocess.run(python("halab", "down", "--yes"), env=env, capture_output=True)
-    if started.returncode:
-        last = (started.stderr or started.stdout).strip().splitlines()[-1:]
-        raise LabError(f"no lab starts here: {''.join(last)}", fix="halab doctor")
+    if result.returncode:
+        last_line = (result.stderr or result.stdout).strip().splitlines()[-1:]
+        raise LabError(f"no lab starts here: {''.join(last_line)}", fix="halab doctor")

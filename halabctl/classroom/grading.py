@@ -114,7 +114,7 @@ class Grading:
         """Start from the record and the outcomes of these results, and select the chapters."""
         self.record, self.outcomes = ClassRecord(version=1), dict[str, Outcome]()
         if results:
-            self.record, self.outcomes = migration.opened(results)
+            self.record, self.outcomes = migration.read_converted(results)
         selection = select_chapters(self.request, self.record, self.outcomes)
         if self.request.week:
             self.request = replace(self.request, only=format_numbers(selection.requested))
@@ -298,7 +298,7 @@ class Grading:
             old = stored.model_copy(update={"parts": parts, "error": ""})
             with self._keep_old_grade_on_error(student):
                 _, new = regrade.regrade(old, results.evidence(student), template.checks)
-                if new is None or regrade.changes_a_start(old, new):
+                if new is None or regrade.has_changed_start(old, new):
                     empty_job = template.model_copy(update={"student": student})
                     jobs += self._fill_jobs(empty_job, list(parts), results)
                 elif new.digest != old.digest:
@@ -422,15 +422,15 @@ class Grading:
         """Yield the function that submits jobs to this machine, or to a Dask cluster."""
         if not self.request.scheduler:
             leftovers.remove()
-            with pool.this_machine(
+            with pool.open_local_pool(
                 labs or other_labs.count_possible_labs(), progress.began
             ) as submit:
                 yield submit
             return
-        with dask_cluster.connected(self.request.scheduler) as client:
-            for sentence in dask_cluster.advice(client):
+        with dask_cluster.connect(self.request.scheduler) as client:
+            for sentence in dask_cluster.list_warnings(client):
                 self.terminal.warn(f"warning: {sentence}")
-            yield dask_cluster.workers(client, progress.began)
+            yield dask_cluster.make_submitter(client, progress.began)
 
     def finish(self, results: Results, export: platforms.Gradebook | None) -> int:
         """Write the tables and pages, say what has changed, and return the exit code."""
@@ -443,8 +443,10 @@ class Grading:
         upload_lines = platform_files.write_uploads(results, grades, export, request.week)
         lines = []
         if request.regrade or request.again:
-            lines += regrade.differences(self.outcomes, new_outcomes) or ["no verdict has changed"]
-        lines += regrade.changed_points(self.outcomes, new_outcomes)
+            lines += regrade.describe_changed_verdicts(self.outcomes, new_outcomes) or [
+                "no verdict has changed"
+            ]
+        lines += regrade.describe_changed_points(self.outcomes, new_outcomes)
         lines += self._update_nbgrader(results, grades)
         lines.append(f"the points are in {results.folder / 'class.html'} and class.csv")
         lines += summary.describe_outdated_grades(results)

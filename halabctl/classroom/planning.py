@@ -7,7 +7,7 @@ import nbformat
 
 from halab.core.errors import LabError
 from halab.course import chapters
-from halabctl.classroom.graders.failed_cells import failed_cells, shorten
+from halabctl.classroom.graders.failed_cells import find_failed_cells, shorten
 from halabctl.classroom.graders.pool import Graded
 from halabctl.classroom.graders.required_exercises import find_required
 from halabctl.classroom.hand_ins import copies, intake
@@ -132,7 +132,9 @@ def spread_to_members(results: Iterable[Graded], teams: dict[str, list[Job]]) ->
         for name, part in parts.items():
             part.error = outcome.error
             mistakes = _record_answers(part, lab_job, name, outcome)
-            part.failed_cells = failed_cells(files.get(f"./executed/{name}.ipynb", b""), mistakes)
+            part.failed_cells = find_failed_cells(
+                files.get(f"./executed/{name}.ipynb", b""), mistakes
+            )
             for cell in part.failed_cells:
                 if cell.timed_out:
                     lab_notes.append(f"{name}: {cell.name} did not end, so halab had to stop it")

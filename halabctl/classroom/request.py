@@ -106,13 +106,13 @@ class Request:
                     fix="use a folder in your home, outside the checkout",
                 )
         for path in filter(None, [self.roster, self.fill, self.gradebook]):
-            if sandbox.shows(path):
+            if sandbox.is_visible(path):
                 raise UsageError(
                     f"hand-ins could read {path}, because they need the folder that it is in",
                     fix="move it to your home",
                 )
         if load().course and (self.hand_ins or self.again):  # old results must always open
-            sandbox.edition()
+            sandbox.build_edition()
         for path in filter(None, [self.out, self.checks]):
             place = lent_folders.resolved(path / "file")
             if any(place.is_relative_to(folder) for folder in lent_folders.recorded()):

@@ -72,7 +72,7 @@ def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
     names = _possible(lab, request.asked)
     chapter_choice.require_nodes(names, lab.settings.nodes)
     notebooks = request.notebooks
-    if notebooks and taken_folders.taken(notebooks):
+    if notebooks and taken_folders.is_taken(notebooks):
         as_root()
         taken_folders.give_back(notebooks, caller().pw_uid, caller().pw_gid)
     chapter_choice.refuse_strangers_folder()

@@ -60,9 +60,9 @@ def untouched(notebook: NotebookNode, chapter: str, node_name: str) -> set[str]:
     for cell in notebook.cells:
         if cell.cell_type == "code":
             usual = undo_renamed(cell.source, node_name)
-            if text_digest(cell.source) in stamped or text_digest(usual) in notebooks.digests(
-                chapter
-            ):
+            if text_digest(cell.source) in stamped or text_digest(
+                usual
+            ) in notebooks.collect_released_digests(chapter):
                 found.add(usual)
     return found
 

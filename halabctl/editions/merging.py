@@ -87,7 +87,7 @@ def merge(
     old: NotebookNode, fresh: NotebookNode, solutions: dict[str, str], chapter: str = ""
 ) -> Merged:
     """Put the work in `old` into `fresh`. `solutions`: id -> text of each exercise, solved."""
-    stamp = Stamp.on(old) or Stamp(cells=notebooks.stamp(old, fresh, chapter), stubs={})
+    stamp = Stamp.on(old) or Stamp(cells=notebooks.reconstruct_stamp(old, fresh, chapter), stubs={})
     merged = Merged(stamped(fresh))
     _carry_metadata(old, merged.notebook)
     places = {cell.id: cell for cell in merged.notebook.cells}
@@ -115,7 +115,7 @@ def merge(
         merged.notebook.cells += added.get(name, [])
     notebooks.keep_split_answers(old, merged.notebook)
     _find_lost_names(old, merged, solutions)
-    if gone := _used(merged.notebook) & notebooks.gone(chapter):
+    if gone := _used(merged.notebook) & notebooks.list_gone_names(chapter):
         merged.problems.append(f"it uses {_listed(gone)}, which halab no longer has")
     return merged
 

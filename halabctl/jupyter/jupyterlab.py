@@ -139,7 +139,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
     ungraded = [Path(name).stem for name in submission.UNGRADED]
     for name in [*ungraded, *overview.rows, *overview.elsewhere]:
         tell(work_copies.provide(folder, name, settings.node_name, edition))
-    pages.note_untouched(folder, settings.node_name)
+    pages.record_untouched(folder, settings.node_name)
     for page in NOTEBOOKS.glob("*.md"):
         tell(_provide_page(folder / page.name, renamed(page.read_text(), settings.node_name)))
     helper = folder / submission.HELPER

@@ -7,7 +7,10 @@ from halab.lab.lab import Lab
 
 
 def migrate(lab: Lab) -> None:
-    """Raises HalabError if the cluster does not recover; the student's files then stay."""
+    """Undo the experiments that no chapter has any more.
+
+    Raises HalabError if the cluster does not recover; the student's files then stay.
+    """
     for note in notes.read(lab):
         if find_undo(note.chapter, note.label) and not find(note.chapter, note.label):
             undo_experiments(lab, any_chapter=True)

@@ -1,4 +1,4 @@
-"""The kernel that `halab kernel --install` of halab 0.5 wrote starts a module that has moved."""
+"""Update the kernel that halab 0.5 has installed, because it starts a module that has moved."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The folder of a lab that an earlier release has left."""
+"""Convert the folder of a lab that an earlier release has left, before the lab starts."""
 
 import os
 from contextlib import suppress
@@ -17,19 +17,19 @@ from halab.host.lab_host import Host
 def migrate(host: Host) -> None:
     """Bring a lab that does not run into today's format. Needs root, and the lab's lock.
 
-    No disk changes, and each file is replaced in one step, so a second call ends a broken one.
+    No disk changes, and each file is replaced in one step, so it is safe to repeat after a crash.
     """
     if host.holders():
         return
     paths = host.paths
     if not paths.host_record.exists():
-        _of_0_1(host)
+        _migrate_from_0_1(host)
     with suppress(FileNotFoundError):
         if not saved_clusters.practice(paths).read_bytes():  # 0.2 did not note whose cluster waits
             waiting = [
-                one.number
-                for one in saved_clusters.replaced(paths)
-                if one.by == saved_clusters.INCIDENT
+                cluster.number
+                for cluster in saved_clusters.replaced(paths)
+                if cluster.by == saved_clusters.INCIDENT
             ]
             write_text(saved_clusters.practice(paths), str(max(waiting, default=0)))
     if old := host.readable_record:
@@ -39,13 +39,16 @@ def migrate(host: Host) -> None:
         defaults = TypeAdapter(dict).dump_python(defaults, mode="json")
         new = old.model_copy(update={"revision": REVISION, "settings": old.settings | defaults})
         if new != old:
-            file = os.stat(paths.host_record)  # it may contain a fence agent's password
-            owner = file.st_uid, file.st_gid
-            write_record(paths.host_record, new, mode=file.st_mode & 0o777, owner=owner)
+            status = os.stat(paths.host_record)  # it may contain a fence agent's password
+            owner = status.st_uid, status.st_gid
+            write_record(paths.host_record, new, mode=status.st_mode & 0o777, owner=owner)
 
 
-def _of_0_1(host: Host) -> None:
-    """Its record lay in the lab's folder, and its notebooks ran as the lab's owner."""
+def _migrate_from_0_1(host: Host) -> None:
+    """Move the record of a lab of halab 0.1 into today's folder, and give its keys to the student.
+
+    The notebooks of that release ran as the lab's owner.
+    """
     path, record = host.folder / "host.json", None
     with suppress(LabError):  # a damaged one stays, and `halab down` removes it
         record = read_record(path, HostRecord, fix="")

@@ -24,8 +24,9 @@ from halab.course.variant import Variant, undo_renamed
 OURS = re.compile(r"(?!.*-added-)([0-9]{2}-|check-|pcs-)")
 #: The last release that runs the given cells of every earlier edition.
 GRADER = "0.7.0"
-#: The first line of an exercise's shell cell, and what it prints when it takes back a try.
+#: The first line of an exercise's shell cell. The group is the exercise.
 TRY = re.compile(r"\A\s*%%(?:nodes?|host|console) .*--exercise[ =]([\w-]+)")
+#: What such a cell prints when it undoes the last try.
 TAKEN_BACK = re.compile("Put back as before your last try|Stopped corosync on|from your last try")
 #: A given cell -> the names for the first nodes that it defined up to 0.7, and their definition.
 NODES = {
@@ -35,65 +36,73 @@ NODES = {
 
 
 @cache
-def _released() -> dict[str, dict[str, dict[str, str]]]:
+def _read_released_cells() -> dict[str, dict[str, dict[str, str]]]:
+    """Return chapter -> release -> a cell's id -> the digest of its code."""
     return json.loads(Path(__file__).with_name("released-cells.json").read_bytes())
 
 
 @cache
-def digests(chapter: str) -> set[str]:
-    """The digests of the code cells that any release had in a chapter."""
-    return {one for cells in _released().get(chapter, {}).values() for one in cells.values()}
+def collect_released_digests(chapter: str) -> set[str]:
+    """Return the digests of the code cells that any release had in a chapter."""
+    return {
+        digest
+        for cells in _read_released_cells().get(chapter, {}).values()
+        for digest in cells.values()
+    }
 
 
 @cache
-def gone(chapter: str) -> set[str]:
-    """The names that an older copy of our chapter could use, and that no longer work."""
+def list_gone_names(chapter: str) -> set[str]:
+    """Return the names that an older copy of our chapter could use, and that no longer work."""
     names = tomllib.loads(Path(__file__).with_name("gone-names.toml").read_text())
-    return {*names["all"], *names.get(chapter, ())} if chapter in _released() else set()
+    return {*names["all"], *names.get(chapter, ())} if chapter in _read_released_cells() else set()
 
 
-def code_of(notebook: NotebookNode) -> dict[str, str]:
-    """Id -> digest of each code cell, with the usual names for the nodes."""
+def digest_code_cells(notebook: NotebookNode) -> dict[str, str]:
+    """Return each code cell's id -> its digest, with the usual names for the nodes."""
     name = Variant.in_notebook(notebook).node_name
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
     return {cell.id: text_digest(undo_renamed(cell.source, name)) for cell in code}
 
 
-def edition(copy: NotebookNode, fresh: NotebookNode, chapter: str) -> dict[str, str]:
-    """The code of the newest edition that is most like a copy; none for a teacher's chapter."""
-    if chapter not in _released():
+def find_closest_edition(copy: NotebookNode, fresh: NotebookNode, chapter: str) -> dict[str, str]:
+    """Return a cell's id -> its digest, for the newest edition that is most like a copy.
+
+    `fresh` is today's edition. The result is empty for a teacher's chapter.
+    """
+    if chapter not in _read_released_cells():
         return {}
-    own = Counter(code_of(copy).values())
-    editions = [code_of(fresh), *reversed(_released()[chapter].values())]
-    return max(editions, key=lambda cells: (own & Counter(cells.values())).total())
+    copy_digests = Counter(digest_code_cells(copy).values())
+    editions = [digest_code_cells(fresh), *reversed(_read_released_cells()[chapter].values())]
+    return max(editions, key=lambda cells: (copy_digests & Counter(cells.values())).total())
 
 
-def stamp(copy: NotebookNode, fresh: NotebookNode, chapter: str) -> dict[str, str]:
-    """Id -> digest of what halab wrote into a copy without a stamp.
+def reconstruct_stamp(copy: NotebookNode, fresh: NotebookNode, chapter: str) -> dict[str, str]:
+    """Return a cell's id -> the digest of what halab wrote there, for a copy without a stamp.
 
     A cell whose digest we lack counts as untouched, unless it has an answer or a pasted picture.
     """
-    given = edition(copy, fresh, chapter)
-    found, places = dict(given), {cell.id: cell for cell in fresh.cells}
+    given = find_closest_edition(copy, fresh, chapter)
+    written, fresh_cells = dict(given), {cell.id: cell for cell in fresh.cells}
     node_name = Variant.in_notebook(copy).node_name
     for cell in [*fresh.cells, *copy.cells]:
         if given.get(cell.id) == text_digest(undo_renamed(cell.source, node_name)):
-            found[cell.id] = text_digest(cell.source)
+            written[cell.id] = text_digest(cell.source)
     for cell in copy.cells:
-        if not given.get(cell.id) and (cell.id in places or OURS.match(cell.id)):
-            has_work = _has_work(cell, places.get(cell.id) or NotebookNode(source=""))
-            found[cell.id] = "" if has_work else text_digest(cell.source)
-    return found
+        if not given.get(cell.id) and (cell.id in fresh_cells or OURS.match(cell.id)):
+            has_work = _has_work(cell, fresh_cells.get(cell.id) or NotebookNode(source=""))
+            written[cell.id] = "" if has_work else text_digest(cell.source)
+    return written
 
 
-def _has_work(cell: NotebookNode, place: NotebookNode) -> bool:
-    """True for a pasted picture, and for an exercise whose stub is gone or has more lines."""
-    if cell.get("attachments", {}).keys() - place.get("attachments", {}).keys():
+def _has_work(cell: NotebookNode, fresh_cell: NotebookNode) -> bool:
+    """Tell whether a cell has a pasted picture, or is an exercise whose stub is gone or longer."""
+    if cell.get("attachments", {}).keys() - fresh_cell.get("attachments", {}).keys():
         return True
-    if not (MISSING in place.source or cell.metadata.get("nbgrader", {}).get("solution")):
+    if not (MISSING in fresh_cell.source or cell.metadata.get("nbgrader", {}).get("solution")):
         return False
-    has_more = set(place.source.splitlines()) < set(cell.source.splitlines())
-    return MISSING not in cell.source or (has_more and MISSING in place.source)
+    has_more_lines = set(fresh_cell.source.splitlines()) < set(cell.source.splitlines())
+    return MISSING not in cell.source or (has_more_lines and MISSING in fresh_cell.source)
 
 
 def restore_ids(copy: NotebookNode, given: dict[str, str]) -> set[str]:
@@ -107,19 +116,21 @@ def restore_ids(copy: NotebookNode, given: dict[str, str]) -> set[str]:
     for number, cell in enumerate(code):
         cell.id = f"without-id-code-{number}"
     ids, unclear = list(given), set()
-    matcher = SequenceMatcher(None, [*code_of(copy).values()], [*given.values()], autojunk=False)
-    for kind, begin, end, low, high in matcher.get_opcodes():
-        if end - begin == high - low:
-            for cell, name in zip(code[begin:end], ids[low:high], strict=True):
-                if kind == "equal" or not name.startswith("check-"):  # a check's code never runs
-                    cell.id = name
+    matcher = SequenceMatcher(
+        None, [*digest_code_cells(copy).values()], [*given.values()], autojunk=False
+    )
+    for kind, begin, end, given_begin, given_end in matcher.get_opcodes():
+        if end - begin == given_end - given_begin:
+            for cell, id in zip(code[begin:end], ids[given_begin:given_end], strict=True):
+                if kind == "equal" or not id.startswith("check-"):  # a check's code never runs
+                    cell.id = id
         elif kind == "replace":
-            unclear.update(ids[low:high])
+            unclear.update(ids[given_begin:given_end])
     return unclear
 
 
 def define_nodes(new: NotebookNode, lost: set[str]) -> set[str]:
-    """Give the student a cell with those lost names that only stood for nodes. Returns the rest."""
+    """Add a cell that defines those `lost` names that only stood for nodes. Returns the others."""
     for number, cell in enumerate(new.cells):
         names, definition = NODES.get(cell.id, (set(), ""))
         if lost & names:
@@ -130,22 +141,29 @@ def define_nodes(new: NotebookNode, lost: set[str]) -> set[str]:
 
 
 def keep_split_answers(old: NotebookNode, new: NotebookNode) -> None:
-    """In `new`, let further cells of an exercise add to its first one, if they did so in `old`."""
+    """Add `--keep` to an exercise's further cells in `new`, if they built on each other in `old`.
+
+    In older editions, a second cell of an exercise added to the first. Today it would undo it.
+    """
     outputs = str([cell.get("outputs") for cell in old.cells])
-    was_additive = _having(old, "exercise") and not _having(old, "changes")
-    if not was_additive or not _having(new, "changes") or TAKEN_BACK.search(outputs):
+    was_additive = _find_exercises_with(old, "exercise") and not _find_exercises_with(
+        old, "changes"
+    )
+    if not was_additive or not _find_exercises_with(new, "changes") or TAKEN_BACK.search(outputs):
         return
-    # Each cell of these began anew even then.
-    anew = _having(old, "undo") - _having(new, "changes")
-    seen: set[str] = set()
+    # In these exercises, each cell undid the one before it even in the old edition.
+    always_undone = _find_exercises_with(old, "undo") - _find_exercises_with(new, "changes")
+    begun: set[str] = set()
     for cell in new.cells:
-        if cell.cell_type == "code" and (found := TRY.match(cell.source)):
-            if found[1] in seen - anew:
-                cell.source = f"{found[0]} --keep{cell.source[found.end() :]}"
-            seen.add(found[1])
+        if cell.cell_type == "code" and (match := TRY.match(cell.source)):
+            if match[1] in begun - always_undone:
+                cell.source = f"{match[0]} --keep{cell.source[match.end() :]}"
+            begun.add(match[1])
 
 
-def _having(notebook: NotebookNode, key: str) -> set[str]:
-    """The exercises whose metadata has this key."""
-    found = [cell.metadata.get("halab") for cell in notebook.cells]
-    return {str(one.get("exercise")) for one in found if isinstance(one, dict) and key in one}
+def _find_exercises_with(notebook: NotebookNode, key: str) -> set[str]:
+    """Return the exercises whose metadata has this key."""
+    metadata = [cell.metadata.get("halab") for cell in notebook.cells]
+    return {
+        str(entry.get("exercise")) for entry in metadata if isinstance(entry, dict) and key in entry
+    }

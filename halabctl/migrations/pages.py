@@ -23,16 +23,16 @@ PERSONAL = re.compile(
 )
 
 
-def note_untouched(folder: Path, node_name: str) -> None:
-    """Note each page that is still as a release wrote it, so that an update keeps no copy of it."""
+def record_untouched(folder: Path, node_name: str) -> None:
+    """Record each page that is still as a release wrote it, so that an update keeps no backup."""
     released = json.loads(Path(__file__).with_name("released-pages.json").read_bytes())
     for name, digests in released.items():
         with suppress(OSError, ValueError):  # then the update keeps a copy, if there is a page
             content = (folder / name).read_bytes()
-            if digest_of(undo_renamed(content.decode(), node_name)) in digests:
+            if digest_page(undo_renamed(content.decode(), node_name)) in digests:
                 student_files.note(folder / name, content)
 
 
-def digest_of(text: str) -> str:
-    """A digest of a page without its personal parts, and without its white space."""
+def digest_page(text: str) -> str:
+    """Return a digest of a page without its personal parts, and without its white space."""
     return hashlib.sha256("".join(PERSONAL.sub("", text).split()).encode()).hexdigest()[:12]

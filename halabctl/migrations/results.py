@@ -1,4 +1,7 @@
-"""Results of halab 0.4 and earlier: their outcomes have no parts, and their record no version."""
+"""Convert the results of halab 0.4 and earlier, when `halab grade` opens them.
+
+Their outcomes have no `parts`, and their record of the class has no `version`.
+"""
 
 from halabctl.classroom.hand_ins.layouts import parse_worksheet_time
 from halabctl.classroom.hand_ins.matching import ATTEMPT_NOTE, Entry
@@ -7,7 +10,7 @@ from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import ClassRecord
 from halabctl.classroom.records.counting import Attempt
 from halabctl.classroom.records.results import Results
-from halabctl.migrations.downloads import work
+from halabctl.migrations.downloads import digest_as_before
 
 
 def migrate(results: Results) -> None:
@@ -16,7 +19,7 @@ def migrate(results: Results) -> None:
     The old lines of `results.jsonl` stay, and the record is replaced last, in one step.
     """
     stored = results.outcomes
-    record, outcomes = opened(results)
+    record, outcomes = read_converted(results)
     for student, outcome in outcomes.items():
         if outcome != stored[student]:
             if not stored[student].parts:
@@ -27,7 +30,7 @@ def migrate(results: Results) -> None:
         results.save_record(record)
 
 
-def opened(results: Results) -> tuple[ClassRecord, dict[str, Outcome]]:
+def read_converted(results: Results) -> tuple[ClassRecord, dict[str, Outcome]]:
     """Return a copy of the record, and student -> outcome, both in today's form.
 
     It writes nothing, so a preview can use it.
@@ -37,32 +40,32 @@ def opened(results: Results) -> tuple[ClassRecord, dict[str, Outcome]]:
     if not record.version:
         for student, by_chapter in record.attempts.items():
             record.attempts[student] = {
-                chapter: attempts(old, chapter, entries.get(student))
+                chapter: convert_attempts(old, chapter, entries.get(student))
                 for chapter, old in by_chapter.items()
                 if old
             }
         record.version = 1
     for student in outcomes:
         entry, by_chapter = entries.get(student), record.attempts.setdefault(student, {})
-        outcomes[student] = _outcome(outcomes[student], entry, results)
+        outcomes[student] = _add_parts(outcomes[student], entry, results)
         for chapter, part in outcomes[student].parts.items():
             if chapter not in by_chapter and not part.error:  # graded, but never recorded
                 place = entry.files.get(chapter, "") if entry else ""
                 graded = Attempt(work=part.work, place=place)
-                by_chapter[chapter] = attempts([graded], chapter, entry)
+                by_chapter[chapter] = convert_attempts([graded], chapter, entry)
     return record, outcomes
 
 
-def _outcome(old: Outcome, entry: Entry | None, kept: Results) -> Outcome:
-    """An outcome with the record of its chapters."""
+def _add_parts(old: Outcome, entry: Entry | None, results: Results) -> Outcome:
+    """Return an outcome with a `Part` for each chapter. Missing ones come from its evidence."""
     parts = old.parts
     if not parts and (old.report or old.error):  # halab 0.3
-        stored = term_results.read_stored_job(
-            term_results.unpack_evidence(kept.evidence(old.student))
+        old_job = term_results.read_stored_job(
+            term_results.unpack_evidence(results.evidence(old.student))
         )
-        parts = {one.name: Part() for one in old.chapters}
-        for name, notebook in stored.notebooks.items():
-            parts[name] = stored.make_part(name, work(notebook.encode()))
+        parts = {chapter.name: Part() for chapter in old.chapters}
+        for name, notebook in old_job.notebooks.items():
+            parts[name] = old_job.make_part(name, digest_as_before(notebook.encode()))
         if old.error and entry:
             parts |= {name: Part() for name in entry.files}
         for part in parts.values():
@@ -70,7 +73,7 @@ def _outcome(old: Outcome, entry: Entry | None, kept: Results) -> Outcome:
     return old.model_copy(update={"parts": dict(sorted(parts.items()))})
 
 
-def attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> list[Attempt]:
+def convert_attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> list[Attempt]:
     """Convert a chapter's old attempts, one for each file, into one for each content.
 
     The last attempt was the one that counted, so the others are set aside. It also gets the time
@@ -92,9 +95,13 @@ def attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> list[Atte
         if entry.number and f"_{entry.number}_assignsubmission_" in last.place:
             last.when = parse_worksheet_time(entry.submitted)  # the worksheet of this very upload
         last.unanswered = entry.unanswered.get(chapter, [])
-        last.notes, last.problems = _about(chapter, entry.notes), _about(chapter, entry.problems)
+        last.notes, last.problems = (
+            _select_notes(chapter, entry.notes),
+            _select_notes(chapter, entry.problems),
+        )
     return list(by_work.values())
 
 
-def _about(chapter: str, notes: list[str]) -> list[str]:
+def _select_notes(chapter: str, notes: list[str]) -> list[str]:
+    """Return the notes that are about the attempt at this chapter."""
     return [note for note in notes if note.startswith(chapter) and ATTEMPT_NOTE.match(note)]

@@ -42,7 +42,7 @@ class Changes(BaseModel):
     programs: list[str] = []
 
 
-def checksums(image: Path) -> dict[str, str]:
+def read_checksums(image: Path) -> dict[str, str]:
     """Return path -> MD5 for the programs that a node has or can install.
 
     A chapter's repository may have a newer version of a package. A path then has the MD5 of each
@@ -52,22 +52,22 @@ def checksums(image: Path) -> dict[str, str]:
     installed = {}
     for path in (image / "rootfs/var/lib/dpkg/info").glob("*.md5sums"):
         installed[path.stem.partition(":")[0]] = path.read_text()
-    lists = list(installed.values())
+    md5sums_files = list(installed.values())
     for path in (image / "repo").rglob("*.deb"):
         if path.parent != image / "repo" or path.name.partition("_")[0] not in installed:
-            done = run_here("dpkg-deb", "--info", str(path), "md5sums", timeout=60)
-            lists.append(done.check(LabError))
-    found: dict[str, set[str]] = {}
-    for md5, name in PROGRAM.findall("\n".join(lists)):
-        found.setdefault(f"/usr/{name}", set()).add(md5)
-    return {name: " ".join(sorted(versions)) for name, versions in found.items()}
+            result = run_here("dpkg-deb", "--info", str(path), "md5sums", timeout=60)
+            md5sums_files.append(result.check(LabError))
+    versions_by_path: dict[str, set[str]] = {}
+    for md5, name in PROGRAM.findall("\n".join(md5sums_files)):
+        versions_by_path.setdefault(f"/usr/{name}", set()).add(md5)
+    return {name: " ".join(sorted(versions)) for name, versions in versions_by_path.items()}
 
 
-def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[str]:
+def find_changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[str]:
     """Return a node's changed programs, or its folders that became links.
 
     `root` and `golden` are the root folders of a node and of the golden image. `expected` is the
-    result of `checksums`.
+    result of `read_checksums`.
     """
     by_folder: dict[str, list[str]] = {}
     for path in expected:
@@ -75,9 +75,11 @@ def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[st
     changed = set()
     for folder, paths in by_folder.items():
         try:
-            with _held(root, folder) as place:
+            with _pin_folder(root, folder) as place:
                 for path in paths:
-                    if _differs(f"{place}/{os.path.basename(path)}", golden + path, expected[path]):
+                    if _is_changed(
+                        f"{place}/{os.path.basename(path)}", golden + path, expected[path]
+                    ):
                         changed.add(path)
         except NotADirectoryError as error:
             changed.add(error.filename)
@@ -85,8 +87,8 @@ def changed_programs(root: str, golden: str, expected: dict[str, str]) -> set[st
 
 
 @contextmanager
-def _held(root: str, folder: str) -> Iterator[str]:
-    """Give a path that stays this folder of a node. Raises NotADirectoryError for a link.
+def _pin_folder(root: str, folder: str) -> Iterator[str]:
+    """Yield a path that keeps leading to this folder of a node, or raise NotADirectoryError.
 
     A running node can put a link on the way at any moment, and root would follow it to the
     machine's own files. So each folder is opened from the one above it.
@@ -107,15 +109,15 @@ def _held(root: str, folder: str) -> Iterator[str]:
         yield place
 
 
-def _differs(path: str, original: str, md5: str) -> bool:
+def _is_changed(path: str, original: str, md5: str) -> bool:
     """True if a file exists, and is neither the image's `original` nor has a checksum of `md5`."""
-    found = _lstat(path)
-    if found is None:
+    status = _lstat(path)
+    if status is None:
         return False
     golden = _lstat(original)
-    if golden and _identity(found) == _identity(golden):
+    if golden and _get_fingerprint(status) == _get_fingerprint(golden):
         return False
-    if not stat.S_ISREG(found.st_mode) or found.st_size > LARGEST:
+    if not stat.S_ISREG(status.st_mode) or status.st_size > LARGEST:
         return True
     with open_file(Path(path), os.O_RDONLY) as file:
         return hashlib.md5(file.read(LARGEST)).hexdigest() not in md5.split()
@@ -128,34 +130,34 @@ def _lstat(path: str) -> os.stat_result | None:
         return None
 
 
-def _identity(file: os.stat_result) -> tuple[int, int]:
-    """Size and ctime: every write changes the ctime, and no node can set it (inode(7))."""
+def _get_fingerprint(file: os.stat_result) -> tuple[int, int]:
+    """Return size and ctime. Every write changes the ctime, and no node can set it (inode(7))."""
     return file.st_size, file.st_ctime_ns
 
 
-def _kept_checksums(image: Path, records: Path) -> dict[str, str]:
-    """The `checksums` of the image. They take a second, so the lab keeps them among its records.
+def _load_checksums(image: Path, records: Path) -> dict[str, str]:
+    """Return the image's checksums from the lab's records, or compute them, which takes a second.
 
     They hold until the image gets another chapter's repository. It never loses one.
     """
     record = records / f"checksums-{len(list((image / 'repo').glob('*/Packages')))}.json"
-    found = read_record(record, dict[str, str], fix="halab down")
-    if found is None:
-        found = checksums(image)
-        write_record(record, found)
-    return found
+    md5_by_path = read_record(record, dict[str, str], fix="halab down")
+    if md5_by_path is None:
+        md5_by_path = read_checksums(image)
+        write_record(record, md5_by_path)
+    return md5_by_path
 
 
 def main() -> None:
     """Print the changes on all containers that run."""
     lab = current()
     image = Path(lab.host.record.image)
-    expected = _kept_checksums(image, lab.host.paths.records) | NO_PRELOAD
+    expected = _load_checksums(image, lab.host.paths.records) | NO_PRELOAD
     written, programs = {}, set()
     for node in lab.settings.identities:
-        if first := first_process(node.name):
+        if pid := first_process(node.name):
             written[node.name] = lab.engine.own_files(node)
-            programs |= changed_programs(f"/proc/{first}/root", str(image / "rootfs"), expected)
+            programs |= find_changed_programs(f"/proc/{pid}/root", str(image / "rootfs"), expected)
     print(Changes(written=written, programs=sorted(programs)).model_dump_json(indent=1))
 
 

@@ -25,9 +25,9 @@ from halabctl.classroom.graders.pool import Began, Graded, Submit
 from halabctl.classroom.job import Job, digest_course
 from halabctl.code_folders import PACKAGES
 
-#: Addresses of schedulers to which nobody can read our connection: it is encrypted, or it stays on
+#: The addresses of schedulers where nobody can listen in: the connection is encrypted, or stays on
 #: this machine (distributed, "Communications").
-SAFE = re.compile(r"tls://|inproc://|tcp://(127\.|localhost:|\[::1\])")
+SAFE_ADDRESS = re.compile(r"tls://|inproc://|tcp://(127\.|localhost:|\[::1\])")
 #: Settings that the scheduler should have. With the first, students wait at the scheduler until a
 #: worker is free. With the second, one more worker tries a student whose worker died.
 SETTINGS = {"worker-saturation": 1.0, "allowed-failures": 1}
@@ -35,13 +35,13 @@ DIFFERS = "has another version of the course, or nodes of another Debian release
 
 
 @contextmanager
-def connected(address: str) -> Iterator[Client]:
+def connect(address: str) -> Iterator[Client]:
     """Yield a client of the scheduler at this address.
 
     Raises UsageError if the connection is not encrypted, or if no scheduler answers. Raises
     LabError if the block fails after the connection was lost.
     """
-    if not SAFE.match(address):
+    if not SAFE_ADDRESS.match(address):
         raise UsageError(
             f"the connection to {address} is not encrypted",
             fix="start the scheduler with --protocol tls, and use its tls:// address",
@@ -64,26 +64,28 @@ def connected(address: str) -> Iterator[Client]:
             ) from None
 
 
-def advice(client: Client) -> list[str]:
+def list_warnings(client: Client) -> list[str]:
     """Return a sentence for each wrong setting of the scheduler, and each worker that differs.
 
     Raises UsageError if all workers differ from this machine.
     """
-    found = client.run_on_scheduler(_settings)
+    settings = client.run_on_scheduler(_read_settings)
     sentences = [
-        f"the scheduler has {name} = {found[name]}; set it to {value}"
+        f"the scheduler has {name} = {settings[name]}; set it to {value}"
         for name, value in SETTINGS.items()
-        if found[name] != value
+        if settings[name] != value
     ]
-    versions = client.run(_version, on_error="return")
-    different = [worker for worker in versions if versions[worker] != _version()]
+    versions = client.run(_digest_installation, on_error="return")
+    different = [worker for worker in versions if versions[worker] != _digest_installation()]
     if versions and len(different) == len(versions):
         fix = "use the same commit and settings on all machines"
         raise UsageError(f"every worker {DIFFERS}", fix=fix)
-    return sentences + [f"the worker {one} {DIFFERS}, so it grades nobody" for one in different]
+    return sentences + [
+        f"the worker {worker} {DIFFERS}, so it grades nobody" for worker in different
+    ]
 
 
-def workers(client: Client, began: Began) -> Submit:
+def make_submitter(client: Client, began: Began) -> Submit:
     """Return a function that submits a job to the workers.
 
     The second attempt runs on another worker than the first one, if possible. If a worker dies, the
@@ -93,7 +95,7 @@ def workers(client: Client, began: Began) -> Submit:
     executor = client.get_executor(pure=False, retries=0)
     tried: dict[str, str] = {}  # student -> worker
 
-    def heard(event: tuple[float, tuple[str, str, str]]) -> None:
+    def on_chapter_began(event: tuple[float, tuple[str, str, str]]) -> None:
         _, (student, chapter, worker) = event
         tried[student] = worker
         began(student, chapter)
@@ -102,24 +104,24 @@ def workers(client: Client, began: Began) -> Submit:
         if client.status != "running":  # Dask would accept the job, and cancel it later
             raise ConnectionError(client.status)
         options: dict[str, object] = {"key": f"grade-{job.digest[:16]}-{attempt}"}
-        known = client.scheduler_info(n_workers=-1)["workers"]
-        others = [worker for worker in known if worker != tried.get(job.student)]
-        if attempt > 1 and others:
-            options |= {"workers": others, "allow_other_workers": True}
-        return executor.submit(_grade, job, topic, _version(), **options)
+        all_workers = client.scheduler_info(n_workers=-1)["workers"]
+        untried = [worker for worker in all_workers if worker != tried.get(job.student)]
+        if attempt > 1 and untried:
+            options |= {"workers": untried, "allow_other_workers": True}
+        return executor.submit(_grade, job, topic, _digest_installation(), **options)
 
-    client.subscribe_topic(topic, heard)
+    client.subscribe_topic(topic, on_chapter_began)
     return submit
 
 
-def _settings() -> dict[str, object]:
-    """What the scheduler is configured with; it runs this function."""
+def _read_settings() -> dict[str, object]:
+    """Return the scheduler's values for our `SETTINGS`. This function runs on the scheduler."""
     return {name: dask.config.get(f"distributed.scheduler.{name}") for name in SETTINGS}
 
 
 @cache
-def _version() -> str:
-    """A digest of what decides a grade here: halab, chapters, checks and the image's recipe."""
+def _digest_installation() -> str:
+    """Return a digest of what decides a grade here: halab, chapters, checks and the image."""
     own_files = course_digest.of_own_files()
     digest = hashlib.sha256(f"{version('halab')} {digest_course()} {own_files}".encode())
     for package in PACKAGES:
@@ -138,7 +140,7 @@ def _grade(job: Job, topic: str, expected: str) -> Graded:
     scheduler and exits. If it stayed, it would always be idle, and would get every student.
     """
     worker = get_worker()
-    if _version() != expected:
+    if _digest_installation() != expected:
         worker.loop.add_callback(worker.close, reason=f"this worker {DIFFERS}")
         raise Reschedule
     try:

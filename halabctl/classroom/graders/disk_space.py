@@ -19,10 +19,10 @@ FOR_FILES = 50 << 20
 
 def refuse_full(state: Path) -> None:
     """Raise DiskFull if the disk of the labs' `state`, or of temporary files, is almost full."""
-    for folder, least in ((state, FOR_LABS), (Path(tempfile.gettempdir()), FOR_FILES)):
+    for folder, needed in ((state, FOR_LABS), (Path(tempfile.gettempdir()), FOR_FILES)):
         existing = next(path for path in (folder, *folder.parents) if path.exists())
-        if shutil.disk_usage(existing).free < least:
+        if shutil.disk_usage(existing).free < needed:
             raise DiskFull(
-                f"less than {least >> 20} MiB is free on the disk of {folder}",
+                f"less than {needed >> 20} MiB is free on the disk of {folder}",
                 fix="free some space, and run the same command again",
             )

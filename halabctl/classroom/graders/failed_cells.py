@@ -1,4 +1,4 @@
-"""The first cells of an executed notebook that failed. Their text is the student's."""
+"""Find the first cells of an executed notebook that failed, for the student's page."""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -37,12 +37,14 @@ class FailedCell(BaseModel):
     follows_from: str = ""
 
 
-def failed_cells(executed: bytes, mistakes: Mapping[str, str] | None = None) -> list[FailedCell]:
-    """The first cells that failed, and all that did not end; none if the notebook is damaged.
+def find_failed_cells(
+    executed: bytes, mistakes: Mapping[str, str] | None = None
+) -> list[FailedCell]:
+    """Return the first cells that failed, and all that did not end; none for a damaged notebook.
 
     `mistakes` has the id of each cell of a wrong or missing answer -> the name of its exercise.
     """
-    found: list[FailedCell] = []
+    failures: list[FailedCell] = []
     mistakes = mistakes or {}
     exercise = last_mistake = ""  # the last exercise so far, and the last one with a mistake
     with suppress(StudentError, TypeError, AttributeError):
@@ -51,27 +53,29 @@ def failed_cells(executed: bytes, mistakes: Mapping[str, str] | None = None) -> 
             if cell_matching.is_exercise(cell):
                 exercise = shorten(cell_matching.grade_id(cell))
                 name = f'the cell of the exercise "{exercise}"'
-            error, timed_out = _error(cell), _has_timed_out(cell)
-            if timed_out or (error and len(found) < MAX_CELLS and not _is_expected(cell)):
+            error, timed_out = _describe_error(cell), _has_timed_out(cell)
+            if timed_out or (error and len(failures) < MAX_CELLS and not _is_expected(cell)):
                 source, error = shorten(cell.source), error or OUT_OF_TIME
-                found.append(FailedCell(name=name, source=source, error=error, timed_out=timed_out))
+                failures.append(
+                    FailedCell(name=name, source=source, error=error, timed_out=timed_out)
+                )
                 # Nobody has judged a cell that the student added, so its error may be its own.
                 if cell.id not in mistakes and cell_matching.ADDED not in cell.id:
-                    found[-1].follows_from = last_mistake
+                    failures[-1].follows_from = last_mistake
             last_mistake = mistakes.get(cell.id, last_mistake)
-    return found
+    return failures
 
 
 def _has_timed_out(cell: NotebookNode) -> bool:
-    """Whether the time limit of a cell, or that of its shell, has ended it."""
+    """Tell whether the time limit of a cell, or that of its shell, has ended it."""
     for output in cell.get("outputs", []):
         if OUT_OF_TIME in output.get("text", "") or TOO_LATE in output.get("evalue", ""):
             return True
     return False
 
 
-def _error(cell: NotebookNode) -> str:
-    """The last lines that a failed cell printed, and its error; empty if it did not fail."""
+def _describe_error(cell: NotebookNode) -> str:
+    """Return the last lines that a failed cell printed, and its error; empty if it did not fail."""
     outputs = cell.get("outputs", [])
     printed = "".join(output.get("text", "") for output in outputs)
     last_lines = "\n".join(printed.splitlines()[-5:])[-MAX_CHARACTERS:]
@@ -88,18 +92,27 @@ def _error(cell: NotebookNode) -> str:
 
 
 def _is_expected(cell: NotebookNode) -> bool:
-    """True for a cell without an answer, and for one that only fails in the lab of a grading."""
-    meant_to_fail = cell.metadata.get("tags", []).count("raises-exception") > 1
+    """Tell whether a cell's error is no news: it has no answer, is meant to fail, or calls halab.
+
+    Those calls, such as `halab.reset`, fail only in a grading lab.
+    """
+    # The grader adds this tag to every cell, so a cell that the course marks has it twice.
+    is_meant_to_fail = cell.metadata.get("tags", []).count("raises-exception") > 1
     lines = [line for line in cell.source.splitlines() if line.strip() not in ("", "import halab")]
     calls = (*choosing.ALLOWED, "halab.points(")
-    allowed = all(line.removeprefix("!").startswith(calls) for line in lines)
-    # The kernel has refused it, with what it knows of the exercise and of the nodes' names.
-    unanswered = own_answers.NO_ANSWER in _error(cell)
-    return meant_to_fail or allowed or unanswered or chapters.MISSING in map(str.strip, lines)
+    has_only_such_calls = all(line.removeprefix("!").startswith(calls) for line in lines)
+    # The kernel refuses to run an exercise that it finds unanswered.
+    is_unanswered = own_answers.NO_ANSWER in _describe_error(cell)
+    return (
+        is_meant_to_fail
+        or has_only_such_calls
+        or is_unanswered
+        or chapters.MISSING in map(str.strip, lines)
+    )
 
 
 def shorten(text: str, limit: int = MAX_CHARACTERS) -> str:
     """Return the beginning of a student's text, without colours and other control characters."""
     shown = click.unstyle(text).strip().expandtabs()
     shown = shown if len(shown) <= limit else f"{shown[:limit]}…"
-    return "".join(one if one.isprintable() or one == "\n" else "?" for one in shown)
+    return "".join(char if char.isprintable() or char == "\n" else "?" for char in shown)

@@ -30,7 +30,7 @@ from halabctl.classroom.graders.grading_lab import (
     HELD_BACK,
     REPEATED,
     CheckCrashed,
-    Commands,
+    GradingLab,
 )
 from halabctl.classroom.job import Job, Outcome
 
@@ -46,7 +46,7 @@ def grade(folder: Path) -> Outcome:
     if job.withheld or not job.notebooks:  # without evidence, so that an earlier grade stays
         return Outcome(student=job.student, digest=job.digest, notes=job.notes, error=job.withheld)
     lab_name = f"grade-{job.digest[:6]}-{os.getpid()}"  # another one at each attempt
-    lab = Commands({"HALAB_NAME": lab_name, **job.variant.environment}, folder)
+    lab = GradingLab({"HALAB_NAME": lab_name, **job.variant.environment}, folder)
     grading_lab.write_folder(folder / EXECUTED, {})
     grading_lab.write_folder(folder / REPEATED, {})
     grading_lab.write_folder(folder / HELD_BACK, job.checks)
@@ -61,30 +61,32 @@ def grade(folder: Path) -> Outcome:
     return outcome
 
 
-def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
+def _grade_chapters(lab: GradingLab, job: Job, outcome: Outcome) -> None:
     """Run and check each chapter of a job, and add the verdicts to its outcome.
 
     Ends early when the student changed a program that the checks run. Raises LabError.
     """
     held_back = lab.folder / HELD_BACK if job.checks else None
-    passed, last = dict(job.passed), None
+    passed, previous = dict(job.passed), None
     for chapter in job.notebooks:
         print(chapter, flush=True)
-        usable = _with_same_settings(passed, chapter)
-        is_there = last in usable and chapters.goes_on(chapter, last)
-        is_own = is_there or grading_lab.rebuild_own_cluster(lab, chapter, usable, held_back)
-        if not is_own:
+        usable = _select_same_settings(passed, chapter)
+        continues_cluster = previous in usable and chapters.goes_on(chapter, previous)
+        is_own_cluster = continues_cluster or grading_lab.rebuild_own_cluster(
+            lab, chapter, usable, held_back
+        )
+        if not is_own_cluster:
             grading_lab.begin_in_new_lab(lab, chapter)
-        last = chapter
+        previous = chapter
         second = second_pass.SecondPass(lab, job, chapter, held_back)
-        if is_own:
+        if is_own_cluster:
             second.keep_start(usable)
         grading_lab.fetch_packages(lab, chapter)
         grading_lab.run_notebook(lab, chapter, job.notebooks[chapter], lab.folder / EXECUTED)
         verdicts = _check_chapter(lab, chapter, held_back, outcome)
         if outcome.error or chapter == list(job.notebooks)[-1]:  # a second pass ends this lab
             nodes = Settings(**job.variant.model_dump()).identities[: lab.host.settings.nodes]
-            lab.keep_files([node.name for node in nodes])
+            lab.save_node_files([node.name for node in nodes])
             _rule_out_the_machine(lab, outcome)
         if outcome.error:
             return
@@ -95,7 +97,7 @@ def _grade_chapters(lab: Commands, job: Job, outcome: Outcome) -> None:
 
 
 def _check_chapter(
-    lab: Commands, chapter: str, held_back: Path | None, outcome: Outcome
+    lab: GradingLab, chapter: str, held_back: Path | None, outcome: Outcome
 ) -> Chapter | None:
     """Check a chapter whose notebook has just run, and add its verdicts to the outcome.
 
@@ -110,7 +112,7 @@ def _check_chapter(
         return None
     if lab.host.settings.capabilities.boots_kernel:
         outcome.notes.append(f"{chapter}: {_NOT_COMPARED}")
-    elif changed := lab.changed_programs():
+    elif changed := lab.find_changed_programs():
         outcome.error = f"{chapter}: the student changed Debian's {', '.join(changed[:5])}"
         outcome.report = None
         return None
@@ -119,17 +121,17 @@ def _check_chapter(
     return report.chapter(chapter)
 
 
-def _with_same_settings(passed: dict[str, str], chapter: str) -> dict[str, str]:
-    """The passed notebooks whose lab has the settings that this chapter demands."""
+def _select_same_settings(passed: dict[str, str], chapter: str) -> dict[str, str]:
+    """Return the passed notebooks whose lab has the settings that this chapter demands."""
     lacking = partial(chapters.lacking_settings, settings=load())
     return {name: text for name, text in passed.items() if lacking(name) == lacking(chapter)}
 
 
-def _rule_out_the_machine(lab: Commands, outcome: Outcome) -> None:
+def _rule_out_the_machine(lab: GradingLab, outcome: Outcome) -> None:
     """Raise LabError if the student's nodes did not run, and halab cannot start any either."""
-    verdicts = {one.id: one.verdict for chapter in outcome.chapters for one in chapter.checks}
+    verdicts = {check.id: check.verdict for chapter in outcome.chapters for check in chapter.checks}
     if verdicts.get(RUNNING, "passed") != "passed" and (lab.run("down", "--yes") or lab.run("up")):
-        raise LabError(f"this machine cannot start nodes: {lab.said}")
+        raise LabError(f"this machine cannot start nodes: {lab.last_output}")
 
 
 def _interrupt_once(number: int, frame: object) -> None:

@@ -25,11 +25,11 @@ from halabctl.root_side.isolation import cgroups
 from halabctl.run import other_labs
 
 #: Seconds that the notebook of a chapter may take. Then it is interrupted, and graded as it is.
-NOTEBOOK = 900
+NOTEBOOK_SECONDS = 900
 #: Seconds that any other command may take.
-COMMAND = 600
+COMMAND_SECONDS = 600
 #: Packs the journal of a node and the paths that follow, without keys.
-FILES = """
+PACK_NODE_FILES = """
 cd /; journalctl --boot --no-pager --lines=5000 > /run/journal.txt
 tar --create --gzip --ignore-failed-read --exclude=authkey --exclude=*.key run/journal.txt"""
 #: In the folder of a job: the executed notebooks, the held-back checks, and the notebook that runs.
@@ -37,7 +37,7 @@ EXECUTED, HELD_BACK, SCRATCH = "executed", "checks", "scratch"
 #: For the files of the chapters that run only to build the cluster. It is no evidence.
 REPEATED = "repeated"
 #: So much of an output counts, in bytes.
-MOST = 50_000_000
+MOST_BYTES = 50_000_000
 
 
 class CheckCrashed(LabError):
@@ -45,16 +45,17 @@ class CheckCrashed(LabError):
 
 
 def rebuild_own_cluster(
-    lab: Commands, chapter: str, passed: dict[str, str], held_back: Path | None
+    lab: GradingLab, chapter: str, passed: dict[str, str], held_back: Path | None
 ) -> bool:
-    """Repeat the passed notebooks that lead to a chapter. False if none does, or one now fails.
+    """Run the passed notebooks that lead to a chapter again, and tell whether that worked.
 
-    Their checks run too, because these leave traces, such as a reboot. Their grades stay.
+    It has not if there are none, or if one now lacks points. Their checks run too, because these
+    leave traces, such as a reboot. Their grades stay.
     """
-    way = chapters.leading_to(chapter, passed)
-    if way:
-        begin_in_new_lab(lab, way[0])
-    for name in way:
+    earlier_chapters = chapters.leading_to(chapter, passed)
+    if earlier_chapters:
+        begin_in_new_lab(lab, earlier_chapters[0])
+    for name in earlier_chapters:
         fetch_packages(lab, name)
         run_notebook(lab, name, passed[name], lab.folder / REPEATED)
         try:
@@ -62,48 +63,48 @@ def rebuild_own_cluster(
                 return False
         except StudentError:
             return False
-    return bool(way)
+    return bool(earlier_chapters)
 
 
-def begin_in_new_lab(lab: Commands, chapter: str) -> None:
+def begin_in_new_lab(lab: GradingLab, chapter: str) -> None:
     """Bring a new lab to the start of a chapter with our solutions, and confine it.
 
     In the old lab, a program that the student left behind could read them. Raises LabError.
     """
     if lab.is_used and lab.run("down", "--yes"):
-        raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
-    lab.fit_to(chapter)
+        raise LabError(f"the lab did not reach the start of {chapter}: {lab.last_output}")
+    lab.apply_chapter_settings(chapter)
     reset_and_confine(lab, chapter)
 
 
-def reset_and_confine(lab: Commands, chapter: str) -> None:
+def reset_and_confine(lab: GradingLab, chapter: str) -> None:
     """Bring a lab in which no hand-in has run to the start of a chapter. Raises LabError."""
-    if lab.run("reset", chapter, limit=COMMAND * len(chapter_choice.up_to(chapter))):
-        raise LabError(f"the lab did not reach the start of {chapter}: {lab.said}")
+    if lab.run("reset", chapter, limit=COMMAND_SECONDS * len(chapter_choice.up_to(chapter))):
+        raise LabError(f"the lab did not reach the start of {chapter}: {lab.last_output}")
     sandbox.confine(lab.host)
 
 
-def fetch_packages(lab: Commands, chapter: str) -> None:
-    """A confined notebook cannot ask for them, and a failed download must cost no points.
+def fetch_packages(lab: GradingLab, chapter: str) -> None:
+    """Download a chapter's packages before its notebook runs. Raises LabError.
 
-    Raises LabError.
+    A confined notebook cannot ask for them, and a failed download must cost no points.
     """
-    record = chapters.all_manifests()[chapter]
-    if chapter_packages.wanted(record):
+    manifest = chapters.all_manifests()[chapter]
+    if chapter_packages.wanted(manifest):
         image = Path(lab.host.record.image)
-        chapter_packages.fetch(image, lab.host.settings, record, lambda text: None)
+        chapter_packages.fetch(image, lab.host.settings, manifest, lambda text: None)
 
 
 def get_notebook_limit(chapter: str) -> float:
     """Return the seconds that all cells of a chapter may take together."""
-    return 60 * chapters.all_manifests()[chapter].minutes or NOTEBOOK
+    return 60 * chapters.all_manifests()[chapter].minutes or NOTEBOOK_SECONDS
 
 
-def run_notebook(lab: Commands, chapter: str, notebook: str, into: Path) -> None:
+def run_notebook(lab: GradingLab, chapter: str, notebook: str, into: Path) -> None:
     """Run the student's notebook of a chapter. Raises LabError when not even its first cell ran."""
     file = f"{chapter}.ipynb"
     scratch, executed = lab.folder / SCRATCH, into / file
-    with sandbox.in_memory(scratch):
+    with sandbox.mount_scratch(scratch):
         # The notebook may write to these two folders. It sees nothing else of the job.
         write_folder(scratch / "in", {file: demonstrations.skipped(notebook, chapter)})
         write_folder(scratch / "out", {})
@@ -114,13 +115,13 @@ def run_notebook(lab: Commands, chapter: str, notebook: str, into: Path) -> None
             confined=True,
         )
         with suppress(OSError), open_file(scratch / "out" / file, os.O_RDONLY) as result:
-            executed.write_bytes(result.read(MOST))
-    if status and not _began(executed):
-        raise LabError(f"{chapter} did not run: {lab.said}")
+            executed.write_bytes(result.read(MOST_BYTES))
+    if status and not _has_begun(executed):
+        raise LabError(f"{chapter} did not run: {lab.last_output}")
 
 
-class Commands:
-    """The commands of halab on one lab. Their output goes to `log` in a folder."""
+class GradingLab:
+    """The lab of one grading. It runs halab's commands, whose output goes to `log` in a folder."""
 
     #: True if the last command was interrupted at its limit.
     timed_out = False
@@ -129,24 +130,28 @@ class Commands:
 
     def __init__(self, settings: dict[str, str], folder: Path) -> None:
         self.name, self.folder = settings["HALAB_NAME"], folder
-        self.env = self._usual = {**os.environ, **settings}
+        self.env = self._default_env = {**os.environ, **settings}
         self.host = Host(load().model_copy(update={"name": self.name}))
 
-    def fit_to(self, chapter: str) -> None:
+    def apply_chapter_settings(self, chapter: str) -> None:
         """Give the next lab the settings that a chapter demands."""
-        other = chapters.lacking_settings(chapter, load())
-        self.env = self._usual | chapters.as_variables(other)
-        self.host = Host(load().model_copy(update={"name": self.name, **other}))
+        changes = chapters.lacking_settings(chapter, load())
+        self.env = self._default_env | chapters.as_variables(changes)
+        self.host = Host(load().model_copy(update={"name": self.name, **changes}))
 
     def run(
-        self, *argv: str, limit: float = COMMAND, confined: bool = False, inside: bool = False
+        self,
+        *argv: str,
+        limit: float = COMMAND_SECONDS,
+        confined: bool = False,
+        inside: bool = False,
     ) -> int:
         """Run a command, and interrupt it after `limit` seconds. Returns its exit status.
 
         `confined`: the limits of the lab are also those of the command. `inside`: start it on the
         machine's side, which saves the start of a second Python. Raises HostDown.
         """
-        command = self._inside("halab", *argv) if inside else python("halab", *argv)
+        command = self._build_inside_command("halab", *argv) if inside else python("halab", *argv)
         with (self.folder / "log").open("a") as log:
             log.write(f"$ halab {' '.join(argv)}\n")
             log.flush()
@@ -172,68 +177,72 @@ class Commands:
         """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
         other_labs.remove(self.name)
 
-    def _inside(self, module: str, *argv: str) -> list[str]:
-        """The command line that runs a module on the machine's side. Raises HostDown."""
+    def _build_inside_command(self, module: str, *argv: str) -> list[str]:
+        """Return the command line that runs a module on the machine's side. Raises HostDown."""
         return self.host.command_inside(*python(module, *argv), as_root=True)
 
     def join_limits(self) -> None:
         """Give this process the lab's limits, and one for files: notebooks can write to the log."""
         cgroups.enter(self.name)
-        resource.setrlimit(resource.RLIMIT_FSIZE, (sandbox.ROOM, sandbox.ROOM))
+        resource.setrlimit(resource.RLIMIT_FSIZE, (sandbox.ROOM_BYTES, sandbox.ROOM_BYTES))
 
-    def grade(self, chapter: str, more: Path | None, into: Path) -> Report:
-        """Grade a chapter, also with the checks in `more`.
+    def grade(self, chapter: str, held_back: Path | None, into: Path) -> Report:
+        """Grade a chapter, also with the checks in `held_back`, and put its files `into` a folder.
 
         Raises StudentError if the student's work prevents a grade, LabError if the lab failed.
         """
         path = into / f"{chapter}.json"
         options = ["--evidence", str(into / f"{chapter}.answers")]
-        options += ["--checks", str(more)] if more else []
+        options += ["--checks", str(held_back)] if held_back else []
         may_be_emulated = self.host.settings.capabilities.boots_kernel
-        limit = COMMAND * SLOWNESS["tcg"] if may_be_emulated else COMMAND
+        limit = COMMAND_SECONDS * SLOWNESS["tcg"] if may_be_emulated else COMMAND_SECONDS
         status = self.run("check", chapter, "--json", str(path), *options, limit=limit, inside=True)
         if status in (0, 1) and path.exists():
             return Report.load(path)
         if status == StudentError.exit_code:
-            raise StudentError(self.said)
+            raise StudentError(self.last_output)
         if path.exists() and (crash := Report.load(path).chapter(chapter).crash_text):
             raise CheckCrashed(f"{chapter}: {crash}")
-        raise LabError(f"{chapter} has no verdicts: {self.said}")
+        raise LabError(f"{chapter} has no verdicts: {self.last_output}")
 
     @property
-    def said(self) -> str:
+    def last_output(self) -> str:
         """What the last command printed, at most its last 300 characters."""
-        _, _, said = (self.folder / "log").read_text(errors="replace").rpartition("$ halab ")
-        return " ".join(said.partition("\n")[2].split())[-300:]
+        _, _, last_command = (
+            (self.folder / "log").read_text(errors="replace").rpartition("$ halab ")
+        )
+        return " ".join(last_command.partition("\n")[2].split())[-300:]
 
-    def changed_programs(self) -> list[str]:
+    def find_changed_programs(self) -> list[str]:
         """Return the programs of Debian's packages that somebody changed on a node.
 
         The checks run them. `changed-files.json` gets all files that differ from the golden image.
         Raises LabError.
         """
-        printed = self._output(self._inside("halabctl.classroom.graders.changed_files"))
+        printed = self._capture_output(
+            self._build_inside_command("halabctl.classroom.graders.changed_files")
+        )
         (self.folder / "changed-files.json").write_bytes(printed)
         try:
             return Changes.model_validate_json(printed).programs
         except ValueError:
             raise LabError("halab could not compare the nodes' programs with Debian's") from None
 
-    def keep_files(self, nodes: list[str]) -> None:
+    def save_node_files(self, nodes: list[str]) -> None:
         """Save the configuration and the logs of each node that answers, in `NODE.tar.gz`.
 
         They are for the teacher to read; no verdict depends on them.
         """
         paths = [
-            path[1:] for record in chapters.all_manifests().values() for path in record.evidence
+            path[1:] for manifest in chapters.all_manifests().values() for path in manifest.evidence
         ]
         for node in nodes:
-            ssh = python("halab", "ssh", node, " ".join([FILES, *paths]))
-            packed = self._output(self.host.command_inside(*ssh, as_root=False))
+            ssh = python("halab", "ssh", node, " ".join([PACK_NODE_FILES, *paths]))
+            packed = self._capture_output(self.host.command_inside(*ssh, as_root=False))
             (self.folder / f"{node}.tar.gz").write_bytes(packed)
 
-    def _output(self, command: list[str]) -> bytes:
-        """Run a command for a minute at most, and return what it prints, up to `MOST` bytes."""
+    def _capture_output(self, command: list[str]) -> bytes:
+        """Run a command for a minute at most, and return what it prints, up to `MOST_BYTES` bytes."""
         with subprocess.Popen(
             ["timeout", f"{seconds(60):g}", *command],
             env=self.env,
@@ -242,7 +251,7 @@ class Commands:
             stderr=subprocess.DEVNULL,
         ) as process:
             assert process.stdout
-            printed = process.stdout.read(MOST)
+            printed = process.stdout.read(MOST_BYTES)
             process.terminate()
         return printed
 
@@ -257,11 +266,11 @@ def end_process(process: subprocess.Popen) -> None:
         process.wait()
 
 
-def _began(executed: Path) -> bool:
-    """True when a cell of this notebook ran. What a student can cause only happens after that."""
+def _has_begun(executed: Path) -> bool:
+    """Tell whether any cell of a notebook ran. A failure before that cannot be the student's."""
     try:
         with open_file(executed, os.O_RDONLY) as file:
-            cells = json.loads(file.read(MOST))["cells"]
+            cells = json.loads(file.read(MOST_BYTES))["cells"]
         return any(cell.get("execution_count") for cell in cells)
     except OSError:
         return False

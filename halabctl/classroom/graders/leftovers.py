@@ -22,17 +22,21 @@ def remove() -> list[str]:
     The temporary folders of such processes are removed, too, if they belong to us.
     """
     for folder in Path(tempfile.gettempdir()).iterdir():
-        ours = FOLDER.fullmatch(folder.name)
-        if ours and not other_labs.is_halab(int(ours[1])) and folder.lstat().st_uid in _our_users():
+        match = FOLDER.fullmatch(folder.name)
+        if (
+            match
+            and not other_labs.is_halab(int(match[1]))
+            and folder.lstat().st_uid in _list_possible_owners()
+        ):
             shutil.rmtree(folder, ignore_errors=True)
     return remove_labs()
 
 
 def remove_labs() -> list[str]:
-    """End the same labs as `remove`, but leave the temporary folders."""
+    """End each grading lab whose process no longer runs, and return the names of these labs."""
     return other_labs.remove_orphans(NAME)
 
 
-def _our_users() -> tuple[int, int]:
+def _list_possible_owners() -> tuple[int, int]:
     """The possible owners of such a folder: root makes it and gives it to the caller."""
     return os.geteuid(), caller().pw_uid

@@ -56,17 +56,18 @@ class Mending:
         settled = set(self.replaced)
         for number, suspect in enumerate(suspects):
             trial = settled | set(suspects[number + 1 :])
-            has_failed_so = suspect is suspects[-1] and not settled.intersection(suspects)
-            if not has_failed_so:
+            # If no suspect is replaced yet, the last one's trial is the run that has just failed.
+            is_trial_known = suspect is suspects[-1] and not settled.intersection(suspects)
+            if not is_trial_known:
                 self._repeat(trial, end)
-            if has_failed_so or self.find_failing([suspect]):
+            if is_trial_known or self.find_failing([suspect]):
                 settled.add(suspect)
         self._repeat(settled, end)
 
     def _repeat(self, replaced: set[RequiredExercise], end: int) -> None:
         """Use our solutions for these exercises, and repeat the cells from the first change on.
 
-        The option `--exercise` of a cell takes the last try back.
+        A repeated cell first undoes its last try, because it has the option `--exercise`.
         """
         changed, self.replaced = self.replaced ^ replaced, set(replaced)
         starts = [self.positions[cell] for exercise in changed for cell in exercise.cells]

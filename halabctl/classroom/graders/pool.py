@@ -49,8 +49,8 @@ Submit = Callable[[Job, int], Future[Graded]]
 
 
 @contextmanager
-def this_machine(labs: int, began: Began) -> Iterator[Submit]:
-    """Grade on this machine, with `labs` labs side by side."""
+def open_local_pool(labs: int, began: Began) -> Iterator[Submit]:
+    """Yield a function that submits jobs to this machine, which runs `labs` labs side by side."""
     threads = ThreadPoolExecutor(labs, thread_name_prefix="lab")
     try:
         yield lambda job, attempt: threads.submit(grade, job, began)
@@ -68,20 +68,21 @@ def grade_all(jobs: list[Job], submit: Submit) -> Iterator[Graded]:
     Students who met a full disk come last and one at a time, as one of them may have filled it.
     """
     running = {submit(job, 1): (job, 1) for job in jobs}
-    alone: list[tuple[Job, int]] = []
-    while running or alone:
+    after_full_disk: list[tuple[Job, int]] = []
+    while running or after_full_disk:
         if not running:
-            job, attempt = alone.pop(0)
+            job, attempt = after_full_disk.pop(0)
             running[submit(job, attempt)] = (job, attempt)
         done = wait(running, return_when=FIRST_COMPLETED).done
         for future in sorted(done, key=Future.cancelled):  # results first: `submit` may fail
             job, attempt = running.pop(future)
-            # Whatever it is, it is not the student's. A lost scheduler cancels everything.
+            # A student's mistake gives verdicts, never an exception.
+            # A lost scheduler cancels all futures.
             error = CancelledError("lost") if future.cancelled() else future.exception()
             if not error:
                 yield future.result()
             elif attempt < ATTEMPTS and isinstance(error, DiskFull):
-                alone.append((job, attempt + 1))
+                after_full_disk.append((job, attempt + 1))
             elif attempt < ATTEMPTS:
                 running[submit(job, attempt + 1)] = (job, attempt + 1)
             else:
@@ -93,7 +94,7 @@ def grade_all(jobs: list[Job], submit: Submit) -> Iterator[Graded]:
 def grade(job: Job, began: Began) -> Graded:
     """Grade a student in a process of its own. Raises LabError when there are no verdicts."""
 
-    def chapter(name: str) -> None:
+    def on_chapter(name: str) -> None:
         began(job.student, name)
 
     require_space()
@@ -102,30 +103,32 @@ def grade(job: Job, began: Began) -> Graded:
         user = caller()  # halab writes reports as this user
         os.chown(folder, user.pw_uid, user.pw_gid)
         (folder / "job.json").write_text(job.model_dump_json())
-        deadline = 2 * _deadline([*job.notebooks, *job.passed])  # each may get a second pass
+        deadline = 2 * _compute_deadline(
+            [*job.notebooks, *job.passed]
+        )  # each may get a second pass
         try:
             command = python("halabctl.classroom.graders.grade_one", str(folder))
             with (folder / "log").open("a") as log:
-                _run(command, deadline, chapter, log)
+                _run(command, deadline, on_chapter, log)
             outcome = Outcome.model_validate_json((folder / "outcome.json").read_text())
         except subprocess.TimeoutExpired:
             why = f"the lab of {job.student} took longer than {deadline:g} s"
             raise LabError(why, fix="halab doctor") from None
         except OSError, ValueError:
-            last = _end_of(folder / "log")
+            last = _read_last_line(folder / "log")
             raise LabError(f"the lab of {job.student} failed: {last}", fix="halab doctor") from None
         if outcome.error and not outcome.has_evidence:  # that of an earlier grade stays
             return Graded(outcome, b"")
-        return Graded(outcome, _packed(folder, list(job.notebooks)))
+        return Graded(outcome, _pack_evidence(folder, list(job.notebooks)))
 
 
-def _deadline(names: list[str]) -> float:
-    """Seconds for one student. The time that a manifest gives its notebook comes on top."""
+def _compute_deadline(names: list[str]) -> float:
+    """Return the seconds that these chapters may take, with the time that their manifests add."""
     chapter_manifests = manifests.read_all()
-    further = sum(
+    extra_seconds = sum(
         60 * chapter_manifests[name].minutes for name in names if name in chapter_manifests
     )
-    return seconds(DEADLINE * max(1, len(names)) + further)
+    return seconds(DEADLINE * max(1, len(names)) + extra_seconds)
 
 
 def require_space() -> None:
@@ -140,8 +143,8 @@ def require_space() -> None:
         disk_space.refuse_full(state)
 
 
-def _packed(folder: Path, chapters: list[str]) -> bytes:
-    """The files of a graded student.
+def _pack_evidence(folder: Path, chapters: list[str]) -> bytes:
+    """Pack the files of a graded student into the evidence.
 
     Notebooks may have written anything into `executed`: links, endless files, deep folders.
     """
@@ -154,14 +157,16 @@ def _packed(folder: Path, chapters: list[str]) -> bytes:
     return packed.getvalue()
 
 
-def _run(command: list[str], deadline: float, line: Callable[[str], None], errors: IO[str]) -> None:
+def _run(
+    command: list[str], deadline: float, on_line: Callable[[str], None], errors: IO[str]
+) -> None:
     """Run a command in a session of its own, and end all of it at the deadline or on a full disk.
 
-    `line` gets each line that the command prints, and `errors` what it writes to stderr.
+    `on_line` gets each line that the command prints, and `errors` what it writes to stderr.
     """
     process = None
     try:
-        with other_labs.run_in_background(command, line, errors=errors) as process:
+        with other_labs.run_in_background(command, on_line, errors=errors) as process:
             _running.add(process)
             _wait(process, deadline)
     finally:
@@ -182,6 +187,6 @@ def _wait(process: subprocess.Popen, deadline: float) -> None:
             process.wait(space_guard.EVERY)
 
 
-def _end_of(log: Path) -> str:
+def _read_last_line(log: Path) -> str:
     lines = log.read_text(errors="replace").splitlines() if log.exists() else []
     return lines[-1] if lines else "it has no log"

@@ -49,8 +49,9 @@ def regrade(
     report = before.report
     if report:
         with tempfile.TemporaryDirectory(prefix="halab-again-") as folder:
-            report = _again(report, answers, checks, Path(folder))
-        if any(check.verdict == "error" for one in report.chapters for check in one.checks):
+            report = _rerun_checks(report, answers, checks, Path(folder))
+        checks_run = [check for chapter in report.chapters for check in chapter.checks]
+        if any(check.verdict == "error" for check in checks_run):
             return job, None
         if not _carry_over_credit(outcome, report, job):
             return job, None
@@ -85,8 +86,8 @@ def _carry_over_credit(stored: Outcome, report: Report, job: Job) -> bool:
     return True
 
 
-def changes_a_start(before: Outcome, after: Outcome) -> bool:
-    """True if a chapter would now begin on another cluster: on the student's, or on ours."""
+def has_changed_start(before: Outcome, after: Outcome) -> bool:
+    """Tell whether a chapter would now begin on another cluster: the student's own, or ours."""
     full_before = {chapter.name for chapter in before.chapters if chapter.is_full}
     full_after = {chapter.name for chapter in after.chapters if chapter.is_full}
     changed = full_before ^ full_after
@@ -95,16 +96,16 @@ def changes_a_start(before: Outcome, after: Outcome) -> bool:
     )
 
 
-def _again(report: Report, answers: str, checks: dict[str, str], folder: Path) -> Report:
-    """Grade the chapters of a report again from kept answers. `folder` is empty."""
-    path, kept, held_back = (folder / name for name in ("report.json", "answers", "checks"))
+def _rerun_checks(report: Report, answers: str, checks: dict[str, str], folder: Path) -> Report:
+    """Grade a report's chapters again from the cluster's recorded answers, in an empty folder."""
+    path, answers_path, held_back = (folder / name for name in ("report.json", "answers", "checks"))
     report.save(path)
-    kept.write_text(answers)
+    answers_path.write_text(answers)
     held_back.mkdir()
     for file, text in checks.items():
         (held_back / file).write_text(text)
     names = [chapter.name for chapter in report.chapters]
-    return runner.regrade(names, path, kept, more=held_back if checks else None)
+    return runner.regrade(names, path, answers_path, more=held_back if checks else None)
 
 
 def _read(archive: tarfile.TarFile, name: str) -> str:
@@ -113,11 +114,11 @@ def _read(archive: tarfile.TarFile, name: str) -> str:
     return file.read().decode() if file else ""
 
 
-def differences(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[str]:
-    """Say which verdicts of a class differ, one line for each. Both: student -> outcome."""
+def describe_changed_verdicts(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[str]:
+    """Return a line for each verdict that has changed. Both are student -> outcome."""
     lines = []
     for name, outcome in before.items():
-        old, new = _verdicts(outcome), _verdicts(after.get(name, outcome))
+        old, new = _summarize_verdicts(outcome), _summarize_verdicts(after.get(name, outcome))
         for check in sorted({*old, *new}):
             if old.get(check) != new.get(check):
                 change = f"{old.get(check, 'new')} -> {new.get(check, 'removed')}"
@@ -125,8 +126,8 @@ def differences(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[s
     return lines
 
 
-def changed_points(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[str]:
-    """One line for each chapter that had points, and has others now."""
+def describe_changed_points(before: dict[str, Outcome], after: dict[str, Outcome]) -> list[str]:
+    """Return a line for each chapter whose points have changed. Both are student -> outcome."""
     lines = []
     for name, outcome in after.items():
         if name not in before:
@@ -139,8 +140,8 @@ def changed_points(before: dict[str, Outcome], after: dict[str, Outcome]) -> lis
     return lines
 
 
-def _verdicts(outcome: Outcome) -> dict[str, str]:
-    """Check -> verdict and points."""
+def _summarize_verdicts(outcome: Outcome) -> dict[str, str]:
+    """Return each check's id -> its verdict and points, as a text."""
     return {
         check.id: f"{check.verdict} {check.score}"
         for chapter in outcome.chapters

@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 
 from halab.core.command import python
 from halab.core.errors import StudentError
-from halabctl.classroom.graders.grading_lab import Commands, end_process
+from halabctl.classroom.graders.grading_lab import GradingLab, end_process
 from halabctl.run.outcomes import CELL_SUCCEEDED
 
 
@@ -40,7 +40,7 @@ class RemoteKernel:
 
 
 @contextmanager
-def start_kernel(lab: Commands, seconds: float) -> Iterator[RemoteKernel]:
+def start_kernel(lab: GradingLab, seconds: float) -> Iterator[RemoteKernel]:
     """Give a kernel in a confined lab, which ends with the block. Raises HostDown."""
     process = subprocess.Popen(
         lab.host.command_inside(*python("halabctl.run.cell_runner")),

@@ -37,13 +37,13 @@ def find_required(notebook: NotebookNode, chapter: str, variant: Variant) -> lis
 
     The exam and the incidents have none.
     """
-    known = exercises.of_chapter(chapter)
-    if any(exercise.kind in END_STATE_KINDS for exercise in known):
+    all_exercises = exercises.of_chapter(chapter)
+    if any(exercise.kind in END_STATE_KINDS for exercise in all_exercises):
         return []
     answered = answered_cells.of(deepcopy(notebook), chapter, variant).answered
     reloads = exercises.reloads(chapter)
-    found = []
-    for exercise in known:
+    required_exercises = []
+    for exercise in all_exercises:
         if exercise.optional:
             continue
         parts = [exercise, reloads[exercise.name]] if exercise.name in reloads else [exercise]
@@ -56,8 +56,8 @@ def find_required(notebook: NotebookNode, chapter: str, variant: Variant) -> lis
             after=exercise.after,
             answer=text if exercise.name in answered else "",
         )
-        found.append(required)
-    return found
+        required_exercises.append(required)
+    return required_exercises
 
 
 def _find_answer_cells(

@@ -30,8 +30,8 @@ from halabctl.file_trees import make_folder
 from halabctl.root_side.isolation import idmap, libc, student_mounts
 
 #: Bytes that a hand-in can write to one folder, and to one file.
-ROOM = 100_000_000
-LIMITS = f"size={ROOM},nr_inodes=10000"
+ROOM_BYTES = 100_000_000
+LIMITS = f"size={ROOM_BYTES},nr_inodes=10000"
 #: Moves the content of a folder to a tmpfs in its place. The shell stays in the old folder.
 TO_MEMORY = f'cd %s && mount -t tmpfs -o {LIMITS} halab "$PWD" && cp --archive . "$PWD"'
 
@@ -55,23 +55,23 @@ def confine(host: Host) -> None:
     for folder in (host.paths.keys, host.paths.progress, host.paths.locks):
         _move_to_memory(host, folder)
     if IN_CHECKOUT:
-        needed = [*_code(), config_file(), *WRITABLE, host.folder]
-        _within(mounts, partial(_show_only, ROOT, needed))
-    _within(mounts, partial(_hide, [host.paths.desk]))
-    _within(mounts, _protect_system)
-    _within(mounts, partial(_replace_notebooks, edition()))
+        needed = [*_list_code_paths(), config_file(), *WRITABLE, host.folder]
+        _call_in_namespace(mounts, partial(_show_only, ROOT, needed))
+    _call_in_namespace(mounts, partial(_hide, [host.paths.desk]))
+    _call_in_namespace(mounts, _protect_system)
+    _call_in_namespace(mounts, partial(_replace_notebooks, build_edition()))
 
 
-def shows(path: Path) -> bool:
-    """True if a hand-in could read this path of the machine."""
+def is_visible(path: Path) -> bool:
+    """Tell whether a hand-in could read this path of the machine."""
     path = path.resolve()
     if IN_CHECKOUT and path.is_relative_to(ROOT):
-        return any(path.is_relative_to(folder) for folder in _code())
+        return any(path.is_relative_to(folder) for folder in _list_code_paths())
     return student_mounts.visible(path)
 
 
 @contextmanager
-def in_memory(folder: Path) -> Iterator[None]:
+def mount_scratch(folder: Path) -> Iterator[None]:
     """Make a folder an empty tmpfs during the block. Call `isolate` first."""
     _mount_for_caller(folder)
     try:
@@ -80,7 +80,7 @@ def in_memory(folder: Path) -> Iterator[None]:
         libc.unmount(folder)
 
 
-def _within[T](namespace: str, work: Callable[[], T]) -> T:
+def _call_in_namespace[T](namespace: str, work: Callable[[], T]) -> T:
     """Call `work` in a new thread that enters another mount namespace."""
 
     def enter_and_work() -> T:
@@ -103,12 +103,12 @@ def _mount_for_caller(folder: Path) -> None:
 def _move_to_memory(host: Host, folder: Path) -> None:
     """Move a folder to a tmpfs that both sides of the lab host see."""
     host.check_output(TO_MEMORY, folder)
-    tree = _within(host.machine_mounts, partial(idmap.clone, folder))
-    _within(host.student_mounts, partial(idmap.attach, tree, folder))
+    tree = _call_in_namespace(host.machine_mounts, partial(idmap.clone, folder))
+    _call_in_namespace(host.student_mounts, partial(idmap.attach, tree, folder))
 
 
-def _code() -> list[Path]:
-    """What it takes to run halab. Without `pyproject.toml`, halab would not find the course."""
+def _list_code_paths() -> list[Path]:
+    """Return the paths that halab needs to run. It finds the course by `pyproject.toml`."""
     python = [Path(sys.prefix), Path(sys.base_prefix)]
     return [*PACKAGES, CHECKS, *python, ROOT / "halab.egg-info", ROOT / "pyproject.toml"]
 
@@ -139,8 +139,8 @@ def _protect_system() -> None:
 
 
 @cache
-def edition() -> dict[Path, bytes]:
-    """Path -> content, for the chapters as students get them and for the files that they need.
+def build_edition() -> dict[Path, bytes]:
+    """Return path -> content, for the chapters as students get them and the files that they need.
 
     Raises UsageError where `halab student` would, because a file has a solution.
     """

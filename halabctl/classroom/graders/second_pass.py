@@ -22,7 +22,7 @@ from halab.grading.report import Chapter, Report
 from halab.host.broker import Client, read_answer
 from halabctl import chapter_choice
 from halabctl.classroom.graders import credit, grading_lab
-from halabctl.classroom.graders.grading_lab import Commands
+from halabctl.classroom.graders.grading_lab import GradingLab
 from halabctl.classroom.graders.mending import Mending
 from halabctl.classroom.graders.remote_kernel import RemoteKernel, start_kernel
 from halabctl.classroom.graders.required_exercises import RequiredExercise, find_required
@@ -43,7 +43,7 @@ THIS_LAB = "lab_name = engine = nodes = None"
 class SecondPass:
     """The second pass of one chapter, whose first pass is about to run in the lab `first`."""
 
-    def __init__(self, first: Commands, job: Job, chapter: str, held_back: Path | None) -> None:
+    def __init__(self, first: GradingLab, job: Job, chapter: str, held_back: Path | None) -> None:
         self.first, self.job, self.chapter, self.held_back = first, job, chapter, held_back
         text = demonstrations.skipped(job.notebooks[chapter], chapter)
         self.notebook = nbformat.reads(text, 4)
@@ -82,7 +82,7 @@ class SecondPass:
         folder = self.first.folder / FOLDER
         grading_lab.write_folder(folder, {})
         name = f"grade-{secrets.token_hex(3)}-{os.getpid()}"
-        lab = Commands({"HALAB_NAME": name, **self.job.variant.environment}, folder)
+        lab = GradingLab({"HALAB_NAME": name, **self.job.variant.environment}, folder)
         try:
             self._reach_start(lab)
             return self._run_in_secret(lab, _extract_solutions(complete), verdicts)
@@ -90,12 +90,12 @@ class SecondPass:
             lab.remove()
             shutil.rmtree(folder)
 
-    def _reach_start(self, lab: Commands) -> None:
+    def _reach_start(self, lab: GradingLab) -> None:
         """Replace the first lab by this one, on the cluster that the first pass began with."""
-        lab.fit_to(self.chapter)
+        lab.apply_chapter_settings(self.chapter)
         if self.snapshot and self.snapshot.exists():
             if lab.run("up", "--empty"):
-                raise LabError(f"the lab for the second pass did not start: {lab.said}")
+                raise LabError(f"the lab for the second pass did not start: {lab.last_output}")
             snapshot_cache.take_over(lab.host, self.snapshot)
             self.first.remove()
             grading_lab.reset_and_confine(lab, self.chapter)
@@ -106,7 +106,7 @@ class SecondPass:
                 grading_lab.begin_in_new_lab(lab, self.chapter)
         grading_lab.fetch_packages(lab, self.chapter)
 
-    def _run_in_secret(self, lab: Commands, solutions: dict[str, str], verdicts: Chapter) -> str:
+    def _run_in_secret(self, lab: GradingLab, solutions: dict[str, str], verdicts: Chapter) -> str:
         """Call `_mend_and_grade`, but replace each error's words, which could quote a solution."""
         try:
             self._mend_and_grade(lab, solutions, verdicts)
@@ -118,7 +118,9 @@ class SecondPass:
             raise LabError(f"the lab failed in the second pass of {self.chapter}") from None
         return ""
 
-    def _mend_and_grade(self, lab: Commands, solutions: dict[str, str], verdicts: Chapter) -> None:
+    def _mend_and_grade(
+        self, lab: GradingLab, solutions: dict[str, str], verdicts: Chapter
+    ) -> None:
         """Run the notebook, and enter the blame and the credit into `verdicts`."""
         # A wrong answer runs, and then ours does.
         limit = 2 * seconds(grading_lab.get_notebook_limit(self.chapter))
@@ -131,7 +133,7 @@ class SecondPass:
         credit.enter_blame(verdicts, wrong)
         if 0 < verdicts.right_share < 1:
             mended = lab.grade(self.chapter, self.held_back, lab.folder).chapter(self.chapter)
-            if not lab.host.settings.capabilities.boots_kernel and lab.changed_programs():
+            if not lab.host.settings.capabilities.boots_kernel and lab.find_changed_programs():
                 raise _EndedEarly("a cell changed one of Debian's programs")
             credit.add_credit(verdicts, mended.points)
 
@@ -147,20 +149,24 @@ class SecondPass:
         if is_opening and not has_succeeded:
             raise LabError(f"{self.chapter} did not begin")
 
-    def _find_failing(self, lab: Commands, group: list[RequiredExercise]) -> list[RequiredExercise]:
+    def _find_failing(
+        self, lab: GradingLab, group: list[RequiredExercise]
+    ) -> list[RequiredExercise]:
         """Run the checks of each exercise, and return those exercises that do not pass them."""
         failing = []
         for exercise in group:
             checks = self._run_checks(lab, exercise.checks).checks if exercise.checks else []
-            own = credit.select_checks(Chapter(name=self.chapter, checks=checks), exercise.checks)
+            exercise_checks = credit.select_checks(
+                Chapter(name=self.chapter, checks=checks), exercise.checks
+            )
             is_failed = any(check.verdict == "failed" for check in checks)
             if not is_failed and any(check.verdict == "error" for check in checks):
                 raise LabError(f"the checks of {exercise.name} have no verdict")
-            if not all(check.is_good for check in own):
+            if not all(check.is_good for check in exercise_checks):
                 failing.append(exercise)
         return failing
 
-    def _run_checks(self, lab: Commands, ids: tuple[str, ...]) -> Chapter:
+    def _run_checks(self, lab: GradingLab, ids: tuple[str, ...]) -> Chapter:
         """Run these checks, and those that they need, as an exercise's locked cell does."""
         broker = Client(lab.host.paths.broker)
         with (

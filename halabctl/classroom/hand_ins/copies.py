@@ -130,7 +130,7 @@ def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant)
     may_be_todays = version in (None, student_edition.SERIES)
     if may_be_todays and stamp and stamp == Stamp.of(release):
         return unchanged
-    edition_code = notebooks.edition(handed_in, release, chapter)
+    edition_code = notebooks.find_closest_edition(handed_in, release, chapter)
     todays_code = _digest_todays_code(chapter, variant.node_name)
     if may_be_todays and not stamp and edition_code == todays_code:
         return unchanged
@@ -153,7 +153,7 @@ def _is_ours(chapter: str) -> bool:
 
 @cache
 def _digest_todays_code(chapter: str, node_name: str) -> dict[str, str]:
-    return notebooks.code_of(released_copy(chapter, node_name))
+    return notebooks.digest_code_cells(released_copy(chapter, node_name))
 
 
 @cache

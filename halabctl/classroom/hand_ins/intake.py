@@ -43,8 +43,8 @@ def record_attempts(
         files += [(new, by_chapter.get(summary.chapter, [])) for summary, new in plan.candidates]
     team_changes.mark_attempts_of_other_teams(record.attempts, planned, outcomes or {})
     # These two matter only in results that halab 0.4 or earlier has begun.
-    old_downloads = downloads.read_before(files)
-    old_sources = downloads.graded_from(record.attempts.values())
+    old_downloads = downloads.find_old_downloads(files)
+    old_sources = downloads.find_old_sources(record.attempts.values())
     for plan in planned:
         by_chapter = record.attempts[plan.entry.student]
         for summary, new in plan.candidates:
@@ -56,7 +56,7 @@ def record_attempts(
                 new.aside = downloads.was_left_out(
                     new, chapter, by_chapter, old_downloads, old_sources
                 )
-            is_older = downloads.came_earlier(new, known, old_downloads)
+            is_older = downloads.is_older_than_graded(new, known, old_downloads)
             by_chapter[chapter] = add_attempt(known, new, seen_before=is_older)
             if results and not preview:
                 _store_notebook(results, Candidate(summary, new))
@@ -119,7 +119,7 @@ def _identify_works(
             )
             new.work = (
                 works_by_digest.get(code_digest)
-                or downloads.same_work(data, attempts, read_graded)
+                or downloads.find_old_work(data, attempts, read_graded)
                 or code_digest
             )
             new.digests.append(code_digest)

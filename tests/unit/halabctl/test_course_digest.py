@@ -176,9 +176,9 @@ def test_a_wheel_in_another_place_agrees_with_the_checkout(top, digests, tmp_pat
 def test_a_dask_worker_with_other_code_has_another_version(tmp_path, monkeypatch, package):
     packages = [tmp_path if folder == package else folder for folder in dask_cluster.PACKAGES]
     monkeypatch.setattr(dask_cluster, "PACKAGES", packages)
-    before = dask_cluster._version.__wrapped__()
+    before = dask_cluster._digest_installation.__wrapped__()
     (tmp_path / "more.py").write_text("more = 1")
-    assert dask_cluster._version.__wrapped__() != before
+    assert dask_cluster._digest_installation.__wrapped__() != before
 
 
 @pytest.mark.parametrize(

@@ -82,7 +82,7 @@ def test_without_ids_an_own_cell_in_the_place_of_a_deleted_check_runs(work):
 
 def test_the_release_before_this_one_has_its_digests():
     major, minor = student_edition.SERIES.split(".")
-    assert f"{major}.{int(minor) - 1}" in notebooks._released()["01-environment"]
+    assert f"{major}.{int(minor) - 1}" in notebooks._read_released_cells()["01-environment"]
 
 
 @pytest.fixture
@@ -121,7 +121,7 @@ def test_a_stored_grade_stays_when_its_copy_would_get_none(grade, teacher, work,
     old.cells.append(nbformat.v4.new_code_cell("tools.ask_outside(lab)"))
     old.cells = [cell for cell in old.cells if cell.id != "01-09"]
     with monkeypatch.context() as earlier:
-        earlier.setattr(notebooks, "gone", lambda chapter: set())
+        earlier.setattr(notebooks, "list_gone_names", lambda chapter: set())
         earlier.setattr(copies, "_insert_student_code", lambda release, own, added: release)
         total = grade(saved(old))[1]["points"]
     said, row = grade(saved(old) + b"\n")  # saved again, so its bytes are new

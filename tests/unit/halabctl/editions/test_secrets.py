@@ -223,8 +223,8 @@ def test_a_file_that_is_named_like_a_solution_is_refused(desk):
     (desk.folder / "chapter_50.py").write_text("A = 'answers.txt'")
     desk.refuses("would get .*answers.txt")
     with pytest.raises(UsageError, match="answers"):  # what a hand-in would see
-        sandbox.edition.__wrapped__()
-    sandbox.edition.cache_clear()
+        sandbox.build_edition.__wrapped__()
+    sandbox.build_edition.cache_clear()
     (desk.out / "results").mkdir(parents=True)
     Request((), desk.out / "results")._refuse_unsafe_or_missing()  # a command that starts no lab
 
@@ -337,4 +337,4 @@ def test_the_command_names_what_students_get_and_what_they_lack(desk):
     assert "\n  .course/units/report.service\n" in said.stdout
     link, data = [line for line in said.stderr.splitlines() if "warning" in line]
     assert "handout.pdf" in link and "data/jobs.csv" in data
-    assert sandbox.edition.__wrapped__()[desk.folder / "units/report.service"] == b"text"
+    assert sandbox.build_edition.__wrapped__()[desk.folder / "units/report.service"] == b"text"

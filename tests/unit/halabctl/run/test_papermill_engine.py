@@ -9,7 +9,7 @@ import pytest
 from nbformat import v4
 from papermill.iorw import write_ipynb
 
-from halabctl.classroom.graders.failed_cells import failed_cells
+from halabctl.classroom.graders.failed_cells import find_failed_cells
 from halabctl.run import chain, papermill_engine
 from halabctl.run.papermill_engine import ExecutionManager
 
@@ -106,5 +106,5 @@ def test_the_feedback_says_that_a_cell_ran_out_of_time(tmp_path, source):
             timeout_func=lambda cell: 3 if cell.source == source else 60,
             interrupt_on_timeout=True,
         )
-    (cell,) = failed_cells((tmp_path / "out.ipynb").read_bytes())
+    (cell,) = find_failed_cells((tmp_path / "out.ipynb").read_bytes())
     assert cell.error.endswith("this cell ran out of time, so halab interrupted it after 3 s")

@@ -12,7 +12,7 @@ from halab.core.paths import LabPaths
 from halab.course import chapters
 from halab.desk._cell_scripts import too_late
 from halab.host import saved_clusters
-from halabctl.classroom.graders.failed_cells import failed_cells
+from halabctl.classroom.graders.failed_cells import find_failed_cells
 from halabctl.classroom.hand_ins import copies, missing_files
 from halabctl.cli import course_commands, submit_command
 from halabctl.run.outcomes import OUT_OF_TIME
@@ -87,10 +87,10 @@ def executed(text, *sources):
 
 
 def test_the_first_failed_cells_are_named_with_their_errors():
-    cells = failed_cells(executed(answered(1), "echo mark"))
+    cells = find_failed_cells(executed(answered(1), "echo mark"))
     assert [cell.name.split('"')[1] for cell in cells][:2] == ["interfaces", "hosts"]
     assert len(cells) == 3 and cells[0].error == f"ecoh: not found?\nCommandFailed: {MARKUP}"
-    (own,) = failed_cells(executed(edited(ONE, "hosts", "added below", "!ecoh"), "!ecoh"))
+    (own,) = find_failed_cells(executed(edited(ONE, "hosts", "added below", "!ecoh"), "!ecoh"))
     assert (own.name, own.source) == ('a cell after the exercise "hosts"', "!ecoh")
 
 
@@ -116,20 +116,20 @@ def test_a_cell_that_never_ends_is_named_also_after_many_errors(term, output):
 
 
 def test_an_error_after_a_mistake_follows_from_it():
-    cells = failed_cells(executed(answered(1), "echo mark"), {"01-33": "hosts"})
+    cells = find_failed_cells(executed(answered(1), "echo mark"), {"01-33": "hosts"})
     assert [cell.follows_from for cell in cells] == ["", "", "hosts"]
 
 
 def test_a_missing_answer_and_a_look_at_the_solution_are_no_failed_cells():
     text = edited(ONE, "hosts", "added below", 'halab.solution("hosts")')
-    assert failed_cells(executed(text, chapters.MISSING, "halab.solution")) == []
+    assert find_failed_cells(executed(text, chapters.MISSING, "halab.solution")) == []
 
 
 @pytest.mark.parametrize("outputs", [7, [7], [{"text": 7}], None])
 def test_a_notebook_may_have_written_any_outputs(outputs):
     notebook = json.loads(answered(1))
     next(one for one in notebook["cells"] if one["cell_type"] == "code")["outputs"] = outputs
-    assert failed_cells(json.dumps(notebook).encode()) == failed_cells(b"{") == []
+    assert find_failed_cells(json.dumps(notebook).encode()) == find_failed_cells(b"{") == []
 
 
 def test_the_feedback_and_the_check_name_a_failed_cell(term, tmp_path, monkeypatch):

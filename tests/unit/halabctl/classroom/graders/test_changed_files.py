@@ -11,7 +11,11 @@ from types import SimpleNamespace
 import pytest
 
 from halabctl.classroom.graders import changed_files
-from halabctl.classroom.graders.changed_files import NO_PRELOAD, changed_programs, checksums
+from halabctl.classroom.graders.changed_files import (
+    NO_PRELOAD,
+    find_changed_programs,
+    read_checksums,
+)
 from tests.unit.mirror import package
 
 PROGRAM = "/usr/sbin/crm_mon"
@@ -28,7 +32,7 @@ def program(tmp_path: Path) -> Path:
 
 
 def changed(top: Path) -> set[str]:
-    return changed_programs(str(top / "node"), str(top / "golden"), {PROGRAM: MD5})
+    return find_changed_programs(str(top / "node"), str(top / "golden"), {PROGRAM: MD5})
 
 
 def test_a_program_may_be_installed_or_missing(tmp_path: Path, program: Path) -> None:
@@ -60,14 +64,14 @@ def test_a_folder_that_becomes_a_link_meanwhile_leads_nowhere(tmp_path, program,
     (tmp_path / "machine").mkdir()
     (tmp_path / "machine" / program.name).write_text("true")
     program.write_text("fake")
-    differs = changed_files._differs
+    differs = changed_files._is_changed
 
     def swap_first(*arguments):
         program.parent.rename(tmp_path / "moved")
         program.parent.symlink_to(tmp_path / "machine")
         return differs(*arguments)
 
-    monkeypatch.setattr(changed_files, "_differs", swap_first)
+    monkeypatch.setattr(changed_files, "_is_changed", swap_first)
     assert changed(tmp_path) == {PROGRAM}
 
 
@@ -75,7 +79,7 @@ def test_a_preloaded_library_is_a_change(tmp_path: Path) -> None:
     (tmp_path / "etc").mkdir()
     for text, found in (("", set()), ("/root/forge.so", {"/etc/ld.so.preload"})):
         (tmp_path / "etc/ld.so.preload").write_text(text)
-        assert changed_programs(str(tmp_path), str(tmp_path / "golden"), NO_PRELOAD) == found
+        assert find_changed_programs(str(tmp_path), str(tmp_path / "golden"), NO_PRELOAD) == found
 
 
 def test_checksums_come_from_the_image_and_from_its_repository(tmp_path: Path) -> None:
@@ -88,7 +92,7 @@ def test_checksums_come_from_the_image_and_from_its_repository(tmp_path: Path) -
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     subprocess.run(["dpkg-deb", "--nocheck", "--build", tmp_path / "repo/b_1"], check=True)
-    assert checksums(tmp_path) == {"/usr/bin/ip": MD5, PROGRAM: MD5}
+    assert read_checksums(tmp_path) == {"/usr/bin/ip": MD5, PROGRAM: MD5}
 
 
 @pytest.mark.parametrize("installed", [False, True])
@@ -100,10 +104,10 @@ def test_each_version_of_debian_is_no_change_but_any_other_is(tmp_path, installe
         path.parent.mkdir(parents=True)
         path.write_text(f"{hashlib.md5(b'1').hexdigest()}  usr/bin/apache2\n")
     (tmp_path / "node/usr/bin").mkdir(parents=True)
-    expected = checksums(tmp_path)
+    expected = read_checksums(tmp_path)
     for content, found in (("1", set()), ("2", set()), ("3", {"/usr/bin/apache2"})):
         (tmp_path / "node/usr/bin/apache2").write_text(content)
-        assert changed_programs(f"{tmp_path}/node", f"{tmp_path}/rootfs", expected) == found
+        assert find_changed_programs(f"{tmp_path}/node", f"{tmp_path}/rootfs", expected) == found
 
 
 def test_a_repository_that_comes_after_the_first_look_counts(tmp_path, monkeypatch, capsys):
@@ -113,7 +117,9 @@ def test_a_repository_that_comes_after_the_first_look_counts(tmp_path, monkeypat
     lab.settings = SimpleNamespace(identities=[SimpleNamespace(name="pacemaker01")])
     monkeypatch.setattr(changed_files, "current", lambda: lab)
     monkeypatch.setattr(changed_files, "first_process", lambda name: 1)
-    monkeypatch.setattr(changed_files, "changed_programs", lambda root, golden, known: set(known))
+    monkeypatch.setattr(
+        changed_files, "find_changed_programs", lambda root, golden, known: set(known)
+    )
     for looked_at in (False, True):
         changed_files.main()
         assert ("/usr/bin/haproxy" in json.loads(capsys.readouterr().out)["programs"]) == looked_at

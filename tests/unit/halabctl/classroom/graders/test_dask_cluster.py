@@ -22,7 +22,7 @@ def client(monkeypatch: pytest.MonkeyPatch) -> Iterator[distributed.Client]:
         distributed.LocalCluster(
             n_workers=2, threads_per_worker=1, processes=False, dashboard_address=None
         ) as cluster,
-        dask_cluster.connected(cluster.scheduler_address) as client,
+        dask_cluster.connect(cluster.scheduler_address) as client,
     ):
         yield client
 
@@ -42,7 +42,7 @@ def test_the_second_attempt_is_on_another_worker(
 
     events: list[tuple[str, str]] = []
     monkeypatch.setattr(pool, "grade", grade)
-    submit = dask_cluster.workers(client, lambda *event: events.append(event))
+    submit = dask_cluster.make_submitter(client, lambda *event: events.append(event))
     (graded,) = pool.grade_all([JOB], submit)
     assert graded.outcome.error == "" and len(set(seen)) == 2
     eventually(lambda: len(events) == 2, within="fact")
@@ -62,20 +62,20 @@ def test_a_worker_with_a_full_disk_leaves_its_student_to_another(
     graded = Graded(Outcome(student=JOB.student, digest=JOB.digest), b"")
     monkeypatch.setattr(pool, "require_space", require_space)
     monkeypatch.setattr(pool, "grade", lambda job, began: graded)
-    assert dask_cluster.workers(client, print)(JOB, 1).result(60) == graded
+    assert dask_cluster.make_submitter(client, print)(JOB, 1).result(60) == graded
     assert len(set(asked)) == 2
 
 
 def test_a_scheduler_without_encryption_is_refused() -> None:
     with (
         pytest.raises(UsageError, match="is not encrypted"),
-        dask_cluster.connected("tcp://192.0.2.1:8786"),
+        dask_cluster.connect("tcp://192.0.2.1:8786"),
     ):
         pass
 
 
 def test_a_worker_that_was_updated_without_its_setup_differs(monkeypatch):
     """Its outcomes would have a digest that no job has."""
-    ours = dask_cluster._version()
+    ours = dask_cluster._digest_installation()
     monkeypatch.setattr(dask_cluster, "version", lambda _: "0.4.0")
-    assert dask_cluster._version.__wrapped__() != ours
+    assert dask_cluster._digest_installation.__wrapped__() != ours

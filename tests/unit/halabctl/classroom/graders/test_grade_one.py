@@ -181,7 +181,7 @@ def test_a_withheld_grade_has_no_points_of_earlier_chapters(
 ) -> None:
     lab({ONE: True, TWO: True})
     changes = iter([[], ["/usr/sbin/crm_mon"]])
-    monkeypatch.setattr(grade_one.Commands, "changed_programs", lambda lab: next(changes))
+    monkeypatch.setattr(grade_one.GradingLab, "find_changed_programs", lambda lab: next(changes))
     outcome = grade_one.grade(tmp_path)
     assert outcome.error == f"{TWO}: the student changed Debian's /usr/sbin/crm_mon"
     assert outcome.chapters == []
@@ -220,7 +220,7 @@ def test_a_notebook_without_end_is_interrupted_and_graded(
     lab({ONE: True})
     program = tmp_path / "halab/program"
     program.write_text(HALAB + "test $1 != run || exec sleep 60")
-    monkeypatch.setattr(grading_lab, "NOTEBOOK", 1)
+    monkeypatch.setattr(grading_lab, "NOTEBOOK_SECONDS", 1)
     outcome = grade_one.grade(tmp_path)
     assert points(outcome) == {ONE: 1}
     assert outcome.notes[0].startswith(f"{ONE}: the notebook ran out of time")
@@ -235,21 +235,21 @@ def test_a_notebook_that_a_cell_has_overwritten_counts_as_begun(tmp_path: Path, 
     path.write_text(text, encoding="latin-1")
     if len(text) > 1000:
         gc.collect()  # a finalizer of an earlier test would fail at the depth that "[[[…" reaches
-    assert grading_lab._began(path)
+    assert grading_lab._has_begun(path)
 
 
 def test_what_a_student_prints_does_not_look_like_a_command(tmp_path: Path) -> None:
     (tmp_path / "log").write_text("$ halab run\nlast words $ halab ")
-    assert grade_one.Commands({"HALAB_NAME": "x"}, tmp_path).said == ""
+    assert grade_one.GradingLab({"HALAB_NAME": "x"}, tmp_path).said == ""
 
 
 def test_a_chapter_gets_the_lab_that_it_demands_and_the_next_one_the_usual_lab(tmp_path):
-    lab = grade_one.Commands({"HALAB_NAME": "grade-1", "HALAB_NODE_NAME": "vega"}, tmp_path)
-    lab.fit_to("15-storage")
+    lab = grade_one.GradingLab({"HALAB_NAME": "grade-1", "HALAB_NODE_NAME": "vega"}, tmp_path)
+    lab.apply_chapter_settings("15-storage")
     wanted = {"ENGINE": "vm", "NODES": "2", "DISKS": "true", "NODE_NAME": "vega"}
     assert {key: lab.env[f"HALAB_{key}"] for key in wanted} == wanted
     assert (lab.host.settings.name, lab.host.settings.disks) == ("grade-1", True)
-    lab.fit_to(TWO)
+    lab.apply_chapter_settings(TWO)
     assert "HALAB_ENGINE" not in lab.env and lab.host.settings.nodes == 3
 
 

@@ -40,7 +40,7 @@ def use(monkeypatch: pytest.MonkeyPatch, script: str) -> None:
 def test_the_evidence_has_the_files_and_no_link(monkeypatch: pytest.MonkeyPatch) -> None:
     use(monkeypatch, GOOD)
     began = []
-    with pool.this_machine(2, lambda *event: began.append(event)) as submit:
+    with pool.open_local_pool(2, lambda *event: began.append(event)) as submit:
         graded = submit(JOB, 1).result()
     assert began == [("alice", "01-environment")]
     assert graded.outcome.student == "alice"

@@ -58,7 +58,7 @@ def test_the_new_verdicts_replace_the_old_ones(
     monkeypatch.setattr(runner, "regrade", again)
     job, new = regrade.regrade(alice, evidence, {"test_01_more.py": "x = 1"})
     assert new and new.digest == job.digest != "old"
-    lines = regrade.differences({"alice": alice}, {"alice": new})
+    lines = regrade.describe_changed_verdicts({"alice": alice}, {"alice": new})
     assert lines == [f"alice: {ONE}/bridge: passed 1/0 -> failed 0/0"]
 
 

@@ -53,7 +53,7 @@ def test_of_a_teachers_folder_it_sees_only_what_an_edition_has(tmp_path, monkeyp
     for name in ("answers.py", "marks.json", "class.toml"):
         (tmp_path / name).write_text("")
     monkeypatch.setenv("HALAB_COURSE", str(tmp_path))
-    files = sandbox.edition.__wrapped__()
+    files = sandbox.build_edition.__wrapped__()
     own = {path.name for path in files if path.parent == tmp_path}
     assert own == {"50-own.ipynb", "chapter_50.py"}
     assert files[module] == b"PORT = 80\n"

@@ -527,7 +527,7 @@ def test_old_results_go_on_and_a_renamed_download_brings_no_draft_back(term, old
 @pytest.mark.parametrize("packed", [True, False])
 def test_a_known_file_of_old_results_is_not_new_in_a_download_of_another_name(packed):
     old = [Attempt(work=work, place=f"{work}/ada/01.ipynb", changed=1) for work in ("x", "y")]
-    known = migration.attempts(old, ONE, None)
+    known = migration.convert_attempts(old, ONE, None)
     new = a("x", place="renamed/ada/01.ipynb", changed=1, packed="1" * packed)
-    earlier = downloads.came_earlier(new, known, set())
+    earlier = downloads.is_older_than_graded(new, known, set())
     assert counting.find_counting(counting.add_attempt(known, new, seen_before=earlier)).work == "y"
