@@ -240,7 +240,7 @@ def require_managed(
         for name, value in {**observed, "agent": definition.agent}.items():
             if name not in ("watched", "managed") and value != want[name]:
                 return explain_value(node, cib, definition, name, value)
-        if observed["agent"] != definition.agent:
+        if observed["agent"] != definition.agent:  # `observe` has appended the agent's refusal
             return definition_findings.explain_refusal(
                 node, resource, definition, _validate(node, definition)
             )
@@ -324,7 +324,7 @@ def check_monitors(
 
 
 def hint_at_second_resource(lab: Lab) -> str:
-    """Return a hint if another resource than ClusterIP has the virtual IP, too; else ""."""
+    """Return a hint if another resource than ClusterIP has the virtual IP, too; empty otherwise."""
     node = lab.nodes[0]
     resources = effective.resources(node, pacemaker.cib(node), node.name)
     if "ClusterIP" not in resources:

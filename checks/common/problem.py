@@ -28,7 +28,8 @@ class Problem(str):
 
     A drill's stored result keeps only the text.
 
-    >>> explained("On a cut link", Problem("both nodes could fence", "let one of them wait")).hint
+    >>> problem = Problem("both nodes could fence", "let one of them wait")
+    >>> explain_problem("On a cut link", problem).hint
     'let one of them wait'
     """
 

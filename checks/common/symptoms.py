@@ -213,9 +213,10 @@ def explain_not_running(node: Node, resource: str) -> Finding | None:
             f"compare the expected votes with the nodes that it sees: {listed(status.online)}",
             command=f"corosync-quorumtool -s, on {node.name}",
         )
-    starter = node.lab.node(place) if place else node
-    if resource == "WebSite" and (finding := explain_trial_start(starter)):
-        return finding
+    if resource == "WebSite":
+        starter = node.lab.node(place) if place else node
+        if finding := explain_trial_start(starter):
+            return finding
     if failures := [failure for failure in status.failures if failure.startswith(resource)]:
         return explain_failure(node, failures)
 

@@ -125,7 +125,7 @@ class Cluster:
 def lab(monkeypatch):
     made = Cluster()
     monkeypatch.setattr(outcome, "ask", lambda url, timeout: made.page)
-    monkeypatch.setattr(outcome, "all_ready", lambda lab: made.ready)
+    monkeypatch.setattr(outcome, "is_all_ready", lambda lab: made.ready)
     monkeypatch.setattr(outcome, "wait_for", made.happens)
     monkeypatch.setattr("os.getloadavg", lambda: (made.load, 0, 0))
     monkeypatch.setattr("os.sched_getaffinity", lambda pid: {0, 1})
