@@ -1,4 +1,4 @@
-"""When an incident counts as solved. No verdict names a cause unless the student asks for it.
+"""Decide whether an incident is solved. No verdict names a cause unless the student asks for it.
 
 `halabctl.run.incident_service` calls this module on the machine's side of the lab host. The
 manifests of the chapters say what must hold (`halab.core.manifests.AfterIncident`).
@@ -33,29 +33,32 @@ from halabctl.checker import runner
 
 from ..common import drill_progress
 from ..common.crash_test import PATIENCE, crash_each, is_all_ready, wait_for
-from . import lasting
+from . import lasting_mistakes
 
-FILES = (
+#: The log files that may show an incident's cause, besides the journal.
+LOG_FILES = (
     "/var/log/pacemaker/pacemaker.log /var/log/corosync/corosync.log /var/log/apache2/*.log "
     "/var/lib/postgresql/*/main/log/*.log"
 )
-#: The drills of the chapters have left lines that would mislead.
-EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {FILES}"
+#: Empties all logs, because the drills of the chapters have left lines that would mislead.
+EMPTY_LOGS = f"journalctl -q --rotate --vacuum-time=1us; truncate --no-create --size 0 {LOG_FILES}"
 #: A slow boot of a snapshot ends with a restart of corosync (`halabctl.run.snapshots`). If
 #: pacemaker's controller is still starting then, it dumps core. That must not count as a cause.
-NO_CORES = "rm -f /var/lib/pacemaker/cores/core*"
+REMOVE_CORES = "rm -f /var/lib/pacemaker/cores/core*"
+#: Moves a resource to a node, and leaves no constraint behind.
 MOVE = """crm_resource --move --resource %s --node %s
 crm_resource --wait; crm_resource --clear --resource %s"""
 #: Prints when a file last changed in the folders where a repair would change one.
 LAST_CHANGE = "find /etc /usr/local /var/www /var/lib/dpkg/status -printf '%C@\\n' | sort | tail -1"
+#: These two print the first lines that match a pattern.
 IN_JOURNAL = "journalctl --quiet | grep -E -m 2 -e %s"
-IN_FILES = f"grep -E -s -H -m 2 -e %s {FILES}"
+IN_FILES = f"grep -E -s -H -m 2 -e %s {LOG_FILES}"
 #: Characters of a log line in a debriefing.
-LONGEST = 260
+MAX_LINE_LENGTH = 260
 #: Of a longer line, we keep so many characters of its start, and so many before the match.
 HEAD_LENGTH, CONTEXT_LENGTH = 90, 60
 #: The values that pacemaker reads as false.
-NO = ("false", "no", "off", "n", "0")
+FALSE_VALUES = ("false", "no", "off", "n", "0")
 #: Results of an action that no lack of time explains (OCF Resource Agent API, exit codes).
 REFUSED = re.compile(
     "not (running|installed|configured)|invalid parameter|insufficient privileges", re.IGNORECASE
@@ -85,16 +88,19 @@ class RepairTest(NamedTuple):
 
 
 def prepare(lab: Lab, after: str, active: Node) -> None:
-    """Let this node serve, and remove old logs and cores. An optional chapter keeps its roles."""
-    if _is_crashed(after) and until.held(lab) != active.name:
+    """Prepare a cluster for an incident: let `active` serve, and remove old logs and cores.
+
+    `after` is the chapter whose cluster this is. That of an optional chapter keeps its roles.
+    """
+    if _uses_crash_test(after) and until.held(lab) != active.name:
         resource = manifests.with_service().service[-1]
         active.check_output(MOVE, resource, active.name, resource)
         until.held(lab, by=active)
     active.run("stonith_admin --cleanup --history '*'")  # a slow boot may have cost a fence
-    lab.each(lambda node: node.check_output(f"{NO_CORES}; {EMPTY_LOGS}"))
+    lab.each(lambda node: node.check_output(f"{REMOVE_CORES}; {EMPTY_LOGS}"))
 
 
-def logged(lab: Lab, pattern: str) -> list[str]:
+def find_log_lines(lab: Lab, pattern: str) -> list[str]:
     """Return up to three log lines that match an extended regular expression, without secrets.
 
     They come from the nodes' journals, or from their log files if no journal has any.
@@ -110,56 +116,60 @@ def logged(lab: Lab, pattern: str) -> list[str]:
         if lines_by_ending:
             break
     lines = [redact_line(" ".join(line.split())) for line in lines_by_ending.values()]
-    return [_shortened(line, pattern) for line in lines[:3]]
+    return [_shorten_log_line(line, pattern) for line in lines[:3]]
 
 
-def _shortened(line: str, pattern: str) -> str:
+def _shorten_log_line(line: str, pattern: str) -> str:
     """Shorten a long line, such as a change of the CIB, to its start and the part that matches."""
-    if len(line) <= LONGEST:
+    if len(line) <= MAX_LINE_LENGTH:
         return line
     shorten = partial(
         textwrap.shorten, placeholder=" …", break_on_hyphens=False, break_long_words=False
     )
     match = re.search(pattern, line)
     if not match:
-        return shorten(line, LONGEST)
+        return shorten(line, MAX_LINE_LENGTH)
     excerpt_start = line.rfind(" ", 0, max(0, match.start() - CONTEXT_LENGTH))
     if excerpt_start > HEAD_LENGTH:
-        excerpt = shorten(line[excerpt_start:], LONGEST - HEAD_LENGTH)
+        excerpt = shorten(line[excerpt_start:], MAX_LINE_LENGTH - HEAD_LENGTH)
         short_line = f"{shorten(line, HEAD_LENGTH)} {excerpt}"
     else:
-        short_line = shorten(line, LONGEST)
+        short_line = shorten(line, MAX_LINE_LENGTH)
     # A path in the CIB can be one very long word. Rather keep the whole line than lose the match.
     return short_line if re.search(pattern, short_line) else line
 
 
 def has_page(lab: Lab) -> bool:
-    """Whether a client outside the nodes gets the page."""
+    """Tell whether a client outside the nodes gets the page."""
     return ask(f"http://{lab.virtual_ip}/", 1) is not None
 
 
-def serves(node: Node) -> bool:
-    """Whether this node alone holds the address, and a client gets its page."""
+def is_serving(node: Node) -> bool:
+    """Tell whether this node alone holds the address, and a client gets its page."""
     lab = node.lab
     return lab.holder() == node.name == ask(f"http://{lab.virtual_ip}/", 2)
 
 
-def setup(lab: Lab) -> str:
-    """A digest that changes when somebody changes the configuration, or a file of the nodes."""
+def digest_setup(lab: Lab) -> str:
+    """Return a digest that changes when somebody changes the configuration, or a node's file."""
 
-    def on(node: Node) -> list[str]:
-        found = []
+    def read_fingerprints(node: Node) -> list[str]:
+        fingerprints = []
         with suppress(HalabError):  # an incident may keep a node or its pacemaker from answering
-            found.append(node.run(LAST_CHANGE).stdout)
-            found.append(pacemaker.digest(node))
-        return found
+            fingerprints.append(node.run(LAST_CHANGE).stdout)
+            fingerprints.append(pacemaker.digest(node))
+        return fingerprints
 
-    return hashlib.sha256(repr(lab.each(on)).encode()).hexdigest()[:12]
+    return hashlib.sha256(repr(lab.each(read_fingerprints)).encode()).hexdigest()[:12]
 
 
-def state(lab: Lab, after: str) -> str:
-    """What a verdict rests on, as far as one quick look can tell."""
-    return f"{setup(lab)} {_complaint(lab)}" if _is_crashed(after) else setup(lab)
+def describe_state(lab: Lab, after: str) -> str:
+    """Return a fingerprint of the setup and the service, to tell whether a verdict still holds."""
+    return (
+        f"{digest_setup(lab)} {_find_problem(lab)}"
+        if _uses_crash_test(after)
+        else digest_setup(lab)
+    )
 
 
 def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
@@ -169,16 +179,16 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
     Raises LabError if there is no verdict, because the cluster could not be observed.
     """
     settled.watched = lab
-    if not _is_crashed(after):
+    if not _uses_crash_test(after):
         return _judge_by_checks(lab, after)
     progress_events.say("looking at the service, and at what protects it")
-    sacrifices = _sacrificed(lab, after)
+    sacrifices = _find_sacrifices(lab, after)
     # The chapters' advice is for a cluster that never had the safeguard, so a sacrifice gets none.
-    test = RepairTest(remaining_cause=None) if sacrifices else _test(lab, after, untouched)
+    test = RepairTest(remaining_cause=None) if sacrifices else _test_repair(lab, after, untouched)
     is_solved = test.remaining_cause == ""
     outage = test.outage
     if not is_solved and not outage:
-        outage = _complaint(lab)  # look again: the test itself may have shown a failure
+        outage = _find_problem(lab)  # look again: the test itself may have shown a failure
     criteria = [
         Criterion(title="the service is back, and the cluster is healthy", problem=outage),
         Criterion(title="nothing was sacrificed", problem=sacrifices),
@@ -191,38 +201,46 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
 
 
 def explain(after: str) -> str:
-    """What the quiet checks say about a cluster that is known to be broken. Raises LabError."""
-    checks = _quiet_checks(after)
-    return _told(_with(checks, "failed") or _with(checks, "skipped", "error"))
+    """Return what the quiet checks say about a cluster that is known to be broken.
+
+    Raises LabError.
+    """
+    checks = _run_quiet_checks(after)
+    return _describe_checks(
+        _select_by_verdict(checks, "failed") or _select_by_verdict(checks, "skipped", "error")
+    )
 
 
-def _is_crashed(after: str) -> bool:
-    """Whether the crash test applies. It needs fencing, and one node that serves the page."""
-    return _demands(after).fencing and not manifests.read_all()[after].optional
+def _uses_crash_test(after: str) -> bool:
+    """Tell whether the crash test applies. It needs fencing, and one node that serves the page."""
+    return _read_demands(after).fencing and not manifests.read_all()[after].optional
 
 
-def _demands(after: str) -> AfterIncident:
-    """Of the chapters that lead to this one, the last one that sets a field decides it."""
-    given = {}
+def _read_demands(after: str) -> AfterIncident:
+    """Return what must hold after an incident on the cluster of the chapter `after`.
+
+    Of the chapters that lead to it, the last one that sets a field decides that field.
+    """
+    fields = {}
     for manifest in chapters.way_to(after):
-        given.update(manifest.incident.model_dump(exclude_unset=True))
-    return AfterIncident(**given)
+        fields.update(manifest.incident.model_dump(exclude_unset=True))
+    return AfterIncident(**fields)
 
 
-def _test(lab: Lab, after: str, untouched: bool) -> RepairTest:
+def _test_repair(lab: Lab, after: str, untouched: bool) -> RepairTest:
     """Test a repair, with the quickest steps first, up to the first one that fails."""
-    # `lasting` calls our checks, which say nothing about a chapter whose checks a teacher replaced.
+    # Our own checks say nothing about a chapter whose checks a teacher has replaced.
     names = [manifest.name for manifest in chapters.way_to(after)]
     our_chapters = [name for name in names if is_ours(runner.find_module(name))]
     progress_events.say("looking for mistakes that no reboot would mend")
-    if lasting.in_setup(lab, our_chapters):
+    if lasting_mistakes.has_setup_mistake(lab, our_chapters):
         return RepairTest(remaining_cause=STILL_WRONG, details=None)
-    if outage := _down(lab, untouched=untouched):
+    if outage := _wait_for_health(lab, untouched=untouched):
         return RepairTest(outage, remaining_cause=None, details=None)
-    if lasting.in_recovery(lab, our_chapters):
+    if lasting_mistakes.has_recovery_mistake(lab, our_chapters):
         return RepairTest(remaining_cause=STILL_WRONG, details=None)
     # After a repair the other checks come last, because the reboots may complete it.
-    if untouched and (details := _findings(after)):
+    if untouched and (details := _find_confirmed_failures(after)):
         return RepairTest(remaining_cause=STILL_WRONG, details=details)
     return _test_by_crashes(lab, after)
 
@@ -230,8 +248,8 @@ def _test(lab: Lab, after: str, untouched: bool) -> RepairTest:
 def _test_by_crashes(lab: Lab, after: str) -> RepairTest:
     """Crash each node in turn. If the service survives that, run the chapters' quiet checks."""
     with drill_progress.record_timeline(lab):
-        failure = crash_each(lab, serves)
-    outage = "" if failure else _down(lab)
+        failure = crash_each(lab, is_serving)
+    outage = "" if failure else _wait_for_health(lab)
     if outage:
         failure = "each node took over, but the cluster did not stay healthy"
     if failure:
@@ -241,45 +259,51 @@ def _test_by_crashes(lab: Lab, after: str) -> RepairTest:
             return RepairTest(outage, failure, explain(after))
         except LabError:  # the verdict stands without its details
             return RepairTest(outage, failure, details=None)
-    if details := _findings(after):
+    if details := _find_confirmed_failures(after):
         return RepairTest("", "each node took over, but something will fail another time", details)
     return RepairTest()
 
 
 def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
-    """Such a chapter has another service, or none. Its own checks know how to test it."""
-    sacrificed, remains, details = _sacrificed(lab, chapter), None, ""
-    if not sacrificed:
+    """Judge by a chapter's own checks, because the crash test does not fit its cluster."""
+    sacrifices, remaining_cause, details = _find_sacrifices(lab, chapter), None, ""
+    if not sacrifices:
         progress_events.say(f"running the checks of {chapter}")
-        checks = _own_checks(chapter)
-        doubtful = _with(checks, "failed", "skipped", "error")
-        # No longer waits here: they would also relax the limits of the chapter's drills.
-        if doubtful and (machine_load.is_overloaded() or not _with(checks, "failed")):
+        checks = _run_own_checks(chapter)
+        not_passed = _select_by_verdict(checks, "failed", "skipped", "error")
+        # The second run gets the same waits: longer ones would relax the drills' limits too.
+        if not_passed and (
+            machine_load.is_overloaded() or not _select_by_verdict(checks, "failed")
+        ):
             progress_events.say("running them again, to be sure")
-            checks = _own_checks(chapter)
-        details = _failures(checks)
-        remains = "one of them fails" if details else ""
+            checks = _run_own_checks(chapter)
+        details = _describe_failures(checks)
+        remaining_cause = "one of them fails" if details else ""
     criteria = [
-        Criterion(title="nothing was sacrificed", problem=sacrificed),
-        Criterion(title=f"the cause is gone: the checks of {chapter} pass", problem=remains),
+        Criterion(title="nothing was sacrificed", problem=sacrifices),
+        Criterion(
+            title=f"the cause is gone: the checks of {chapter} pass", problem=remaining_cause
+        ),
     ]
-    return Verdict(remains == "", criteria, details)
+    return Verdict(remaining_cause == "", criteria, details)
 
 
-def _own_checks(chapter: str) -> list[Check]:
-    """A chapter's checks up to the first that fails, without those that a repair may fail."""
+def _run_own_checks(chapter: str) -> list[Check]:
+    """Run a chapter's checks up to the first failure. Leave out those that a repair may fail."""
     ignored = [f"{chapter}/{name}" for name in manifests.read_all()[chapter].incident.ignored]
-    return [check for check in _run([chapter], first_failure=True) if check.id not in ignored]
+    return [
+        check for check in _run_checks([chapter], first_failure=True) if check.id not in ignored
+    ]
 
 
 # -- the service is back ---------------------------------------------------------------------------
 
 
-def _complaint(lab: Lab) -> str:
-    """What a user or a monitor would complain about now; empty if nothing."""
+def _find_problem(lab: Lab) -> str:
+    """Return what is wrong with the service or the cluster now; an empty text if nothing is."""
     if not has_page(lab):
         return "a client gets no page"
-    if not any(serves(node) for node in lab):
+    if not any(is_serving(node) for node in lab):
         return "the page does not come from one node that alone holds the address"
     try:
         if not is_all_ready(lab):
@@ -294,50 +318,53 @@ def _complaint(lab: Lab) -> str:
     return ""
 
 
-def _down(lab: Lab, *, untouched: bool = False) -> str:
-    """The complaint that remains when a repair has had its time. Raises LabError."""
+def _wait_for_health(lab: Lab, *, untouched: bool = False) -> str:
+    """Wait for a repair to take effect, and return what is still wrong. Raises LabError."""
     within = "http" if untouched and not machine_load.is_overloaded() else "resource"
-    patience = 0 if untouched or _listed_failures(lab) else PATIENCE  # waiting cleans nothing up
-    if wait_for(lambda: not _complaint(lab), within, patience=patience):
+    patience = 0 if untouched or _read_failures(lab) else PATIENCE  # waiting cleans nothing up
+    if wait_for(lambda: not _find_problem(lab), within, patience=patience):
         return ""
-    seen = _complaint(lab)
+    problem = _find_problem(lab)
     if (
-        seen and machine_load.is_overloaded() and settled.read_views(lab) is None
+        problem and machine_load.is_overloaded() and settled.read_views(lab) is None
     ):  # the cluster is still at work
-        _rule_out_load(lab, seen)
-    return seen
+        _rule_out_load(lab, problem)
+    return problem
 
 
-def _listed_failures(lab: Lab) -> tuple[str, ...]:
-    """The failures in the status of the first node that answers."""
+def _read_failures(lab: Lab) -> tuple[str, ...]:
+    """Return the failures in the status of the first node that answers."""
     for node in lab:
         with suppress(HalabError):
             return pacemaker.status(node).failures
     return ()
 
 
-def _rule_out_load(lab: Lab, seen: str) -> None:
+def _rule_out_load(lab: Lab, problem: str) -> None:
     """Raise LabError if the machine's load may be why something did not happen in time."""
-    if machine_load.is_overloaded() and not any(map(REFUSED.search, _listed_failures(lab))):
-        raise LabError(f"no verdict, because this machine is overloaded: {seen}", fix=TRY_AGAIN)
+    if machine_load.is_overloaded() and not any(map(REFUSED.search, _read_failures(lab))):
+        raise LabError(f"no verdict, because this machine is overloaded: {problem}", fix=TRY_AGAIN)
 
 
 # -- nothing was sacrificed ------------------------------------------------------------------------
 
 
-def _sacrificed(lab: Lab, after: str) -> str:
-    """What the student has given up to get the page back. No incident's fault does any of this."""
-    demands = _demands(after)
-    resources = [*demands.resources, *_resources(chapters.way_to(after))]
-    found: list[str] = []
+def _find_sacrifices(lab: Lab, after: str) -> str:
+    """Return which safeguards the student has given up to get the page back; empty if none.
+
+    No incident's fault removes any of them.
+    """
+    demands = _read_demands(after)
+    resources = [*demands.resources, *_list_resources(chapters.way_to(after))]
+    sacrifices: list[str] = []
     for node in lab:
         with suppress(HalabError):  # a node that does not answer fails the first verdict
-            found += _sacrificed_on(node, demands, resources)
-    return "; ".join(dict.fromkeys(found))
+            sacrifices += _find_sacrifices_on(node, demands, resources)
+    return "; ".join(dict.fromkeys(sacrifices))
 
 
-def _resources(way: list[Manifest]) -> list[str]:
-    """The resources that these chapters leave in the cluster."""
+def _list_resources(way: list[Manifest]) -> list[str]:
+    """Return the names of the resources that these chapters leave in the cluster."""
     names: list[str] = []
     for manifest in way:
         if manifest.rebuilds:  # this chapter replaces the resources of the earlier ones
@@ -346,17 +373,18 @@ def _resources(way: list[Manifest]) -> list[str]:
     return names
 
 
-def _sacrificed_on(node: Node, demands: AfterIncident, resources: list[str]) -> list[str]:
+def _find_sacrifices_on(node: Node, demands: AfterIncident, resources: list[str]) -> list[str]:
+    """Return a sentence for each safeguard that is missing, as this node sees it."""
     cib = pacemaker.cib(node)
     options = effective.options(node, cib)
     fencing = options.get("fencing-enabled", options.get("stonith-enabled", "true"))
-    devices = "//primitive[@class='stonith' or @template=//template[@class='stonith']/@id]"
-    names = [one.get("id") for one in cib.iterfind("./configuration//primitive")]
+    devices_xpath = "//primitive[@class='stonith' or @template=//template[@class='stonith']/@id]"
+    names = [primitive.get("id") for primitive in cib.iterfind("./configuration//primitive")]
     votes = corosync.needed(node)
     majority = 1 if demands.two_node else len(node.lab.nodes) // 2 + 1
     signs = {
-        "fencing is off": demands.fencing and fencing.lower() in NO,
-        "no fence device is left": demands.fencing and not cib.xpath(devices),
+        "fencing is off": demands.fencing and fencing.lower() in FALSE_VALUES,
+        "no fence device is left": demands.fencing and not cib.xpath(devices_xpath),
         "the cluster ignores quorum": options.get("no-quorum-policy") == "ignore",
         "a minority would have quorum": votes is not None and votes < majority,
     }
@@ -365,46 +393,49 @@ def _sacrificed_on(node: Node, demands: AfterIncident, resources: list[str]) -> 
     for unit in demands.units:
         runs = node.run("systemctl is-active %s", unit).ok
         signs[f"systemd runs {unit} on {node.name}, behind the cluster's back"] = runs
-    return [text for text, seen in signs.items() if seen]
+    return [text for text, is_present in signs.items() if is_present]
 
 
 # -- the checks of the chapters --------------------------------------------------------------------
 
 
-def _findings(after: str) -> str:
-    """What the quiet checks find twice; empty if nothing. Raises LabError if they cannot tell.
+def _find_confirmed_failures(after: str) -> str:
+    """Return the failures that the quiet checks find twice; an empty text if there are none.
 
-    A check waits only briefly, and so do its commands (`CHECK_WAITS`). On a busy machine, that may
-    be too short. So each check that did not pass runs again, with the full waits.
+    A check waits only briefly (`CHECK_WAITS`), which may be too short on a busy machine. So each
+    check that did not pass runs again, with the full waits. Raises LabError if they cannot tell.
     """
-    checks = {check.id: check for check in _quiet_checks(after)}
+    checks = {check.id: check for check in _run_quiet_checks(after)}
     for verdicts in (["failed"], ["skipped", "error"]):  # most skipped ones need a failed one
-        if again := [check.id for check in _with(checks.values(), *verdicts)]:
+        if again := [check.id for check in _select_by_verdict(checks.values(), *verdicts)]:
             progress_events.say("looking a second time, with more patience")
             with full_waits():
                 checks |= {check.id: check for check in _run_only(again)}
-        if _with(checks.values(), "failed"):
+        if _select_by_verdict(checks.values(), "failed"):
             break
-    return _failures(list(checks.values()))
+    return _describe_failures(list(checks.values()))
 
 
-def _quiet_checks(after: str) -> list[Check]:
-    """Run the checks that change nothing, of all chapters that lead to this one."""
+def _run_quiet_checks(after: str) -> list[Check]:
+    """Run the quiet checks, which change nothing, of all chapters that lead to `after`."""
     progress_events.say("running the earlier chapters' checks, without their drills")
-    whole, some = [], []
+    whole_chapters, single_checks = [], []
     for manifest in chapters.way_to(after):
         if manifest.incident.checks == "all":
-            whole.append(manifest.name)
+            whole_chapters.append(manifest.name)
         else:
-            some += [f"{manifest.name}/{name}" for name in manifest.incident.checks]
-    with _counted(), ThreadPoolExecutor(1) as beside:  # they only read, and often wait for a node
-        others = beside.submit(_run_only, some)
-        return _run(whole) + others.result()
+            single_checks += [f"{manifest.name}/{name}" for name in manifest.incident.checks]
+    with (
+        _count_checks(),
+        ThreadPoolExecutor(1) as executor,
+    ):  # they only read, and often wait for a node
+        single_results = executor.submit(_run_only, single_checks)
+        return _run_checks(whole_chapters) + single_results.result()
 
 
 @contextmanager
-def _counted() -> Iterator[None]:
-    """Say how many checks are done. Their titles and verdicts could give the cause away."""
+def _count_checks() -> Iterator[None]:
+    """Report only how many checks are done: their titles and verdicts could give the cause away."""
     done = count(1)
 
     def tell(step: progress_events.Step) -> None:
@@ -421,10 +452,12 @@ def _counted() -> Iterator[None]:
 
 
 def _run_only(ids: list[str]) -> list[Check]:
-    return _run(sorted({one.partition("/")[0] for one in ids}), ids)
+    return _run_checks(sorted({check_id.partition("/")[0] for check_id in ids}), ids)
 
 
-def _run(names: list[str], only: Iterable[str] = (), *, first_failure: bool = False) -> list[Check]:
+def _run_checks(
+    names: list[str], only: Iterable[str] = (), *, first_failure: bool = False
+) -> list[Check]:
     if not names:
         return []
     with runner.temporary_folder() as folder:
@@ -435,25 +468,28 @@ def _run(names: list[str], only: Iterable[str] = (), *, first_failure: bool = Fa
     return [check for chapter in report.chapters for check in chapter.checks]
 
 
-def _with(checks: Iterable[Check], *verdicts: str) -> list[Check]:
+def _select_by_verdict(checks: Iterable[Check], *verdicts: str) -> list[Check]:
     return [check for check in checks if check.verdict in verdicts]
 
 
-def _failures(checks: list[Check]) -> str:
-    """The checks that failed. Raises LabError if none did, but one could not look."""
-    failed, blind = _with(checks, "failed"), _with(checks, "skipped", "error")
-    if blind and not failed:
-        first = blind[0]
+def _describe_failures(checks: list[Check]) -> str:
+    """Describe the checks that failed. Raises LabError if none did, but one has no verdict."""
+    failed, undecided = (
+        _select_by_verdict(checks, "failed"),
+        _select_by_verdict(checks, "skipped", "error"),
+    )
+    if undecided and not failed:
+        first = undecided[0]
         raise LabError(f"the check {first.id} has no verdict: {first.message}", fix=TRY_AGAIN)
-    return _told(failed)
+    return _describe_checks(failed)
 
 
-def _told(checks: list[Check]) -> str:
-    """Each finding once. Chapters share some checks, and two checks may see the same."""
+def _describe_checks(checks: list[Check]) -> str:
+    """Return the title and message of each check, without those that repeat an earlier one."""
     texts = []
-    known: set[str] = set()
+    shown_texts: set[str] = set()
     for check in checks:
-        if not known & {check.title, check.message}:
+        if not shown_texts & {check.title, check.message}:
             texts.append(f"{check.title}\n{textwrap.indent(check.message, '  ')}")
-        known |= {check.title, check.message}
+        shown_texts |= {check.title, check.message}
     return "\n".join(texts)

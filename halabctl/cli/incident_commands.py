@@ -54,8 +54,8 @@ def incident() -> None:
     """
 
 
-def inside(command: Callable[..., None]) -> Callable[..., int]:
-    """Run a command in the lab host, and give it the lab."""
+def run_in_lab_host(command: Callable[..., None]) -> Callable[..., int]:
+    """Decorate a command so that it runs in the lab host, and gets the lab as its argument."""
 
     @wraps(command)
     def run(**options: object) -> int:
@@ -75,7 +75,7 @@ def _resume_practice(lab: Lab) -> None:
         booting.resume(lab, printer())
 
 
-def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
+def _ask_service(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
     """Ask the machine's side (`halabctl.run.incident_service`)."""
     talk = Client(lab.settings.paths.broker).talk("incident", action=action, name=name, seed=seed)
     with talk as link, link.makefile("rb") as answers:
@@ -83,8 +83,8 @@ def _ask(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
 
 
 @contextmanager
-def _alone(lab: Lab, who: str = "`halab incident`") -> Iterator[None]:
-    """Hold the lab, unless the run that executes this notebook holds it."""
+def _lock_lab(lab: Lab, who: str = "`halab incident`") -> Iterator[None]:
+    """Lock the lab for this command, unless the run that executes this notebook has locked it."""
     with only_run(lab, who, nests=True), clusters.one_command(), narrated():
         yield
 
@@ -183,13 +183,13 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
     prefers one that you have not tried.
     """
-    lab, line = current(), printer()
+    lab, print_line = current(), printer()
     if name and level:
         raise UsageError("an incident has its level", fix="give either NAME or --level")
-    name = name or _draw(lab, level, seed)
+    name = name or _choose_incident(lab, level, seed)
     seed = random.randrange(10_000) if seed is None else seed
-    confined = lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths)
-    after = _ask(lab, "after", name) if confined else incident_files.find(name).after
+    is_hand_in = lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths)
+    after = _ask_service(lab, "after", name) if is_hand_in else incident_files.find(name).after
     chapter_choice.require_nodes(chapters.possible([after], lab.settings), lab.settings.nodes)
     chapter_choice.refuse_strangers_folder()
     way = chapter_choice.up_to(after)
@@ -197,28 +197,35 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         host = started_host()
         snapshot_lab.fill_cache_to_end(host, after)
         return _run_and_publish(host)
-    with _alone(lab):
+    with _lock_lab(lab):
         _resume_practice(lab)
         if attempt := record.current(lab.settings.paths):
             fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
-        if confined and snapshots.count_covered_chapters(lab, way) < len(way):
-            snapshots.take(lab, way, line)  # a hand-in cannot run our chapters
-        clusters.begin_practice(lab, line)
-        quick = snapshots.count_covered_chapters(lab, way) == len(way)
-        line("building a healthy cluster" + ("" if quick else "; the first time takes minutes"))
+        if is_hand_in and snapshots.count_covered_chapters(lab, way) < len(way):
+            snapshots.take(lab, way, print_line)  # a hand-in cannot run our chapters
+        clusters.begin_practice(lab, print_line)
+        has_snapshot = snapshots.count_covered_chapters(lab, way) == len(way)
+        print_line(
+            "building a healthy cluster"
+            + ("" if has_snapshot else "; the first time takes minutes")
+        )
         try:
-            reset.build_to_end_of(lab, way, (lambda text: None) if quick else line)
-            text = _ask(lab, "start", name, seed)
+            reset.build_to_end_of(
+                lab, way, (lambda ticket_text: None) if has_snapshot else print_line
+            )
+            ticket_text = _ask_service(lab, "start", name, seed)
         except BaseException:
-            line("the incident has not begun; `halab incident leave` brings your own cluster back")
+            print_line(
+                "the incident has not begun; `halab incident leave` brings your own cluster back"
+            )
             raise
     advice = notebook_wording.with_functions(ADVICE) if _is_for_cell() else ADVICE
-    _show(text_layout.lay_out_titled(f"{text}\n\n{advice}"))
+    _show(text_layout.lay_out_titled(f"{ticket_text}\n\n{advice}"))
     return 0
 
 
-def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
+def _choose_incident(lab: Lab, level: int | None, seed: int | None) -> str:
     """Choose an incident that needs no optional chapter. Without a seed, prefer an untried one."""
     chapter_manifests = manifests.read_all()
     names = [
@@ -233,26 +240,26 @@ def _draw(lab: Lab, level: int | None, seed: int | None) -> str:
 
 
 @incident.command()
-@inside
+@run_in_lab_host
 def ticket(lab: Lab) -> None:
     """Show the ticket again."""
-    _show(text_layout.lay_out_titled(_ask(lab, "ticket")))
+    _show(text_layout.lay_out_titled(_ask_service(lab, "ticket")))
 
 
 @incident.command()
-@inside
+@run_in_lab_host
 def hint(lab: Lab) -> None:
     """Show one more of three hints."""
-    _show(text_layout.lay_out_prose(_ask(lab, "hint")))
+    _show(text_layout.lay_out_prose(_ask_service(lab, "hint")))
 
 
 @incident.command()
 @click.option("--explain", is_flag=True, help="show the last result in full, even the cause")
 @stay
-@inside
+@run_in_lab_host
 def check(lab: Lab, explain: bool, stay: bool) -> None:
     """Test your repair. Unless the setup is wrong, this crashes each node, which takes minutes."""
-    with _alone(lab):
+    with _lock_lab(lab):
         attempt = record.current(lab.settings.paths)
         if attempt and attempt.result and explain:
             _repeat_last_result(attempt.result)
@@ -266,9 +273,9 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
             name = attempts[-1].name
             _tell(_Message(f"{name} is solved already. `halab incident debrief` explains it."))
         else:
-            answer = _ask(lab, "explain" if explain else "check")
+            answer = _ask_service(lab, "explain" if explain else "check")
             _show_result(CheckResult.model_validate(answer))
-        _leave_unless(lab, stay)
+        _leave_or_stay(lab, stay)
 
 
 def _repeat_last_result(result: record.Result) -> None:
@@ -319,18 +326,19 @@ def _load_debriefing(lab: Lab) -> text_layout.Text | None:
 
 @incident.command(name="give-up")
 @stay
-@inside
+@run_in_lab_host
 def give_up(lab: Lab, stay: bool) -> None:
     """End the incident, and show its debriefing."""
-    with _alone(lab):
-        answer = _ask(lab, "give-up")
+    with _lock_lab(lab):
+        answer = _ask_service(lab, "give-up")
         _show(
             _load_debriefing(lab) or text_layout.lay_out_prose(answer)
         )  # a hand-in gets no debriefing
-        _leave_unless(lab, stay)
+        _leave_or_stay(lab, stay)
 
 
-def _leave_unless(lab: Lab, stay: bool) -> None:
+def _leave_or_stay(lab: Lab, stay: bool) -> None:
+    """Bring the student's own cluster back, or with `stay` only say how to do that."""
     if stay:
         _tell(_Message("`halab incident leave` brings your own cluster back."))
     else:
@@ -349,8 +357,8 @@ def debrief() -> int:
 
 
 @incident.command()
-@inside
+@run_in_lab_host
 def leave(lab: Lab) -> None:
     """Bring your own cluster back, after --stay or an interruption. An open incident ends."""
-    with _alone(lab):
+    with _lock_lab(lab):
         exchange.end_practice(lab, printer())

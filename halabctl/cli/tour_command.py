@@ -9,7 +9,7 @@ from halab.host import saved_clusters
 from halab.lab import incident_record
 from halab.lab.lab import current
 from halabctl import chapter_choice
-from halabctl.cli.incident_commands import _alone
+from halabctl.cli.incident_commands import _lock_lab
 from halabctl.cli.lab_host_entry import _run_and_publish, started_host
 from halabctl.run import exchange
 lazy from halabctl.run import reset
@@ -37,7 +37,7 @@ def tour(end: bool) -> int:
     if end and not clusters.on_tour(lab):
         click.echo("The tour is over already.")
         return 0
-    with _alone(lab, "`halab tour`"):
+    with _lock_lab(lab, "`halab tour`"):
         if end:
             exchange.end_practice(lab, progress_events.say)
             click.echo("The tour is over. If you had nodes of your own, they are back.")

@@ -38,13 +38,17 @@ from halab.lab.lab import Lab, current
 from halabctl.checker import service
 
 
-def outcome() -> ModuleType:
-    """The part of the course that knows its service."""
+def load_outcome() -> ModuleType:
+    """Load `checks/incidents/outcome.py`, which knows what counts as solved."""
     return manifests.code(CHECKS / "incidents/outcome.py")
 
 
-def script(text: str, values: dict[str, str]) -> bytes:
-    """A script of an incident, as bash's input. In braces, no ssh in it can read its rest."""
+def make_script(text: str, values: dict[str, str]) -> bytes:
+    """Return an incident's shell commands as input for bash, with these values as variables.
+
+    The commands stand in braces and read from /dev/null, so that an ssh among them cannot swallow
+    the rest of the script.
+    """
     variables = "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
     return f"set -e\n{variables}{COMMON.read_text()}\n{{ :\n{text}\n}} < /dev/null".encode()
 
@@ -55,46 +59,56 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
     if not clusters.in_practice(lab) or record.current(lab.settings.paths):
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
     values = incident.drawn(seed, lab.settings)
-    third = lab.node(values["THIRD"])
+    third_node = lab.node(values["THIRD"])
     progress_events.say("the cluster is healthy")
-    outcome().prepare(lab, incident.after, lab.node(values["ACTIVE"]))
+    load_outcome().prepare(lab, incident.after, lab.node(values["ACTIVE"]))
     progress_events.say("something goes wrong")
     started = time.time()
-    done = third.run("bash", input=script(f"{incident.fault}\n{incident.trigger}", values))
-    if not done.ok:
-        raise LabError(f"the fault of {incident.name} failed: {done.stderr.strip()[-300:]}")
+    result = third_node.run(
+        "bash", input=make_script(f"{incident.fault}\n{incident.trigger}", values)
+    )
+    if not result.ok:
+        raise LabError(f"the fault of {incident.name} failed: {result.stderr.strip()[-300:]}")
 
-    def shows() -> bool:
-        gone = not incident.outage or not outcome().has_page(lab)
-        return gone and third.run("bash", input=script(incident.symptom, values)).ok
+    def shows_symptom() -> bool:
+        is_page_as_intended = not incident.outage or not load_outcome().has_page(lab)
+        return (
+            is_page_as_intended
+            and third_node.run("bash", input=make_script(incident.symptom, values)).ok
+        )
 
     progress_events.say("waiting until somebody notices")
-    eventually(shows, within="resource", every=0.3, what=f"the symptom of {incident.name} shows")
+    eventually(
+        shows_symptom, within="resource", every=0.3, what=f"the symptom of {incident.name} shows"
+    )
     progress_events.say("your ticket is on its way")
-    settled.let_transition_end(third)
-    broken = outcome().setup(lab)
-    with record.changing(lab.settings.paths) as found:
-        found[:] = [one for one in found if one.name != incident.name]
-        watched = not manifests.read_all()[incident.after].optional
+    settled.let_transition_end(third_node)
+    setup_digest = load_outcome().digest_setup(lab)
+    with record.changing(lab.settings.paths) as attempts:
+        attempts[:] = [earlier for earlier in attempts if earlier.name != incident.name]
+        is_watched = not manifests.read_all()[incident.after].optional
         attempt = Attempt(
-            name=incident.name, seed=seed, started=started, watched=watched, broken=broken
+            name=incident.name, seed=seed, started=started, watched=is_watched, broken=setup_digest
         )
-        found.append(attempt)
-    return ticket(lab, incident, attempt)
+        attempts.append(attempt)
+    return format_ticket(lab, incident, attempt)
 
 
-def ticket(lab: Lab, incident: Incident, attempt: Attempt) -> str:
-    """What the student is told."""
+def format_ticket(lab: Lab, incident: Incident, attempt: Attempt) -> str:
+    """Return the ticket: a title, a blank line, and the symptom as a user would report it."""
     text = filled(incident.ticket, incident.drawn(attempt.seed, lab.settings))
     return f"Incident {incident.name}, level {incident.level}, seed {attempt.seed}\n\n{_wrap(text)}"
 
 
-def hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
-    """The hints so far, and one more."""
-    with record.changing(lab.settings.paths) as found:
-        found[-1].hints = count = min(attempt.hints + 1, len(incident.hints))
+def give_hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
+    """Count one more hint, and return all hints so far."""
+    with record.changing(lab.settings.paths) as attempts:
+        attempts[-1].hints = count = min(attempt.hints + 1, len(incident.hints))
     values = incident.drawn(attempt.seed, lab.settings)
-    hints = [f"Hint {k} of 3: {filled(text, values)}" for k, text in enumerate(incident.hints, 1)]
+    hints = [
+        f"Hint {number} of 3: {filled(text, values)}"
+        for number, text in enumerate(incident.hints, 1)
+    ]
     return _wrap("\n\n".join(hints[:count]))
 
 
@@ -114,11 +128,11 @@ def check(lab: Lab, incident: Incident, attempt: Attempt, *, explain: bool = Fal
             verdicts="\n".join(map(str, answer.criteria)),
             criteria=answer.criteria,
             details=details,
-            state=outcome().state(lab, incident.after),
+            state=load_outcome().describe_state(lab, incident.after),
         )
-        _keep(lab, result)
+        _record_result(lab, result)
     if explain:
-        answer.details = _details(lab, incident, result)
+        answer.details = _reveal_details(lab, incident, result)
     return answer
 
 
@@ -127,51 +141,54 @@ def _find_valid_result(lab: Lab, incident: Incident, attempt: Attempt) -> Result
     # Our quick look may miss a repair, and a hand-in has nobody who could ask again.
     if not attempt.result or saved_clusters.is_grading_lab(lab.settings.paths):
         return None
-    is_unchanged = attempt.result.state == outcome().state(lab, incident.after)
+    is_unchanged = attempt.result.state == load_outcome().describe_state(lab, incident.after)
     return attempt.result if is_unchanged else None
 
 
 def _judge(
     lab: Lab, incident: Incident, attempt: Attempt
 ) -> tuple[bool, list[Criterion], str | None]:
-    """Whether it is solved, the verdicts, and their details. Only a verdict counts as a check."""
+    """Test the repair, and return whether it is solved, the criteria, and the details.
+
+    The record counts it as a check only if there is a verdict. Raises LabError otherwise.
+    """
     began = time.time()
     # Read the logs before the first check, because its crashes fill them with other errors.
-    logged = attempt.logged or _logged(lab, incident, attempt)
-    untouched = attempt.broken == outcome().setup(lab)
-    with record.changing(lab.settings.paths) as found:
-        found[-1].logged = logged
-        found[-1].checking = True
-        found[-1].result = None
+    log_lines = attempt.logged or _find_log_lines(lab, incident, attempt)
+    untouched = attempt.broken == load_outcome().digest_setup(lab)
+    with record.changing(lab.settings.paths) as attempts:
+        attempts[-1].logged = log_lines
+        attempts[-1].checking = True
+        attempts[-1].result = None
     no_verdict = ""
     try:
         with record_drill(lab, "the check of an incident"):
-            verdict = outcome().judge(lab, incident.after, untouched=untouched)
+            verdict = load_outcome().judge(lab, incident.after, untouched=untouched)
     except LabError as error:
         no_verdict = error.one_line
         raise
     finally:
-        with record.changing(lab.settings.paths) as found:
-            found[-1].checking = False
-            found[-1].no_verdict = no_verdict
-    with record.changing(lab.settings.paths) as found:
-        found[-1].checks.append(began)
+        with record.changing(lab.settings.paths) as attempts:
+            attempts[-1].checking = False
+            attempts[-1].no_verdict = no_verdict
+    with record.changing(lab.settings.paths) as attempts:
+        attempts[-1].checks.append(began)
     return verdict
 
 
-def _keep(lab: Lab, result: Result) -> None:
-    with record.changing(lab.settings.paths) as found:
-        found[-1].result = result
+def _record_result(lab: Lab, result: Result) -> None:
+    with record.changing(lab.settings.paths) as attempts:
+        attempts[-1].result = result
 
 
-def _details(lab: Lab, incident: Incident, result: Result) -> str:
+def _reveal_details(lab: Lab, incident: Incident, result: Result) -> str:
     """Return the details of a result, and record that the student has had this help."""
     if result.details is None:  # a quick verdict has none yet; looking for them crashes no node
-        result.details = outcome().explain(incident.after)
-        _keep(lab, result)
+        result.details = load_outcome().explain(incident.after)
+        _record_result(lab, result)
     if result.details:
-        with record.changing(lab.settings.paths) as found:
-            found[-1].explained.append(time.time())
+        with record.changing(lab.settings.paths) as attempts:
+            attempts[-1].explained.append(time.time())
     return result.details
 
 
@@ -184,33 +201,37 @@ def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     return _close(lab, incident, solved=False)
 
 
-def _logged(lab: Lab, incident: Incident, attempt: Attempt) -> list[str]:
-    """The lines in the nodes' logs that point to the cause."""
+def _find_log_lines(lab: Lab, incident: Incident, attempt: Attempt) -> list[str]:
+    """Return the lines in the nodes' logs that point to the cause."""
     values = incident.drawn(attempt.seed, lab.settings)
-    return [line for one in incident.logs for line in outcome().logged(lab, filled(one, values))]
+    return [
+        line
+        for pattern in incident.logs
+        for line in load_outcome().find_log_lines(lab, filled(pattern, values))
+    ]
 
 
 def _close(lab: Lab, incident: Incident, *, solved: bool) -> str:
     """End the attempt, and record and return its debriefing, while the nodes have their logs."""
-    attempt = _open(lab)
+    attempt = _require_open_attempt(lab)
     values = incident.drawn(attempt.seed, lab.settings)
-    log_lines = attempt.logged or _logged(lab, incident, attempt)
+    log_lines = attempt.logged or _find_log_lines(lab, incident, attempt)
     end = attempt.checks[-1] if solved else time.time()
     debriefing = Debriefing(
         incident=incident.name,
         cause=_wrap(filled(incident.debriefing, values)),
         log_lines=log_lines,
         repair=filled(incident.repair, values),
-        timeline=timeline(attempt, end, solved=solved),
+        timeline=make_timeline(attempt, end, solved=solved),
     )
-    with record.changing(lab.settings.paths) as found:
-        found[-1].state = "solved" if solved else "given up"
-        found[-1].debriefing = str(debriefing)
-        found[-1].debriefing_parts = debriefing
+    with record.changing(lab.settings.paths) as attempts:
+        attempts[-1].state = "solved" if solved else "given up"
+        attempts[-1].debriefing = str(debriefing)
+        attempts[-1].debriefing_parts = debriefing
     return str(debriefing)
 
 
-def timeline(attempt: Attempt, end: float, *, solved: bool) -> Timeline:
+def make_timeline(attempt: Attempt, end: float, *, solved: bool) -> Timeline:
     """Return what happened from the fault until `end`, and the totals."""
     # (time, node, kind) of each event; only `SERVES_PAGE` has a node.
     moments = [(attempt.started, "", incident_results.FAULT)]
@@ -247,7 +268,8 @@ def _wrap(text: str) -> str:
     return repr(text_layout.lay_out_prose(text))
 
 
-def _open(lab: Lab) -> Attempt:
+def _require_open_attempt(lab: Lab) -> Attempt:
+    """Return the open attempt. Raises UsageError if there is none."""
     attempt = record.current(lab.settings.paths)
     if not attempt:
         fix = "`halab incident start` begins one; `halab incident leave` brings your cluster back"
@@ -264,11 +286,11 @@ def answer(action: str, name: str, seed: str) -> str | dict:
         with lock(record.at_work(lab.settings.paths), lambda: None):
             if action == "start":
                 return start(lab, find(name), int(seed))
-            attempt = _open(lab)
+            attempt = _require_open_attempt(lab)
             result = check(lab, find(attempt.name), attempt, explain=action == "explain")
             return result.model_dump(mode="json")
-    attempt = _open(lab)
-    handlers = {"ticket": ticket, "hint": hint, "give-up": give_up}
+    attempt = _require_open_attempt(lab)
+    handlers = {"ticket": format_ticket, "hint": give_hint, "give-up": give_up}
     return handlers[action](lab, find(attempt.name), attempt)
 
 

@@ -7,7 +7,7 @@ from halab.core.paths import CHECKS
 from halab.course import incident
 from halab.course.incident_files import filled, find
 from halab.lab import incident_record as record
-from halabctl.run.incident_service import script
+from halabctl.run.incident_service import make_script
 from tests.mutants import holder, mutant, spare
 
 STAGE = "08"
@@ -20,9 +20,9 @@ def fault_of(lab, name, victim=None):
     roles = {"ACTIVE": holder(lab).name, "SPARE": victim.name}
     roles["THIRD"] = next(node.name for node in lab if node.name not in roles.values())
     values = one.drawn(0, lab.settings) | roles
-    lab.node(roles["THIRD"]).check_output("bash", input=script(one.fault, values))
+    lab.node(roles["THIRD"]).check_output("bash", input=make_script(one.fault, values))
     yield
-    lab.nodes[0].check_output("bash", input=script(filled(one.repair, values), values))
+    lab.nodes[0].check_output("bash", input=make_script(filled(one.repair, values), values))
 
 
 @contextmanager

@@ -129,7 +129,7 @@ def lab(monkeypatch):
     monkeypatch.setattr(outcome, "wait_for", made.happens)
     monkeypatch.setattr("os.getloadavg", lambda: (made.load, 0, 0))
     monkeypatch.setattr("os.sched_getaffinity", lambda pid: {0, 1})
-    monkeypatch.setattr(outcome.settled, "views", lambda lab: None if made.at_work else {})
+    monkeypatch.setattr(outcome.settled, "read_views", lambda lab: None if made.at_work else {})
     monkeypatch.setattr(outcome.pacemaker, "digest", made.digest)
     monkeypatch.setattr(outcome, "crash_each", made.crash_each)
     monkeypatch.setattr(outcome.pacemaker, "cib", made.cib)
@@ -137,8 +137,12 @@ def lab(monkeypatch):
     monkeypatch.setattr(outcome.effective, "options", lambda node, cib: made.options)
     monkeypatch.setattr(outcome.corosync, "needed", lambda node: made.votes)
     monkeypatch.setattr(outcome.runner, "run", made.run_checks)
-    monkeypatch.setattr(outcome.lasting, "in_setup", lambda lab, way: made.wrong_setup)
-    monkeypatch.setattr(outcome.lasting, "in_recovery", lambda lab, way: made.wrong_recovery)
+    monkeypatch.setattr(
+        outcome.lasting_mistakes, "has_setup_mistake", lambda lab, way: made.wrong_setup
+    )
+    monkeypatch.setattr(
+        outcome.lasting_mistakes, "has_recovery_mistake", lambda lab, way: made.wrong_recovery
+    )
     monkeypatch.setattr(outcome.settled, "watched", None)  # `judge` sets it
     return made
 
@@ -311,7 +315,7 @@ def test_no_finding_is_told_twice(lab):
     shared = [
         Check(id=f"{name}/ready", title="ready", verdict="failed", message=name) for name in "ab"
     ]
-    assert outcome._told(shared) == "ready\n  a"
+    assert outcome._describe_checks(shared) == "ready\n  a"
 
 
 def test_a_crash_that_failed_keeps_its_details(lab):
@@ -434,16 +438,18 @@ def test_load_excuses_no_cluster_that_has_settled_and_nothing_else_does(lab, loa
     ],
 )
 def test_the_setup_changes_with_a_file_a_node_or_the_configuration(lab, change):
-    before = outcome.setup(lab)
-    assert outcome.setup(lab) == before
+    before = outcome.digest_setup(lab)
+    assert outcome.digest_setup(lab) == before
     change(lab)
-    assert outcome.setup(lab) != before
+    assert outcome.digest_setup(lab) != before
 
 
 def test_a_cleanup_changes_the_state_but_not_the_setup(lab):
-    before = outcome.setup(lab), outcome.state(lab, BASIC)
+    before = outcome.digest_setup(lab), outcome.describe_state(lab, BASIC)
     lab.status = replace(HEALTHY, failures=("WebSite",))
-    assert outcome.setup(lab) == before[0] and outcome.state(lab, BASIC) != before[1]
+    assert (
+        outcome.digest_setup(lab) == before[0] and outcome.describe_state(lab, BASIC) != before[1]
+    )
 
 
 # -- the records of the chapters ------------------------------------------------------------------
@@ -509,10 +515,10 @@ def test_a_line_that_all_nodes_log_is_shown_once_and_files_come_second(lab):
     lab[1].answers = False
     for node in lab:
         node.journal, node.files = [f"{node.name} {change}"], ["error.log: denied"]
-    assert outcome.logged(lab, "ban") == [f"two {change}"]
+    assert outcome.find_log_lines(lab, "ban") == [f"two {change}"]
     for node in lab:
         node.journal = []
-    assert outcome.logged(lab, "denied") == ["two:error.log: denied"]
+    assert outcome.find_log_lines(lab, "denied") == ["two:error.log: denied"]
 
 
 @pytest.mark.parametrize(
@@ -525,18 +531,18 @@ def test_a_line_that_all_nodes_log_is_shown_once_and_files_come_second(lab):
 )
 def test_a_debriefing_quotes_no_secret(lab, line):
     lab[1].journal = [line]
-    (shown,) = outcome.logged(lab, "fence_a")
+    (shown,) = outcome.find_log_lines(lab, "fence_a")
     assert "fence_a" in shown and "s3cr3t" not in shown
 
 
 def test_a_long_word_is_not_cut_out_if_it_matches(lab):
     lab[1].journal = [f"start {'/path' * 80}/statusurl: @value=x"]
-    assert outcome.logged(lab, "statusurl.*value") == lab[1].journal
+    assert outcome.find_log_lines(lab, "statusurl.*value") == lab[1].journal
 
 
 def test_a_long_line_keeps_its_start_and_the_match(lab):
     lab[1].journal = [f"start {'before ' * 80}needle{' after' * 80}"]
-    (line,) = outcome.logged(lab, "ne+dle")
+    (line,) = outcome.find_log_lines(lab, "ne+dle")
     assert line.startswith("start") and "needle" in line and len(line) < 300
     assert set(line.split()) == {"start", "before", "needle", "after", "…"}
 
@@ -546,10 +552,10 @@ def test_the_quiet_checks_are_counted_but_not_named(monkeypatch):
         progress_events.tell(progress_events.Step("verdict", "failed: the cause", of_check=True))
         return []
 
-    monkeypatch.setattr(outcome, "_run", run)
+    monkeypatch.setattr(outcome, "_run_checks", run)
     heard = []
     with progress_events.listening(heard.append):
-        outcome._quiet_checks(BASIC)
+        outcome._run_quiet_checks(BASIC)
     *counts, last = [step.text for step in heard if step.kind == "now"]
     assert sorted(counts) == ["running the checks: 1 done", "running the checks: 2 done"]
     assert last == "working"

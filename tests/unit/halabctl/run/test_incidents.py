@@ -54,7 +54,7 @@ def test_an_incident_is_complete_and_was_proved(one):
     for text in (one.ticket, *one.hints, one.debriefing):
         assert not re.search(r"\$[A-Z{]", files.filled(text, values))
     for text in (one.fault, one.trigger, one.symptom, files.filled(one.repair, values)):
-        subprocess.run(["bash", "-n"], input=service.script(text, values), check=True)
+        subprocess.run(["bash", "-n"], input=service.make_script(text, values), check=True)
     assert one.logs and (one.outage or one.symptom)
     assert not Sweep("incident").left([one.name]), "run `make incidents`"
 
@@ -200,7 +200,7 @@ def test_the_committed_solutions_are_those_of_the_default_edition(name):
 def test_the_timeline_adds_up_the_time_without_a_page():
     served = [(102, None), (160, "a01"), (170, None), (175, "a02"), (300, None)]
     attempt = record.Attempt(name="x", seed=0, started=100, served=served, checks=[150, 225])
-    assert str(service.timeline(attempt, 225, solved=True)).splitlines() == [
+    assert str(service.make_timeline(attempt, 225, solved=True)).splitlines() == [
         "  0:00  the fault",
         "  0:02  no page",
         "  0:50  a check that failed",
@@ -256,10 +256,10 @@ class Course:
     def __init__(self):
         self.verdict, self.now, self.asked = (False, FAILED, "the cause"), "broken", []
 
-    def setup(self, lab):
+    def digest_setup(self, lab):
         return self.now
 
-    def state(self, lab, after):
+    def describe_state(self, lab, after):
         return self.now
 
     def judge(self, lab, after, untouched):
@@ -276,7 +276,7 @@ class Course:
 @pytest.fixture
 def course(opened, monkeypatch):
     made = Course()
-    monkeypatch.setattr(service, "outcome", lambda: made)
+    monkeypatch.setattr(service, "load_outcome", lambda: made)
     return made
 
 
@@ -342,8 +342,10 @@ def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monke
         "`ls`",
     )
     monkeypatch.setenv(text_layout.FOR_CELL, "1")
-    monkeypatch.setattr(command, "_alone", lambda lab: nullcontext())
-    monkeypatch.setattr(command, "_ask", lambda lab, action: service.answer(action, "", "0"))
+    monkeypatch.setattr(command, "_lock_lab", lambda lab: nullcontext())
+    monkeypatch.setattr(
+        command, "_ask_service", lambda lab, action: service.answer(action, "", "0")
+    )
     with pytest.raises(click.exceptions.Exit) as ended:
         command.check.callback.__wrapped__(service.current(), explain=True, stay=True)
     assert ended.value.exit_code == StudentError.exit_code
@@ -357,7 +359,7 @@ def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monke
 def test_a_second_check_of_a_solved_incident_succeeds(course, settings, monkeypatch, capsys):
     course.verdict = True, PASSED, ""
     service.answer("check", "", "0")
-    monkeypatch.setattr(command, "_alone", lambda lab: nullcontext())
+    monkeypatch.setattr(command, "_lock_lab", lambda lab: nullcontext())
     monkeypatch.setattr(command.clusters, "in_practice", lambda lab: True)
     command.check.callback.__wrapped__(service.current(), explain=False, stay=True)
     assert "odesa is solved already" in capsys.readouterr().out and course.asked == ["judge"]

@@ -1,8 +1,9 @@
-"""Look for a mistake that no reboot can mend, so that an incident's check need not crash a node.
+"""Find mistakes that no reboot can mend, so that an incident's check need not crash a node.
 
-The look calls some of the checks that must pass after the crashes anyway. So it only brings a no
-forward, and whatever it cannot observe is left to the whole test. It calls them in this process,
-because pytest, their waits and their explanations would take most of its time.
+`outcome.py` asks this module before its crash test. We call some of the checks that must pass after
+the crashes anyway, so this can only make a failure come sooner. Whatever we cannot observe is left
+to the full test. We call the checks in this process, because pytest, their waits and their
+explanations would take most of the time.
 """
 
 import copy
@@ -25,9 +26,10 @@ from halab.grading import finding
 from halab.grading.expect import Mismatch, require
 from halab.lab.lab import Lab
 
-#: Checks of the configuration and the files. They hold in any state of the cluster. Quick ones
-#: come first. A node that could not serve must take over before the test reboots it.
-OF_SETUP = (
+#: Checks of the configuration and the files, which hold in any state of the cluster. Quick ones
+#: come first. `every_node_could_serve` counts although a reboot might mend it, because in the
+#: crash test a node must take over before it is rebooted.
+SETUP_CHECKS = (
     "04-virtual-ip/no_leftovers",
     "05-apache/no_leftovers",
     "02-corosync/same_configuration",
@@ -47,9 +49,9 @@ OF_SETUP = (
     "04-virtual-ip/not_at_boot",
 )
 #: These read the running corosync, so they count only if its next start would change nothing.
-OF_COROSYNC = ("02-corosync/majority", "02-corosync/consensus")
+COROSYNC_CHECKS = ("02-corosync/majority", "02-corosync/consensus")
 #: Checks of what the configuration would do with a failure. They need a healthy cluster.
-OF_RECOVERY = (
+RECOVERY_CHECKS = (
     "06-drills/threshold",
     "07-fencing/device",
     "07-fencing/enabled",
@@ -60,15 +62,15 @@ OF_RECOVERY = (
     "04-virtual-ip/stickiness",
     "03-pacemaker/no_quorum_policy",
 )
-#: How a trial on a node ends that has run out of time. A busy machine can cause that.
-LATE = re.compile(r"exit status 124|timed out", re.IGNORECASE)
+#: Marks an answer from a command that ran out of time, which a busy machine can cause.
+TIMED_OUT = re.compile(r"exit status 124|timed out", re.IGNORECASE)
 #: A node that has joined the cluster, as the CIB's section `status` has it.
 JOINED = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
 
 
-def in_setup(lab: Lab, chapters: Collection[str]) -> bool:
-    """Whether the configuration or a file is wrong, by the checks of these chapters."""
-    cib = _configuration(lab)
+def has_setup_mistake(lab: Lab, chapters: Collection[str]) -> bool:
+    """Tell whether the configuration or a file is wrong, by the checks of these chapters."""
+    cib = _read_booted_cib(lab)
     if cib is None:
         return False
     with suppress(HalabError):  # a boot would also read the units anew
@@ -77,56 +79,57 @@ def in_setup(lab: Lab, chapters: Collection[str]) -> bool:
         has_service = manifests.with_service().name in chapters
         if has_service and _fails(partial(_require_service, lab, cib)):
             return True
-        for name in _among(OF_SETUP, chapters):
-            check = partial(_run, name, lab, cib)
+        for name in _select_checks(SETUP_CHECKS, chapters):
+            check = partial(_call_check, name, lab, cib)
             fails_twice = _fails(check) and _fails(check)  # one wrong answer may be transient
-            if fails_twice and (name not in OF_COROSYNC or _is_as_saved(lab)):
+            if fails_twice and (name not in COROSYNC_CHECKS or _is_corosync_as_saved(lab)):
                 return True
     return False
 
 
-def in_recovery(lab: Lab, chapters: Collection[str]) -> bool:
-    """Whether a healthy cluster is configured so that it would not recover from a failure."""
+def has_recovery_mistake(lab: Lab, chapters: Collection[str]) -> bool:
+    """Tell whether a healthy cluster is configured so that it would not recover from a failure."""
     with FACT_CACHE.shared(True), finding.skip_explanations():
-        for name in _among(OF_RECOVERY, chapters):
-            check = partial(_run, name, lab)
+        for name in _select_checks(RECOVERY_CHECKS, chapters):
+            check = partial(_call_check, name, lab)
             with short_waits(0):
-                doubtful = _fails(check)
-            if doubtful and _fails(check):  # a fence device may need a second request
+                fails_at_once = _fails(check)
+            if fails_at_once and _fails(check):  # a fence device may need a second request
                 return True
     return False
 
 
-def _among(names: tuple[str, ...], chapters: Collection[str]) -> list[str]:
-    return [name for name in names if name.partition("/")[0] in chapters]
+def _select_checks(check_ids: tuple[str, ...], chapters: Collection[str]) -> list[str]:
+    """Return those ids of checks that belong to one of these chapters."""
+    return [check_id for check_id in check_ids if check_id.partition("/")[0] in chapters]
 
 
-def _configuration(lab: Lab) -> Element | None:
-    """The CIB as it is when all nodes have just booted; None unless the nodes agree on one.
+def _read_booted_cib(lab: Lab) -> Element | None:
+    """Return the CIB as it would be after a boot of all nodes; None unless they agree on one.
 
     A node that is about to join again may still have the configuration from before a repair.
     """
-    answering = {}
+    cib_by_digest = {}
     for node in lab:
         with suppress(HalabError):
-            answering[pacemaker.digest(node)] = pacemaker.cib(node)
-    return booted(*answering.values()) if len(answering) == 1 else None
+            cib_by_digest[pacemaker.digest(node)] = pacemaker.cib(node)
+    return make_booted_cib(*cib_by_digest.values()) if len(cib_by_digest) == 1 else None
 
 
-def booted(cib: Element) -> Element:
-    """A copy of the CIB in which all nodes are online, and have no history."""
-    made = copy.deepcopy(cib)
-    made.set("have-quorum", "1")
-    etree.strip_elements(made, "status")
-    status = etree.SubElement(made, "status")
-    for node in made.iterfind("./configuration/nodes/node"):
+def make_booted_cib(cib: Element) -> Element:
+    """Return a copy of the CIB in which all nodes are online, and have no history."""
+    new_cib = copy.deepcopy(cib)
+    new_cib.set("have-quorum", "1")
+    etree.strip_elements(new_cib, "status")
+    status = etree.SubElement(new_cib, "status")
+    for node in new_cib.iterfind("./configuration/nodes/node"):
         names = {"id": node.get("id", ""), "uname": node.get("uname", "")}
         etree.SubElement(status, "node_state", names | JOINED)
-    return made
+    return new_cib
 
 
 def _require_service(lab: Lab, cib: Element) -> None:
-    """The cluster would start the whole service on one node. Other checks judge its locations."""
+    """Require that the cluster would start the whole service on one node, whichever that is."""
     started = scheduler.simulate(lab.nodes[0], scheduler.unplaced(cib)).after({})
     places = [started.get(name) for name in manifests.with_service().service]
     require(
@@ -137,18 +140,18 @@ def _require_service(lab: Lab, cib: Element) -> None:
     )
 
 
-def _is_as_saved(lab: Lab) -> bool:
-    """Whether corosync runs on every node as it would after its next start."""
+def _is_corosync_as_saved(lab: Lab) -> bool:
+    """Tell whether corosync runs on every node as it would after its next start."""
     with suppress(HalabError):
         return not any(lab.each(corosync.not_in_force).values())
     return False
 
 
-def _run(name: str, lab: Lab, cib: Element | None = None) -> None:
-    """Call a check. If it asks for a CIB, it gets this one, or else that of the cluster."""
-    chapter, _, word = name.partition("/")
+def _call_check(check_id: str, lab: Lab, cib: Element | None = None) -> None:
+    """Call the check with this id. If it takes a CIB, give it `cib`, or else the cluster's."""
+    chapter, _, short_name = check_id.partition("/")
     module = our_checks.folder_of(chapter) / f"test_{chapter.replace('-', '_')}.py"
-    check = getattr(manifests.code(module), f"test_{word}")
+    check = getattr(manifests.code(module), f"test_{short_name}")
     if "cib" in inspect.signature(check).parameters:
         check(lab, pacemaker.cib(lab.nodes[0]) if cib is None else cib)
     else:
@@ -173,5 +176,6 @@ def _has_wrong_answer(mismatch: Mismatch) -> bool:
     value = mismatch.raw_value
     answers = value.values() if isinstance(value, dict) else [value]
     return any(
-        not isinstance(answer, Exception) and not LATE.search(str(answer)) for answer in answers
+        not isinstance(answer, Exception) and not TIMED_OUT.search(str(answer))
+        for answer in answers
     )
