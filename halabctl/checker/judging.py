@@ -51,7 +51,7 @@ class Loader(SourceFileLoader):
     """Loads a teacher's module, after `Judging` has rewritten it."""
 
     def get_code(self, fullname: str) -> CodeType:
-        """The module's code with our changes, and with pytest's messages in a module of checks."""
+        """Compile the module with our changes, and checks with pytest's messages too."""
         loaded_files.append(Path(self.path))
         source = self.get_data(self.path)
         tree = ast.fix_missing_locations(Judging().visit(ast.parse(source, self.path)))

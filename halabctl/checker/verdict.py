@@ -159,7 +159,7 @@ def _find_duplicate_addresses(lab: Lab) -> dict[str, str]:
 
 
 def _is_raised_by_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
-    """Whether the check or one of its helpers made the assertion: a library's is no finding."""
+    """Tell whether the failed assertion is the check's or its helpers', and not a library's."""
     if call.excinfo is None:
         return False
     folder = our_checks.top_of(Path(call.excinfo.traceback[-1].path))

@@ -28,7 +28,8 @@ crm_attribute --name startup-fencing --delete"""
 _USE_SAVED_CIB = f"export CIB_file={pacemaker.SAVED}"
 #: Prints the saved CIB's version and dc-deadtime. It fails unless corosync still waits for its
 #: start after the boot, and startup-fencing is not set.
-_READ_SAVED_CIB = f"""set -e; {_USE_SAVED_CIB}; test -z "$(pidof corosync; grep startup-fencing $CIB_file)"
+_READ_SAVED_CIB = f"""set -e; {_USE_SAVED_CIB}; \
+test -z "$(pidof corosync; grep startup-fencing $CIB_file)"
 systemctl list-jobs --no-legend corosync.service | grep -q start
 head -n 1 $CIB_file | grep -o 'epoch="[0-9]*"'
 crm_attribute --name dc-deadtime --query --quiet"""

@@ -124,7 +124,7 @@ class Run:
         return 0
 
     def _write_bookmark(self, name: str) -> None:
-        """Note how far halab's cluster is, for the student who opens a chapter on it."""
+        """Set the bookmark of halab's own cluster, for a student who opens a chapter on it."""
         paths, manifest = self.lab.settings.paths, chapters.all_manifests().get(name)
         if manifest and saved_clusters.maker(paths):
             built = manifest.after if manifest.anytime else name

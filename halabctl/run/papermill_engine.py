@@ -29,7 +29,7 @@ HEADING = re.compile(r"(?m)^## +(.+)")
 
 
 class ExecutionManager(NotebookExecutionManager):
-    """papermill's record of an execution, written at most every `SAVE_INTERVAL` seconds and at the end."""
+    """papermill's record of an execution, saved at most every `SAVE_INTERVAL` and at the end."""
 
     halfway: Callable[[], object] = staticmethod(lambda: None)
     on_cell: Callable[[int, int], object] = staticmethod(lambda done, cells: None)
@@ -62,7 +62,7 @@ class ExecutionManager(NotebookExecutionManager):
         super().cell_complete(cell, cell_index, **kwargs)
 
     def save(self, **kwargs: Any) -> None:
-        """Write the notebook, unless it was written less than `SAVE_INTERVAL` seconds ago and goes on."""
+        """Write the notebook if it has ended, or if the last write is `SAVE_INTERVAL` ago."""
         age = (self.now() - self.last_save_time).total_seconds()
         if self.end_time or age >= SAVE_INTERVAL:
             super().save(**kwargs)

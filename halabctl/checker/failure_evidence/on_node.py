@@ -28,7 +28,7 @@ def read_end(path: str) -> bytes:
 
 
 def describe_files(name: str, service: dict) -> dict[str, dict]:
-    """The files of a service. Of a key, only a digest leaves the node."""
+    """Return path -> `survey.File` for a service. Of a key, only a digest leaves the node."""
     drop_ins = [f"/etc/systemd/system/{unit}.service.d/*" for unit in service["units"].split()]
     pid = read_end(service["pid_file"]).decode(errors="replace").strip()
     is_running = pid.isdigit() and os.path.exists(f"/proc/{pid}")

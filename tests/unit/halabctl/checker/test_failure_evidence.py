@@ -169,7 +169,7 @@ def test_the_filter_of_one_node_explains_why_the_device_answers_no_other(setting
     lab, rules = Lab(settings), (CAPTURED / "firewall-nft.txt").read_text()
     monkeypatch.setattr(traffic, "_read_rules", lambda node: rules if node.number == 3 else "")
     monkeypatch.setattr(type(lab.host), "run", lambda *_: SimpleNamespace(stdout=""))
-    monkeypatch.setattr(traffic.planted_faults, "unsolved", lambda _: False)
+    monkeypatch.setattr(traffic.planted_faults, "has_unsolved_fault", lambda _: False)
     assert "filter of pacemaker03" in traffic.explain_filter(lab[1], traffic.FENCING, "").sentence
     assert traffic.explain_filter(lab[1], traffic.WEB, "") is None
 

@@ -425,7 +425,7 @@ def test_a_check_that_never_returns_is_an_error_and_the_next_ones_run(
 import subprocess, threading
 from halabctl.checker import plugin
 
-plugin.LIMIT = 1.0
+plugin.TIME_LIMIT = 1.0
 
 def test_before(): assert __name__
 def test_forever(): {forever}
@@ -450,7 +450,7 @@ def test_a_check_that_catches_the_interruption_does_not_pass(
 import threading
 from halabctl.checker import plugin
 
-plugin.LIMIT = 0.75
+plugin.TIME_LIMIT = 0.75
 
 def test_it():
     try: threading.Event().wait()

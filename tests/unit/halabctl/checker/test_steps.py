@@ -37,7 +37,7 @@ def work():
     work_steps.tell(work_steps.Step("verdict", "failed: the cause", of_check=True))
     return "done"
 
-service.serve(lambda: service.answer_of(work), {options})
+service.serve(lambda: service.make_answer(work), {options})
 """
 
 

@@ -97,11 +97,11 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (prerequisites, "reached", lambda lab: 0),
         (prerequisites, "_missing", lambda record, lab: {}),
         (begin.mutual_ssh, "allow", lambda lab: None),
-        (booting, "_booted", lambda node, line: True),
-        (booting, "_short_election", nullcontext),
-        (booting, "until_settled", lambda lab: None),
-        (snapshots, "keep", lambda *_: None),
-        (snapshots, "newest", lambda lab, before: len(before)),
+        (booting, "_wait_for_boot", lambda node, line: True),
+        (booting, "_shorten_election", nullcontext),
+        (booting, "wait_until_settled", lambda lab: None),
+        (snapshots, "take", lambda *_: None),
+        (snapshots, "count_covered_chapters", lambda lab, before: len(before)),
         (snapshots, "restore", lambda *_: build(engine, "ours")),
         (chain, "RUNS", tmp_path / "runs"),
         (chain, "start_kernel", lambda *_, **__: None),
@@ -109,7 +109,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (page, "write", lambda folder, *_: (folder / page.INDEX).touch()),
         (HostRecord, "load_settings", lambda _: lab.settings),
         (incident_files, "catalogue", OUR_INCIDENTS),
-        (incident_commands, "_ask", ask),
+        (incident_commands, "_ask_service", ask),
     ]:
         monkeypatch.setattr(where, name, value)
     for folder in (settings.paths.locks, settings.paths.progress):

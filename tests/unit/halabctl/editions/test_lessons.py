@@ -48,8 +48,8 @@ def play(about, settings, tmp_path, monkeypatch):
                 raise problem
 
         monkeypatch.setattr(chain.papermill, "execute_notebook", execute)
-        monkeypatch.setattr(chain.health, "until_healthy", until_healthy)
-        monkeypatch.setattr(chain.snapshots, "keep", lambda *_: done.append("keep"))
+        monkeypatch.setattr(chain.health, "wait_until_healthy", until_healthy)
+        monkeypatch.setattr(chain.snapshots, "take", lambda *_: done.append("keep"))
         code = run.execute(lines.append)
         return SimpleNamespace(code=code, done=" ".join(done), said=lines[-1])
 

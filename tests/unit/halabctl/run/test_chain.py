@@ -17,7 +17,7 @@ from halabctl.run import chain
 from tests.lengthy import lengthy_except
 
 NAMES = ["01-environment", "02-corosync", "03-pacemaker"]
-KEEP_DISKS = chain.snapshots.keep
+KEEP_DISKS = chain.snapshots.take
 
 
 @pytest.fixture(autouse=True)
@@ -53,7 +53,7 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
         return report.chapter(name).exit_code
 
     monkeypatch.setattr(chain.Run, "_run_chapter", chapter)
-    monkeypatch.setattr(chain.snapshots, "keep", lambda lab, done, line: None)
+    monkeypatch.setattr(chain.snapshots, "take", lambda lab, done, line: None)
     monkeypatch.setattr(
         chain,
         "start_kernel",
@@ -67,7 +67,7 @@ def run(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Any
 def test_only_a_run_from_the_first_chapter_keeps_disks(run, monkeypatch, first, kept):
     """A later chapter may run on a student's cluster, or on that of a chapter after it."""
     seen = []
-    monkeypatch.setattr(chain.snapshots, "keep", lambda lab, done, line: seen.append(done))
+    monkeypatch.setattr(chain.snapshots, "take", lambda lab, done, line: seen.append(done))
     other = chain.Run(run.lab, NAMES[first:])
     other.verdicts = {}
     other.execute(lambda line: None)
@@ -75,7 +75,7 @@ def test_only_a_run_from_the_first_chapter_keeps_disks(run, monkeypatch, first, 
 
 
 def test_a_good_run_passes_every_chapter_and_is_the_latest(run: Any, monkeypatch) -> None:
-    monkeypatch.setattr(chain.snapshots, "keep", KEEP_DISKS)
+    monkeypatch.setattr(chain.snapshots, "take", KEEP_DISKS)
     lines: list[str] = []
     assert run.execute(lines.append) == 0
     assert [line.split(":")[0] for line in lines if line.endswith("points")] == NAMES

@@ -26,8 +26,8 @@ def wait(monkeypatch):
         def missing(record, lab):
             return {"one": "silent"} if record.name == lacks else {}
 
-        monkeypatch.setattr(health.settled, "views", lambda lab: next(answers, None))
-        monkeypatch.setattr(health.settled, "nothing_follows", lambda lab, views: rests)
+        monkeypatch.setattr(health.settled, "read_views", lambda lab: next(answers, None))
+        monkeypatch.setattr(health.settled, "will_stay_unchanged", lambda lab, views: rests)
         monkeypatch.setattr(health.prerequisites, "_missing", missing)
         monkeypatch.setattr(health, "cib_file_problem", lambda node: saved)
         status = SimpleNamespace(**healthy | facts)

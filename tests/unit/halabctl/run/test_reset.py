@@ -40,7 +40,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(reset.clusters, "close_connections", lambda lab: 0)
     monkeypatch.setattr(Client, "ask", lambda *_, **__: [])
     monkeypatch.setattr(chain, "Run", FakeRun)
-    monkeypatch.setattr(reset.snapshots, "newest", lambda lab, before: lab.there)
+    monkeypatch.setattr(reset.snapshots, "count_covered_chapters", lambda lab, before: lab.there)
 
     def restore(lab, done, line):
         lab.done.append(f"restore {done[-1].stem}")
