@@ -144,7 +144,7 @@ def spread_to_members(results: Iterable[Graded], teams: dict[str, list[Job]]) ->
 
 
 def _record_answers(part: Part, job: Job, chapter_name: str, outcome: Outcome) -> dict[str, str]:
-    """Copy the answers in the chapter `chapter_name` into its record, if its exercises have verdicts.
+    """Copy a chapter's answers into its record, if its exercises have verdicts.
 
     Returns the id of each cell of a wrong or missing answer -> the name of its exercise.
     """

@@ -97,6 +97,7 @@ class Request:
             self._refuse_unsafe_or_missing()
 
     def _refuse_unsafe_or_missing(self) -> None:
+        """Raise UsageError if notebooks could reach the teacher's files, or a tool is missing."""
         if self.out is None:
             raise UsageError("the results have no folder", fix="add --out FOLDER, or --dry-run")
         for path in filter(None, [*self.hand_ins, self.out, self.checks]):

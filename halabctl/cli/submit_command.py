@@ -112,8 +112,8 @@ def _look(
         if path.is_file()
     ]
     choice = choosing.choose(HandIn(student, files), chosen)
-    begun = {name: seen for name, (seen, _) in choice.counts.items() if seen.begun}
-    for name, (seen, _) in choice.counts.items():
+    begun = {name: seen for name, (seen, _) in choice.chosen.items() if seen.begun}
+    for name, (seen, _) in choice.chosen.items():
         left = f"no answer to {', '.join(seen.unanswered)}" if seen.unanswered else "all answered"
         left += "; these are the course's own solutions" if seen.ours else ""
         click.echo(f"{name}: {f'{seen.file.place.name}, {left}' if seen.begun else 'not begun'}")

@@ -21,7 +21,7 @@ YEAR_2000 = 946_684_800
 
 
 def find_old_work(data: bytes, known: list[Attempt], read_graded: Callable[[], str]) -> str:
-    """Return the `digest_as_before` of the old attempt that a notebook is; empty if it is none of them.
+    """Return the work id of the old attempt that a notebook is; empty if it is none of them.
 
     `read_graded` returns the notebook that was graded. If the student typed code into the duplicate
     of a check's cell, the old digest does not cover it, so we compare it with that notebook.

@@ -106,10 +106,10 @@ def render_exercise(exercise: ClassAnswers) -> str:
     return render("exercise.html.j2", exercise=exercise)
 
 
-def list_losses(grade: Grade, worth: dict[str, float]) -> list[Loss]:
+def list_losses(grade: Grade, chapter_points: dict[str, float]) -> list[Loss]:
     """Return what a student has lost in the chapters that count, the costliest first."""
     losses, graded = [], {chapter.name: chapter for chapter in grade.outcome.chapters}
-    for name, max_points in worth.items():
+    for name, max_points in chapter_points.items():
         if name in grade.decided:
             lost = round(max_points - grade.decided[name], 2)
             losses.append(Loss(name, "Your teacher has set the points of this chapter.", lost))
@@ -120,19 +120,19 @@ def list_losses(grade: Grade, worth: dict[str, float]) -> list[Loss]:
     return sorted((loss for loss in losses if loss.points), key=lambda loss: -loss.points)
 
 
-def render_feedback(grade: Grade, worth: dict[str, float] | None = None) -> str:
+def render_feedback(grade: Grade, chapter_points: dict[str, float] | None = None) -> str:
     """Render the page of a student, without the messages of held-back checks.
 
-    `worth` has each assigned chapter -> its points.
+    `chapter_points` has each assigned chapter -> its points.
     """
-    worth = worth or tables.find_max_points([grade])
+    chapter_points = chapter_points or tables.find_max_points([grade])
     chapters = {
         chapter.name: chapter.model_copy(
             update={"checks": list(map(_prepare_for_student, chapter.checks))}
         )
         for chapter in grade.outcome.chapters
     }
-    losses = list_losses(grade, worth)
+    losses = list_losses(grade, chapter_points)
     checked_losses = [
         loss for loss in losses if loss.chapter in chapters.keys() - grade.decided.keys()
     ]
@@ -144,7 +144,7 @@ def render_feedback(grade: Grade, worth: dict[str, float] | None = None) -> str:
         costliest=candidates[0] if candidates else None,
         chapters=chapters,
         find_consequences=find_consequences,
-        worth=worth,
+        worth=chapter_points,
         signs=SIGNS,
         code=mark_up_code,
     )

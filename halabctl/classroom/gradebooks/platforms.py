@@ -242,21 +242,27 @@ def _format_worksheet(book: Gradebook, new_grades: dict[int, str], grades: dict[
     # The comments come last, also in languages that halab does not know.
     unescaped_columns = {book.column, comment, len(table.header) - 1}
     text = format_csv_line(table.raw_header)
-    for line, row in table.raw.items():
-        row = [
-            c if index in unescaped_columns else escape_formulas(c) for index, c in enumerate(row)
-        ]
+    for line, raw_row in table.raw.items():
+        row = []
+        for index, cell in enumerate(raw_row):
+            row.append(cell if index in unescaped_columns else escape_formulas(cell))
         if line in new_grades:
             row[book.column] = new_grades[line]
-            overrides = escape_formulas(
-                html.escape(grades[line].decisions)
-            )  # Moodle takes this column as HTML
-            if comment is not None and (overrides not in row[comment] or not overrides):
-                parts = [part for part in row[comment].split("<br>") if not _OURS.match(part)]
-                parts = parts if any(parts) else []
-                row[comment] = "<br>".join([*parts, overrides] if overrides else parts)
+            if comment is not None:  # Moodle takes this column as HTML
+                overrides = escape_formulas(html.escape(grades[line].decisions))
+                row[comment] = _update_comment(row[comment], overrides)
         text += format_csv_line(row)
     return text
+
+
+def _update_comment(comment: str, overrides: str) -> str:
+    """Replace halab's lines about overrides in a feedback comment, and keep the teacher's."""
+    if overrides and overrides in comment:
+        return comment
+    lines = [line for line in comment.split("<br>") if not _OURS.match(line)]
+    if not any(lines):
+        return overrides
+    return "<br>".join([*lines, overrides] if overrides else lines)
 
 
 def _format_canvas_export(book: Gradebook, new_grades: dict[int, str], max_total: float) -> str:

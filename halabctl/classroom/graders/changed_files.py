@@ -110,7 +110,7 @@ def _pin_folder(root: str, folder: str) -> Iterator[str]:
 
 
 def _is_changed(path: str, original: str, md5: str) -> bool:
-    """True if a file exists, and is neither the image's `original` nor has a checksum of `md5`."""
+    """Tell whether a file exists, and is neither the image's `original` nor a version in `md5`."""
     status = _lstat(path)
     if status is None:
         return False

@@ -242,7 +242,7 @@ class GradingLab:
             (self.folder / f"{node}.tar.gz").write_bytes(packed)
 
     def _capture_output(self, command: list[str]) -> bytes:
-        """Run a command for a minute at most, and return what it prints, up to `MOST_BYTES` bytes."""
+        """Run a command for a minute at most, and return the beginning of its output."""
         with subprocess.Popen(
             ["timeout", f"{seconds(60):g}", *command],
             env=self.env,

@@ -38,5 +38,5 @@ def remove_labs() -> list[str]:
 
 
 def _list_possible_owners() -> tuple[int, int]:
-    """The possible owners of such a folder: root makes it and gives it to the caller."""
+    """Return who may own a temporary folder: root makes it, and gives it to the caller."""
     return os.geteuid(), caller().pw_uid

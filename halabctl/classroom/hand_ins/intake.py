@@ -107,12 +107,11 @@ def _identify_works(
         if not new.work:
             data = summary.file.read()
             code_digest = job.digest_work(copies.make_copy(data))
-            for old in attempts:  # an earlier halab may have run other given cells around them
-                if (
-                    results
-                    and code_digest not in works_by_digest
-                    and (stored := read_notebook(results, old))
-                ):
+            # An earlier halab may have digested the same answers with other given cells.
+            for old in attempts:
+                if not results or code_digest in works_by_digest:
+                    break
+                if stored := read_notebook(results, old):
                     works_by_digest[job.digest_work(copies.make_copy(stored))] = old.work
             read_graded = partial(
                 _read_graded_notebook, results, plan.entry.student, summary.chapter

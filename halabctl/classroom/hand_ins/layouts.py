@@ -104,9 +104,9 @@ class Layouts:
 
     def _count_marked(self, reader: Reader, folder: tuple[str, ...]) -> int:
         """Count the files and folders in a folder that have one platform's marks."""
-        index = len(folder)
-        inside = [place.parts for place in self._files if place.parts[:-1][:index] == folder]
-        return len({parts[index] for parts in inside if reader(parts, index)})
+        depth = len(folder)
+        paths = [place.parts for place in self._files if place.parts[:-1][:depth] == folder]
+        return len({parts[depth] for parts in paths if reader(parts, depth)})
 
     def _read_text(self, *parts: str) -> str:
         """Return the text of a platform's own file; empty if there is none."""

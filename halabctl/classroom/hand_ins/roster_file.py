@@ -113,17 +113,15 @@ def _find_columns(table: Sheet) -> dict[str, int]:
     titles = set(map(normalize, table.header))
     first_column = [row[0] for row in table.rows.values()]
     has_participants = any(map(MOODLES_WORD.fullmatch, first_column))
-    if (
-        "id" in table.header and "Points Possible" not in first_column
-    ):  # our own form; Canvas writes `ID`
+    # A column `ID` means something else in our own form, in Canvas, and in Moodle in German.
+    is_our_form = "id" in table.header and "Points Possible" not in first_column
+    is_canvas = "section" in titles and titles & {"student", "sisloginid", "sisuserid"}
+    is_german_worksheet = "bewertung" in titles and titles & GERMAN_TITLES
+    if is_our_form:
         indexes["id"] = table.header.index("id")
-    elif (
-        "id" in indexes and "section" in titles and titles & {"student", "sisloginid", "sisuserid"}
-    ):
+    elif "id" in indexes and is_canvas:
         indexes["canvas"] = indexes.pop("id")
-    elif indexes.get("id") == 0 and (
-        has_participants or ("bewertung" in titles and titles & GERMAN_TITLES)
-    ):
+    elif indexes.get("id") == 0 and (has_participants or is_german_worksheet):
         indexes["participant"] = indexes.pop("id")
     is_worksheet = has_participants or titles & {*GRADE_TITLES, "maximumgrade"}
     if "participant" in indexes and ("id" in indexes or not is_worksheet):
@@ -153,7 +151,8 @@ def parse_students(table: Sheet, say: Callable[[str], object] = str) -> list[Stu
 def parse_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Student]:
     """Return the students of a roster, and then its footers.
 
-    `say` gets a sentence for each doubt.
+    `say` gets a sentence for each thing that is in doubt. Raises UsageError for a line without an
+    id, and for an id twice.
     """
     if table.encoding_note:
         say(table.encoding_note)
@@ -183,9 +182,8 @@ def parse_lines(table: Sheet, say: Callable[[str], object] = str) -> list[Studen
             message = f"{table.path} has {student.id} twice, in lines {other.line} and {number}"
             raise UsageError(message, fix="give every student an id of their own")
         students_by_id[key] = student
-        if number in table.overlong_lines and indexes.get(
-            "id"
-        ):  # nothing can shift the first column
+        # A stray separator cannot shift an id in the first column.
+        if number in table.overlong_lines and indexes.get("id", 0) > 0:
             say(f"{table.path}, line {number}, has more cells than titles; is {student.id} the id?")
     if not students_by_id:
         raise UsageError(f"{table.path} has no student", fix="write one line for each student")

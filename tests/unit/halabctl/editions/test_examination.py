@@ -478,7 +478,7 @@ def test_a_damaged_chapter_changes_no_graded_code(desk):
     desk.path.write_text("{")
     forget_chapters()
     assert copies.make_copy(data).code_texts == before
-    assert "50-motd" in choosing.choose(hand_in(desk), ["50-motd"]).counts
+    assert "50-motd" in choosing.choose(hand_in(desk), ["50-motd"]).chosen
 
 
 def test_a_teachers_change_to_given_cells_changes_no_graded_code(desk):
@@ -514,7 +514,7 @@ def test_an_exercise_with_an_invalid_name_stops_no_hand_in(desk):
     desk.open_lab()
     copy = desk.out / desk.path.name
     copy.write_text(copy.read_text().replace(chapters.MISSING, "mine()"))
-    assert choosing.choose(hand_in(desk), ["50-motd"]).counts["50-motd"].summary.answered == 1
+    assert choosing.choose(hand_in(desk), ["50-motd"]).chosen["50-motd"].summary.answered == 1
 
 
 def test_a_new_cell_in_a_chapter_without_ids_changes_no_graded_code(desk):

@@ -67,7 +67,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
     monkeypatch.setattr(grading_lab.other_labs, "python", command)
     monkeypatch.setattr(grading_lab.Host, "command_inside", lambda host, *argv, as_root: [*argv])
     monkeypatch.setattr(grading_lab.cgroups, "enter", lambda lab: None)
-    monkeypatch.setattr(grade_one.sandbox, "in_memory", nullcontext)
+    monkeypatch.setattr(grade_one.sandbox, "mount_scratch", nullcontext)
     monkeypatch.setattr(grade_one.sandbox, "confine", lambda host: None)
     return prepare
 
@@ -209,7 +209,7 @@ def test_a_notebook_cannot_fill_the_disk_through_the_log(
 ) -> None:
     lab({ONE: True})
     (tmp_path / "halab/program").write_text(HALAB + "test $1 != run || head -c 1M /dev/zero")
-    monkeypatch.setattr(grade_one.sandbox, "ROOM", 10_000)
+    monkeypatch.setattr(grade_one.sandbox, "ROOM_BYTES", 10_000)
     assert points(grade_one.grade(tmp_path)) == {ONE: 1}
     assert 10_000 < (tmp_path / "log").stat().st_size < 11_000
 

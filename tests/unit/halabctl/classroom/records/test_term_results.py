@@ -247,7 +247,7 @@ def test_an_unreadable_file_is_named_and_replaces_nothing(term):
 
 
 @pytest.mark.parametrize(
-    ("changed", "option"), [("course", "--regrade"), ("_conditions", "--again")]
+    ("changed", "option"), [("digest_course", "--regrade"), ("_digest_conditions", "--again")]
 )
 def test_an_update_changes_no_grade_until_the_teacher_asks(term, monkeypatch, changed, option):
     term.week("01", ada={ONE: 10})
