@@ -32,7 +32,7 @@ def list_chapters(folder: Path | None = None) -> list[str]:
                 modules.append(path)
     module_names = sorted({path.stem.removeprefix("test_") for path in modules})
     # A module's name has only "_". The notebook's name says which of them stand for "-".
-    spellings = {}
+    spellings: dict[str, str] = {}
     for place in (NOTEBOOKS, *folders):
         spellings |= {path.stem.replace("-", "_"): path.stem for path in place.glob("??-*.ipynb")}
     return [spellings.get(name, name.replace("_", "-")) for name in module_names]

@@ -251,7 +251,7 @@ def require_on_every_node[T](
 
 
 def _is_wanted(answer: object, want: object) -> bool:
-    """Whether an answer is the wanted one. For yes or no, a command's success counts."""
+    """Tell whether an answer is the wanted one. For yes or no, a command's success counts."""
     if isinstance(answer, Result) and isinstance(want, bool):
         return answer.ok == want
     return answer == want
@@ -282,7 +282,7 @@ def _merge_equal_answers[T](answers: dict[str, T | StudentError]) -> dict[str, T
 
 
 def attempt[T](node: Node, ask: Callable[[Node], T]) -> T | StudentError:
-    """`ask(node)`, or the StudentError that it raised; a node without power gives one too."""
+    """Return `ask(node)`, or the StudentError that it raised or that a node without power gives."""
     try:
         if node.state != "running":
             raise _NotRunning(f"{node.name} is powered on", node.state)

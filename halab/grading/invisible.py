@@ -72,8 +72,9 @@ def explain_in_quote(text: str) -> Finding | None:
     if not characters:
         return None
     escapes = listed(f"`{ascii(character)[1:-1]}`" for character in characters)
+    names = listed(map(describe_character, characters))
     return Finding(
-        f"Your text {PHRASE}: {listed(map(describe_character, characters))}, shown here as {escapes}.",
+        f"Your text {PHRASE}: {names}, shown here as {escapes}.",
         "type that text again instead of pasting it",
     )
 

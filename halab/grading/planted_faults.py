@@ -18,7 +18,7 @@ IGNORED_DIAGNOSIS = "forgotten"
 
 
 def has_open_diagnosis(marks: str) -> bool:
-    """Whether this output of `MARKS` names a diagnosis, or is incomplete."""
+    """Tell whether this output of `MARKS` names an open diagnosis, or is incomplete."""
     return set(marks.split()) - {IGNORED_DIAGNOSIS} != {"."}
 
 

@@ -76,7 +76,7 @@ def _resume_practice(lab: Lab) -> None:
 
 
 def _ask_service(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
-    """Ask the machine's side (`halabctl.run.incident_service`)."""
+    """Ask `halabctl.run.incident_service` on the machine's side, and return its answer."""
     talk = Client(lab.settings.paths.broker).talk("incident", action=action, name=name, seed=seed)
     with talk as link, link.makefile("rb") as answers:
         return read_answer(answers, "incident")

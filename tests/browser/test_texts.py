@@ -18,7 +18,8 @@ from tests.chromium import violations
 from tests.debriefings import MARKUP
 
 CELLS = {
-    "ticket": "text_layout.lay_out_titled('Incident emden, level 3, seed 1\\n\\n' + find('emden').ticket)",
+    "ticket": "text_layout.lay_out_titled('Incident emden, level 3, seed 1\\n\\n'"
+    " + find('emden').ticket)",
     "hints": "text_layout.lay_out_prose('\\n\\n'.join(find('aarhus').hints))",
     "debriefing": "debriefings.lay_out(STORED)",
     "specification": "exam.formatted(exam.specification(Settings()))",

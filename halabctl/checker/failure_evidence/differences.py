@@ -35,7 +35,7 @@ def compare_nodes(
 ) -> Iterator[FileDifference]:
     """Compare each file with that of the nodes that passed the check, or else of the majority."""
     members = _select_members(surveys)
-    service_by_path = {}
+    service_by_path: dict[str, str] = {}
     for survey in members.values():
         service_by_path |= {path: file.service for path, file in survey.files.items()}
     for path, service in service_by_path.items():
