@@ -15,7 +15,6 @@ from halab.cluster import effective, pacemaker, trial_start
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError, with_closest
 from halab.grading.expect import Finding, describe, require_on_every_node
-from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -104,7 +103,7 @@ def find_boot_problem(node: Node, unit: str) -> str:
             return report_not_running(observed, EDIT_THE_UNIT)
     if properties["RuntimeMaxUSec"] != "infinity":
         observed = f"systemd ends {unit} after {properties['RuntimeMaxUSec']}"
-        sentence = add_cause(f"On {node.name}, {observed}", "the unit has `RuntimeMaxSec`")
+        sentence = f"On {node.name}, {observed}, because the unit has `RuntimeMaxSec`."
         return Problem(observed, EDIT_THE_UNIT, command=f"systemctl cat {name}", sentence=sentence)
     rivals = set(properties["ConflictedBy"].split()) - {"shutdown.target"}
     if rivals:
