@@ -53,7 +53,7 @@ class Job(BaseModel):
         conditions: a digest of what the notebooks run with, such as the incidents. A regrade leaves
             it as it is, because it repeats only the checks.
         own_course, own_conditions: chapter -> a digest of the files in a teacher's folder that can
-            affect it. They add to `digest_course` and `conditions`.
+            affect it. They add to `course` and `conditions`.
         attempts: chapter -> which work its notebook is.
         upload: the places of the notebooks, by which a team's members get one lab together.
         withheld: why these notebooks get neither a lab nor a grade, if so.

@@ -225,10 +225,8 @@ def match_lines(book: Gradebook, grades: list[Grade]) -> dict[int, Grade]:
 
 def can_be_same_person(name: str, other: str) -> bool:
     """Tell whether two names may be one person's: one is unknown, or has all words of the other."""
-    name_words, other_words = (
-        set(split_words(name)) - {"participant"},
-        set(split_words(other)),
-    )  # anonymous marking
+    name_words = set(split_words(name)) - {"participant"}  # the name in anonymous marking
+    other_words = set(split_words(other))
     return name_words <= other_words or other_words <= name_words
 
 

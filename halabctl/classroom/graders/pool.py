@@ -103,9 +103,8 @@ def grade(job: Job, began: Began) -> Graded:
         user = caller()  # halab writes reports as this user
         os.chown(folder, user.pw_uid, user.pw_gid)
         (folder / "job.json").write_text(job.model_dump_json())
-        deadline = 2 * _compute_deadline(
-            [*job.notebooks, *job.passed]
-        )  # each may get a second pass
+        # Twice the time, because each chapter may get a second pass.
+        deadline = 2 * _compute_deadline([*job.notebooks, *job.passed])
         try:
             command = python("halabctl.classroom.graders.grade_one", str(folder))
             with (folder / "log").open("a") as log:

@@ -153,9 +153,7 @@ class Layouts:
         """
         chapters_by_prefix, names_by_user = defaultdict(set), defaultdict(set)
         name_by_prefix = {}
-        copies = Counter[
-            tuple[str, str]
-        ]()  # by user, and by the name that the student gave the file
+        copies = Counter[tuple[str, str]]()  # by user, and by the student's name for the file
         for child in self._list_children(folder):
             match = CANVAS.match(child)
             if not (match and match["file"][0].isdigit()):

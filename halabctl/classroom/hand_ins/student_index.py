@@ -107,7 +107,9 @@ class StudentIndex:
 
     def _find_renumbered_downloads(self, senders: set[Sender]) -> set[tuple[str, ...]]:
         """Return Moodle's downloads in which most students have another number than the roster."""
-        named, with_same_number = defaultdict(set), defaultdict(set)
+        # Both have a download -> ids.
+        named: dict[tuple[str, ...], set[str]] = defaultdict(set)
+        with_same_number: dict[tuple[str, ...], set[str]] = defaultdict(set)
         for sender in senders:
             ids = self.find_by_name(sender.name) if sender.platform == "Moodle" else set()
             if len(ids) == 1:

@@ -240,7 +240,7 @@ def test_a_notebook_that_a_cell_has_overwritten_counts_as_begun(tmp_path: Path, 
 
 def test_what_a_student_prints_does_not_look_like_a_command(tmp_path: Path) -> None:
     (tmp_path / "log").write_text("$ halab run\nlast words $ halab ")
-    assert grade_one.GradingLab({"HALAB_NAME": "x"}, tmp_path).said == ""
+    assert grade_one.GradingLab({"HALAB_NAME": "x"}, tmp_path).last_output == ""
 
 
 def test_a_chapter_gets_the_lab_that_it_demands_and_the_next_one_the_usual_lab(tmp_path):

@@ -863,7 +863,7 @@ def test_a_worksheet_with_a_scale_is_still_a_roster(term):
 
 @pytest.mark.parametrize("mark", ["B+", "complete", "0.00", "EX"])
 def test_halab_takes_the_only_assignment_of_canvas_only_if_it_is_empty(term, mark):
-    text = read_export(term, export(cy=mark)).fill_in([graded("ada", 16).text], 16)
+    text = read_export(term, export(cy=mark)).fill_in([graded("ada", 16)], 16).text
     assert rows_by("SIS Login ID", text)["ada"]["HA workbook"] == "16.00"
 
 
