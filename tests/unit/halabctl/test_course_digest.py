@@ -23,7 +23,7 @@ for _ in sys.stdin:  # the digests of one answer read each file only once
     course_digest._of_file = functools.cache(of_file)
     course_digest.files = functools.cache(lambda folder: list(files(folder)))
     numbers = ("02", "08", "09", "50")
-    found = {one: snapshots.name_of(chapter_choice.up_to(one)) for one in numbers}
+    found = {one: snapshots.make_name(chapter_choice.up_to(one)) for one in numbers}
     grade = job.make_empty_job({}).make_part("50-motd").checks
     print(json.dumps(found | {"grade": grade}), flush=True)
 """
