@@ -660,8 +660,11 @@ def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: 
 @forked
 @pytest.mark.usefixtures("no_cluster")
 def test_a_check_may_run_a_drill_while_its_notebook_holds_the_lab(write: Write, path: Path) -> None:
-    imports = "from halab.drills.lab_lock import turn\nfrom halab.lab.lab import current\n"
-    write(imports + "def test_it():\n    with turn(current(), 'a drill'): pass\n", "test_06_drills")
+    imports = "from halab.drills.lab_lock import lock_lab\nfrom halab.lab.lab import current\n"
+    write(
+        imports + "def test_it():\n    with lock_lab(current(), 'a drill'): pass\n",
+        "test_06_drills",
+    )
     with lab_lock.lock_lab(current(), "a notebook's check"):
         del os.environ[lab_lock.TURN]  # the broker starts the checker
         assert runner.run(["06-drills"], path).chapter("06-drills").exit_code == 0

@@ -18,23 +18,23 @@ from halabctl.checker import runner
 Write = Callable[..., Path]
 
 CHECKS = '''
-from halab.core import work_steps
+from halab.core import progress_events
 
 def test_crash():
     """A crash is survived"""
-    work_steps.say("crashing {node}")
+    progress_events.say("crashing {node}")
 
 def test_quorum():
     """All have quorum"""
     assert False
 '''
 SERVICE = """
-from halab.core import work_steps
+from halab.core import progress_events
 from halabctl.checker import service
 
 def work():
-    work_steps.say("crashing pacemaker01")
-    work_steps.tell(work_steps.Step("verdict", "failed: the cause", of_check=True))
+    progress_events.say("crashing pacemaker01")
+    progress_events.tell(progress_events.Step("verdict", "failed: the cause", of_check=True))
     return "done"
 
 service.serve(lambda: service.make_answer(work), {options})

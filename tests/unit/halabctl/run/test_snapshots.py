@@ -128,7 +128,7 @@ def test_without_room_a_line_says_so_the_nodes_go_on_and_no_part_is_left(
     (lab.settings.paths.nodes / "disk").unlink()
     lab.settings.paths.nodes.rmdir()  # cp fails
     snapshots.take(lab, done[:1], said.append)
-    assert "resume two" in lab.diary and "will replay" in said[0]
+    assert "resume two" in lab.diary and "will run this chapter again" in said[0]
     assert not list(lab.settings.paths.snapshots.iterdir())
 
 
