@@ -17,16 +17,16 @@ from tests.chromium import violations
 CELL = """%load_ext halab
 from pathlib import Path
 from pydantic import TypeAdapter
-from halab.core import work_steps
+from halab.core import progress_events
 from halab.core.timeouts import eventually
 from tests.unit.halab.desk.test_narration import History, failover
-work_steps.tell(work_steps.Step("verdict", "✔ passed: A title with <b>tags</b>"))
-work_steps.say("crashing pacemaker01")
-work_steps.say("pacemaker01 is fenced after 4 s")
-work_steps.tell(work_steps.Step("now", "checking: Each node is fenced"))
+progress_events.tell(progress_events.Step("verdict", "✔ passed: A title with <b>tags</b>"))
+progress_events.say("crashing pacemaker01")
+progress_events.say("pacemaker01 is fenced after 4 s")
+progress_events.tell(progress_events.Step("now", "checking: Each node is fenced"))
 eventually(Path({go!r}).exists, within=60)
 timeline = TypeAdapter(History).dump_json(failover(6)).decode()
-work_steps.tell(work_steps.Step("timeline", timeline))"""
+progress_events.tell(progress_events.Step("timeline", timeline))"""
 
 
 @pytest.fixture(scope="module")

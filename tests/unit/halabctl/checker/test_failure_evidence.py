@@ -268,7 +268,7 @@ def test_an_agents_relayed_line_opens_no_verdict_with_its_secret(monkeypatch):
 
 def test_an_agents_error_comes_without_the_daemon_that_relays_it():
     said = "9.0 pacemaker-controld[7]: notice: Web_start_0@a output [ curl: (7) Failed ]"
-    survey = NodeAnswer(said={"unit pacemaker": said}).as_survey()
+    survey = NodeAnswer(said={"unit pacemaker": f"active\n{said}"}).as_survey()
     assert daemon_errors._list_agent_errors(survey, "Web", 0, 10) == ["curl: (7) Failed"]
 
 

@@ -476,7 +476,7 @@ def test_the_limit_of_a_check_is_scaled_like_every_wait(
 ) -> None:
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.5")
     write(
-        "import threading\nfrom halabctl.checker import plugin\nplugin.LIMIT = 1.5\n"
+        "import threading\nfrom halabctl.checker import plugin\nplugin.TIME_LIMIT = 1.5\n"
         "def test_it(): threading.Event().wait()\n"
     )
     assert "still running after 0.3 s" in verdicts(runner.run(["02-corosync"], path))["it"].message

@@ -105,7 +105,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (snapshots, "restore", lambda *_: build(engine, "ours")),
         (chain, "RUNS", tmp_path / "runs"),
         (chain, "start_kernel", lambda *_, **__: None),
-        (chain.Run, "_chapter", chapter),
+        (chain.Run, "_run_chapter", chapter),
         (page, "write", lambda folder, *_: (folder / page.INDEX).touch()),
         (HostRecord, "load_settings", lambda _: lab.settings),
         (incident_files, "catalogue", OUR_INCIDENTS),
