@@ -66,4 +66,4 @@ class ClientOptions:
         """Say what the client asks for, without a command or a password."""
         if self.command:
             return f"your command, for {address}"
-        return Target.parse(lab, self.target or f"http://{address}/").url
+        return Target.parse(lab, self.target).url if self.target else f"http://{address}/"

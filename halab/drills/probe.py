@@ -23,7 +23,7 @@ from halab.cluster import journal
 from halab.cluster.clock import ClockWatch
 from halab.core.errors import LabError, StudentError
 from halab.core.timeouts import seconds
-from halab.drills.client import ClientOptions
+from halab.drills.client import ClientOptions, PageClient
 from halab.drills.command_client import TIMEOUT, CommandClient
 from halab.drills.history import History, Sample
 from halab.drills.target import Reply, Target
@@ -206,6 +206,8 @@ class Probe:
             insort(self.history.samples, sample, key=lambda other: other.sent)
 
     def _ask(self) -> Reply:
+        if isinstance(self._client, PageClient):  # a check may point `url` at another address
+            return PageClient(self.url).ask(self.timeout)
         return self._client.ask(self.timeout)
 
     def _guess_server(self) -> str:

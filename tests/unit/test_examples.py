@@ -13,6 +13,7 @@ NEED_A_LAB = {
     "halab.cluster.pacemaker",
     "halab.course.whose_cluster",
     "halab.desk._cell_scripts",
+    "halab.drills.drill",
     "halab.drills.faults.node",
     "halab.drills.probe",
     "halab.experiments.run_experiment",

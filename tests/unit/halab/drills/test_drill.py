@@ -16,7 +16,7 @@ def make_cib(constraints, status=""):
 
 @pytest.fixture
 def refuse(settings, monkeypatch):
-    """Return the error of a drill on a cluster with this output of crm_mon and these constraints."""
+    """Return the error of a drill on a cluster with this status and these constraints."""
 
     def start(crm_mon="", constraints="", **options):
         monkeypatch.setattr(preflight, "quorate_node", lambda lab: lab.nodes[0])

@@ -87,9 +87,10 @@ class Site(BaseHTTPRequestHandler):
         (502, "open", "HTTP status 502"),
     ],
 )
-def test_only_the_right_page_is_a_good_answer(status, expect, problem):
+def test_only_the_right_page_is_a_good_answer(status, expect, problem, monkeypatch):
+    monkeypatch.undo()  # loopback is no network
     with HTTPServer(("127.0.0.1", 0), Site) as server:
-        Thread(target=server.handle_request).start()
+        Thread(target=server.handle_request, daemon=True).start()
         address = IPv4Address("127.0.0.1")
         target = Target("http", address, server.server_port, f"/{status}", expect, "me:pw")
         assert target.ask(5).problem == problem

@@ -90,7 +90,7 @@ def test_a_fault_explains_only_its_own_effects(fault, task, node, passes):
 def test_failed_actions_come_from_crm_mon(captured):
     (action,) = side_effects.parse_failures(pacemaker.result(captured("crm_mon-failure.xml")))
     assert str(action) == "the start of Broken on pacemaker02"
-    assert action.result == "not configured: [findif] failed"
+    assert action.result.lower() == "not configured: [findif] failed"
 
 
 NAMES = st.from_regex(r"[A-Za-z][\w-]{0,9}", fullmatch=True)

@@ -8,7 +8,6 @@ from xml.etree import ElementTree
 import pytest
 
 from halab.core.errors import UsageError
-from halab.core.locks import only_one
 from halab.core.paths import LabPaths
 from halab.course import chapters, prerequisites
 from halab.grading.report import Report
