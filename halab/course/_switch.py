@@ -24,9 +24,8 @@ def ask(lab: Lab, chapter: Outline, run_halab: Callable[..., int]) -> None:
     step = chapter.find(questions.running_cell())
     if step and step not in chapter.first_cells:  # a later cell only reconnects
         return
-    if saved_clusters.stopped(
-        lab.settings.paths
-    ).exists():  # an interrupt may have kept it from booting
+    # An interrupt may have kept the cluster from booting.
+    if saved_clusters.stopped(lab.settings.paths).exists():
         run_halab("up", "--empty", quiet=True)
     now = Standing(lab, chapter)
     while offer := now.offer:
@@ -89,7 +88,9 @@ def _switch(now: Standing, offer: Offer, run_halab: Callable[..., int]) -> None:
     lab.close()
     words = ["reset", name]
     if offer.mark:
-        words = ["restore", str(offer.number), *(["--copy"] if offer.copies else [])]
+        words = ["restore", str(offer.number)]
+        if offer.copies:
+            words.append("--copy")
     try:
         status = run_halab(*words, quiet=True)
     except KeyboardInterrupt:

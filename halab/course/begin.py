@@ -93,28 +93,39 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     if clusters.in_practice(lab):  # in a batch run, or in a chapter with incidents of its own
         notebook_wording.tell(PRACTICE)
     if own.rebuilds and optional_packages.begun(lab, own):
-        if bookmarks.read(lab.settings.paths).reached == own.after:  # it was only opened here
-            return lab
-        down = prerequisites.how_to_start(lab, own)
-        step = f"Its cluster is down. First {down}. Then go on" if down else "Go on"
-        print(f'This chapter has begun here. {step}, or start over with halab.reset("{chapter}").')
+        _print_how_to_go_on(lab, own, chapter)
         return lab
     for manifest in before:
         _require(lab, prerequisites.result_of(manifest), chapters.number(manifest.name), chapter)
     if before:
         mutual_ssh.allow(lab)
     optional_packages.offer(lab, own)
-    is_own = before and not clusters.in_practice(lab)
-    if is_own and (down := prerequisites.how_to_start(lab, own)):
-        print(f"Your cluster is down. To go on with it, {down}.")
-    result = prerequisites.result_of(own)
+    if before and not clusters.in_practice(lab):
+        advice = prerequisites.how_to_start(lab, own)
+        if advice:
+            print(f"Your cluster is down. To go on with it, {advice}.")
+    _warn_if_chapter_is_done(lab, own, chapter)
+    return lab
+
+
+def _print_how_to_go_on(lab: Lab, manifest: manifests.Manifest, chapter: str) -> None:
+    """Tell a student who returns to a chapter that rebuilds the cluster how to go on with it."""
+    if bookmarks.read(lab.settings.paths).reached == manifest.after:
+        return  # the student has only opened the chapter, and changed nothing
+    advice = prerequisites.how_to_start(lab, manifest)
+    step = f"Its cluster is down. First {advice}. Then go on" if advice else "Go on"
+    print(f'This chapter has begun here. {step}, or start over with halab.reset("{chapter}").')
+
+
+def _warn_if_chapter_is_done(lab: Lab, manifest: manifests.Manifest, chapter: str) -> None:
+    """Print a notice if the cluster already has what the chapter is about to build."""
+    result = prerequisites.result_of(manifest)
     with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
-        if prerequisites._is_observed(own) and not result.missing(lab):
+        if prerequisites._is_observed(manifest) and not result.missing(lab):
             print(
                 f"This lab is beyond the start of this chapter: it has {result.what}. "
                 f'Go on where you stopped, or begin anew with halab.reset("{chapter}").'
             )
-    return lab
 
 
 def _goes_on(lab: Lab, chapter: str) -> bool:
@@ -150,9 +161,8 @@ def tools(chapter: str) -> ModuleType:
     manifest = chapters.way_to(str(chapter))[-1]
     if not manifest.code.exists():
         raise UsageError(f"{manifest.name} has no code of its own", fix=f"write {manifest.code}")
-    exercises.this_kernel.chapter = (
-        exercises.this_kernel.chapter or manifest.name
-    )  # it may lack `begin`
+    if not exercises.this_kernel.chapter:  # a notebook need not call `begin`
+        exercises.this_kernel.chapter = manifest.name
     return manifests.code(manifest.code)
 
 
@@ -202,9 +212,8 @@ def remove_nodes(lab: Lab) -> None:
     nodes = [node.name for node in lab if node.state is not NodeState.ABSENT]
     if nodes:
         loss = f"{', '.join(nodes)} and your work from all chapters"
-        stake = (
-            f"This cell removes {loss}." if questions.is_interactive() or sys.stdin.isatty() else ""
-        )
+        can_ask = questions.is_interactive() or sys.stdin.isatty()
+        stake = f"This cell removes {loss}." if can_ask else ""
         try:
             agreed = asking.agrees(stake, "Remove them?")
         except StdinNotImplementedError, EOFError:
@@ -273,16 +282,18 @@ def run_halab(*words: str, quiet: bool = False) -> int:
                 elif quiet and not line.startswith(("halab: ", "Traceback")):
                     progress_events.say(line.strip())
                 else:
-                    quiet = False
-                    word = (
-                        notebook_wording.sentence
-                        if line[:7] == "halab: "
-                        else notebook_wording.in_notebook
-                    )
-                    print(word(line), end="", flush=True)
+                    quiet = False  # the further lines of an error stay visible, too
+                    print(_reword_for_notebook(line), end="", flush=True)
         except KeyboardInterrupt:
             work.terminate()
             with suppress(subprocess.TimeoutExpired):  # until it ends, it blocks the next command
                 work.communicate(timeout=seconds("daemon"))
             raise
     return work.returncode
+
+
+def _reword_for_notebook(line: str) -> str:
+    """Return a line of a command's output in the wording for notebooks."""
+    if line.startswith("halab: "):  # an error
+        return notebook_wording.sentence(line)
+    return notebook_wording.in_notebook(line)

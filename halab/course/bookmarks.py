@@ -57,8 +57,9 @@ class Bookmark(BaseModel):
     @property
     def whose(self) -> str:
         """The cluster in words, as in "This lab has …"."""
-        if own := [name for name in (self.chapter, *self.visits) if name]:
-            return f"your cluster of chapter {' and chapter '.join(own)}"
+        worked_chapters = [name for name in (self.chapter, *self.visits) if name]
+        if worked_chapters:
+            return f"your cluster of chapter {' and chapter '.join(worked_chapters)}"
         if self.made_for:
             return f"the cluster that halab built for chapter {self.made_for}"
         if self.built:

@@ -44,8 +44,9 @@ def path(name: str) -> Path:
     return manifest.notebook if manifest else NOTEBOOKS / f"{name}.ipynb"
 
 
-#: Words per minute for a student who reads and runs the cells, and minutes per exercise.
-WORDS, EXERCISE = 100, 5
+#: The pace of a student who reads the text and runs the cells.
+WORDS = 100
+EXERCISE = 5
 
 
 @dataclass(frozen=True)
@@ -69,6 +70,7 @@ def facts(name: str, notebook: NotebookNode) -> Facts:
     """
     first = notebook.cells[0].source
     manifest = all_manifests().get(name)
+    # Paragraphs such as "**Goal.** Build a cluster.": the bold title -> the text.
     paragraphs = dict(re.findall(r"^\*\*(.+?)\.\*\* *(.*)", first, re.M))
     return Facts(
         name=name,
@@ -145,35 +147,42 @@ def named(which: str, known: list[str] | None = None) -> str:
 
 
 def possible(chosen: list[str], settings: Settings) -> list[str]:
-    """Return those of these chapters that a lab with these settings can run.
+    """Return those of the chosen chapters that a lab with these settings can run.
 
     Raises UsageError when it can run none of them.
     """
-    capabilities = settings.capabilities
     chapter_manifests = all_manifests()
-    left, lacking = [], []
+    runnable, lacking_capabilities = [], []
     for name in chosen:
         needs = chapter_manifests[name].capabilities if name in chapter_manifests else ()
-        lacks = [need for need in needs if not getattr(capabilities, need)]
-        lacking += lacks
-        if not lacks and not other_settings(name, settings):
-            left.append(name)
-    other = chosen and not left and other_settings(chosen[0], settings)
-    if other and (capabilities.private_host or not lacking):
-        message = f"this lab cannot run {chosen[0]}: it needs {other}"
-        raise UsageError(message, fix=_second_lab(chosen[0], settings))
-    if chosen and not left:
-        if capabilities.private_host:
-            missing = f"{', '.join(lacking)}, which the engine {settings.engine} lacks"
-        elif capabilities.makes_nodes:
-            missing = "a network of the lab's own; this lab has host = system"
-        else:
-            missing = "nodes that halab makes; this lab has machines of an inventory"
-        raise UsageError(
-            f"this lab cannot run {', '.join(chosen)}: it needs {missing}",
-            fix=f"halab run --from {ANYWHERE[0]} --to {ANYWHERE[-1]}",
-        )
-    return left
+        unmet = [need for need in needs if not getattr(settings.capabilities, need)]
+        lacking_capabilities += unmet
+        if not unmet and not other_settings(name, settings):
+            runnable.append(name)
+    if chosen and not runnable:
+        raise _explain_why_none_runs(chosen, lacking_capabilities, settings)
+    return runnable
+
+
+def _explain_why_none_runs(
+    chosen: list[str], lacking_capabilities: list[str], settings: Settings
+) -> UsageError:
+    """Return the error for a lab that can run none of the chosen chapters."""
+    capabilities = settings.capabilities
+    needed_settings = other_settings(chosen[0], settings)
+    if needed_settings and (capabilities.private_host or not lacking_capabilities):
+        message = f"this lab cannot run {chosen[0]}: it needs {needed_settings}"
+        return UsageError(message, fix=_second_lab(chosen[0], settings))
+    if capabilities.private_host:
+        missing = f"{', '.join(lacking_capabilities)}, which the engine {settings.engine} lacks"
+    elif capabilities.makes_nodes:
+        missing = "a network of the lab's own; this lab has host = system"
+    else:
+        missing = "nodes that halab makes; this lab has machines of an inventory"
+    return UsageError(
+        f"this lab cannot run {', '.join(chosen)}: it needs {missing}",
+        fix=f"halab run --from {ANYWHERE[0]} --to {ANYWHERE[-1]}",
+    )
 
 
 def other_settings(name: str, settings: Settings) -> str:

@@ -82,6 +82,7 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
                 "and at any repair that you have skipped after an experiment"
             ),
         )
+    # A check that could not run because a node is off does not count as an attempt.
     if not (progress.could_not_check(graded, None) and progress.describe_nodes_off(current())):
         exercises.keep_attempt(name, current().settings, exercise.chapter)
     if other:
@@ -107,15 +108,19 @@ def name_cause(cell: str, last: Exercise | None) -> None:
 
     If the cell is none of a chapter, the checks of the `last` exercise stand in for them.
     """
-    chapter, only = (last.chapter, list(last.checks)) if last else ("", [])
-    begun = exercises.this_kernel.chapter
-    for name, cells in questions._cells().items():
-        # A teacher's chapter may have the same ids as one of ours.
-        if cell in cells and (name == begun or cell not in questions._cells().get(begun, ())):
-            chapter, only = name, exercises.answered_checks(name, cells[: cells.index(cell) + 1])
-    if not only or checked_chapters.breaks_cluster(
-        chapter
-    ):  # these checks would inject faults of their own
+    chapter, only = "", []
+    if last:
+        chapter, only = last.chapter, list(last.checks)
+    kernel_chapter = exercises.this_kernel.chapter
+    ids_by_chapter = questions._cells()
+    # A teacher's chapter may have the same ids as one of ours, so this kernel's chapter wins.
+    is_in_kernel_chapter = cell in ids_by_chapter.get(kernel_chapter, ())
+    for name, cell_ids in ids_by_chapter.items():
+        if cell in cell_ids and (name == kernel_chapter or not is_in_kernel_chapter):
+            ids_so_far = cell_ids[: cell_ids.index(cell) + 1]
+            chapter, only = name, exercises.answered_checks(name, ids_so_far)
+    # Checks that inject faults must not run unless the student asks for them.
+    if not only or checked_chapters.breaks_cluster(chapter):
         return
     try:
         report = _verdicts(chapter, own_report(f"{chapter}-cause"), only=only)
@@ -186,9 +191,8 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     if chapter not in known:
         raise unknown("chapter", chapter, known)
     clusters.refuse_tour(current())
-    progress_events.tell(
-        progress_events.Step("now", "starting the checks")
-    )  # slow on a busy machine
+    # pytest takes long to start on a busy machine, so we say what the student is waiting for.
+    progress_events.tell(progress_events.Step("now", "starting the checks"))
     if exercise:
         path = own_report(f"{chapter}-{exercise.name}")
     else:
@@ -206,7 +210,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
         raise LabError(
             f"{graded.crash_text}; it is not your fault", fix="show this to your teacher"
         )
-    if graded.exit_code == 3:
+    if graded.exit_code == LabError.exit_code:
         if nodes_off := progress.describe_nodes_off(current()):
             problem = f"halab could not check chapter {chapter}, because {nodes_off}"
             raise LabError(problem + _for_a_log(graded), fix=_POWER_ON)
@@ -281,8 +285,9 @@ def _missing_answer(graded: Chapter, exercise: Exercise | None) -> str:
 
 def _fell_short(what: str, graded: Chapter, fix: str) -> FellShort:
     """The error for checks that failed, or else for those that could not run."""
-    if count := sum(check.verdict == "failed" for check in graded.checks):
-        checks = "1 check" if count == 1 else f"{count} checks"
+    failed = [check for check in graded.checks if check.verdict == "failed"]
+    if failed:
+        checks = "1 check" if len(failed) == 1 else f"{len(failed)} checks"
         problem = f"{what} is not right yet: {checks} did not pass"
     elif nodes_off := progress.describe_nodes_off(current()):
         problem, fix = f"halab could not check {what}, because {nodes_off}", _POWER_ON
@@ -302,11 +307,13 @@ def _for_a_log(graded: Chapter) -> str:
     """The score and the failures, as more lines of an error: a batch run's log has no table."""
     if questions.is_interactive():
         return ""
-    wrong = [one for one in graded.checks if one.verdict in ("failed", "error")]
+    problems = [check for check in graded.checks if check.verdict in ("failed", "error")]
+    if not problems:
+        problems = [check for check in graded.checks if check.verdict == "skipped"]
     lines = ["", f"{graded.name}: {graded.score}"]
-    for one in wrong or [one for one in graded.checks if one.verdict == "skipped"]:
-        lines.append(f"{SIGNS[one.verdict]} {one.title} ({one.id})")
-        lines.append("  " + _printable(one.as_verdict.sentence))
+    for check in problems:
+        lines.append(f"{SIGNS[check.verdict]} {check.title} ({check.id})")
+        lines.append("  " + _printable(check.as_verdict.sentence))
     return "\n  ".join(lines)
 
 

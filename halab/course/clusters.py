@@ -24,13 +24,14 @@ from halab.core.files import read_text
 from halab.drills import lab_lock
 from halab.host import saved_clusters
 from halab.host.broker import Client
+
+# These imports are slow, and `halab ssh` needs this module without them.
 lazy from halab.course import asking, bookmarks, prerequisites, questions
 lazy from halab.lab.lab import Lab
 
-# Imports that take long stand in the functions: `halab ssh` comes through here.
-
 #: The id of the command that may make clusters. Its kernels and their programs inherit it.
 COMMAND = "HALAB_COMMAND"
+#: Shows one line of text to the user.
 Line = Callable[[str], None]
 
 
@@ -138,7 +139,7 @@ def set_aside(lab: Lab, by: str, line: Line) -> None:
         line(text)
     if in_command():
         broker.ask("mark_cluster", maker=os.environ[COMMAND])
-    lab.down()  # the network is left
+    lab.down()  # removes the network, which the broker has left in place
 
 
 def ask_at_limit(lab: Lab, by: str = "") -> None:
@@ -199,7 +200,8 @@ def begin_tour(lab: Lab, line: Line) -> None:
     """The same for the tour's cluster, which the running command is about to build."""
     if in_practice(lab):
         make_room(lab, saved_clusters.INCIDENT, line)
-    # The mark counts only in practice. It comes first, so an interrupted tour can still be ended.
+    # This file has no effect until the cluster is set aside. We write it first, so that an
+    # interrupted tour can still be ended.
     _tour_mark(lab).write_text(os.environ[COMMAND])
     if not in_practice(lab):
         set_aside(lab, saved_clusters.INCIDENT, line)

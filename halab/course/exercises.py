@@ -156,12 +156,14 @@ def reloads(chapter: str, sources: Iterable[str] | None = None) -> dict[str, Exe
 
     With `sources`, only where one of these cells writes the file: an older answer does all steps.
     """
-    heads = [source.lstrip().partition("\n")[0].split() for source in sources or ()]
+    first_lines = [source.lstrip().partition("\n")[0].split() for source in sources or ()]
+    file_cell_lines = [words for words in first_lines if "--file" in words]
     found = {}
-    for one, following in pairwise(of_chapter(chapter)):
-        is_edited = sources is None or any("--file" in head and one.name in head for head in heads)
-        if one.edits_file and following.optional and not following.checks and is_edited:
-            found[one.name] = following
+    for exercise, following in pairwise(of_chapter(chapter)):
+        is_edited = sources is None or any(exercise.name in words for words in file_cell_lines)
+        is_reload = following.optional and not following.checks
+        if exercise.edits_file and is_edited and is_reload:
+            found[exercise.name] = following
     return found
 
 
@@ -174,14 +176,24 @@ def find(name: str, chapter: str | None = None) -> Exercise:
     chapter_manifests = chapters.all_manifests()
     chapter = chapter or this_kernel.chapter
     if chapter in chapter_manifests:
-        own = {one.name: one for one in of_chapter(chapter) or _read(chapter)}
-        if found := own.get(name) or own.get(chapter_manifests[chapter].renamed.get(name, "")):
+        by_name = {exercise.name: exercise for exercise in of_chapter(chapter) or _read(chapter)}
+        new_name = chapter_manifests[chapter].renamed.get(name, "")
+        if found := by_name.get(name) or by_name.get(new_name):
             return found
-    if name not in known():  # an older copy of a chapter may ask
+    if name not in known():  # an older copy of a chapter may use a retired or renamed name
         for manifest in chapter_manifests.values():
             if name in manifest.retired:
                 checks = tuple(check_id(check, manifest.name) for check in manifest.retired[name])
-                return Exercise(name, manifest.name, "", "", checks, "", "outcome", optional=True)
+                return Exercise(
+                    name,
+                    manifest.name,
+                    cell="",
+                    after="",
+                    checks=checks,
+                    text="",
+                    kind="outcome",
+                    optional=True,
+                )
             if name in manifest.renamed:
                 for one in of_chapter(manifest.name):
                     if one.name == manifest.renamed[name]:

@@ -57,14 +57,18 @@ def note(folder: Path, chapter: str, right: list[str]) -> str:
     return ""
 
 
-def _has_stub(path: Path, asked: list[Exercise]) -> bool:
-    """Whether a notebook has a cell without an answer that may be one of these exercises."""
-    by_mark = {mark: one for one in asked for mark in (one.cell, one.name)}
+def _has_stub(path: Path, candidates: list[Exercise]) -> bool:
+    """Tell whether a notebook has an unanswered cell that may be one of these exercises."""
+    # Editors drop ids or metadata, so a cell's id and the exercise's name both identify it.
+    by_key = {key: exercise for exercise in candidates for key in (exercise.cell, exercise.name)}
     with suppress(*UNREADABLE):
-        for cell in json.loads(path.read_bytes())["cells"] if path.is_file() else ():
-            source, nbgrader = "".join(cell["source"]), cell["metadata"].get("nbgrader", {})
-            named = re.findall(r"--exercise (\S+)", source)
-            for mark in by_mark.keys() & {cell.get("id"), nbgrader.get("grade_id"), *named}:
-                if not is_answer(source, by_mark[mark], load().node_name):
+        if not path.is_file():
+            return False
+        for cell in json.loads(path.read_bytes())["cells"]:
+            source = "".join(cell["source"])
+            grade_id = cell["metadata"].get("nbgrader", {}).get("grade_id")
+            cell_keys = {cell.get("id"), grade_id, *re.findall(r"--exercise (\S+)", source)}
+            for key in by_key.keys() & cell_keys:
+                if not is_answer(source, by_key[key], load().node_name):
                     return True
     return False

@@ -63,12 +63,19 @@ def remove_from(notebook: NotebookNode) -> dict[int, str]:
     Returns the index of each cell with such content -> its slip.
     """
     slips = {}
-    shown = [pair for pair in enumerate(notebook.cells) if not solution_markers.is_removed(pair[1])]
+    shown = [
+        (index, cell)
+        for index, cell in enumerate(notebook.cells)
+        if not solution_markers.is_removed(cell)
+    ]
     for position, (index, cell) in enumerate(shown):
         if cell.cell_type != "code" or MARKUP_MAGIC.match(cell.source):
             _drop_comments(cell)
-        below = shown[position + 1][1].metadata.get("halab") if position + 1 < len(shown) else None
-        is_task = isinstance(below, dict) and "exercise" in below
+        is_task = False  # the text right above an exercise describes its task
+        if position + 1 < len(shown):
+            _, next_cell = shown[position + 1]
+            description = next_cell.metadata.get("halab")
+            is_task = isinstance(description, dict) and "exercise" in description
         if hider := next(find_hiders(cell, is_task=is_task), ""):
             slips[index] = (
                 f"{hider} hides something that students would get; put that part between {BEGIN} "
@@ -134,7 +141,9 @@ def _find_code_and_comments(text: str) -> Iterator[tuple[str, int, int]]:
 def _drop_comments(cell: NotebookNode) -> None:
     """Remove the comments of a text cell, and the pictures that only they show."""
     text = without_comments(cell.source)
-    for name in list(cell.get("attachments", ())) if text != cell.source else ():
+    if text == cell.source:
+        return
+    for name in list(cell.get("attachments", ())):
         if f"attachment:{unquote(name)}" not in unquote(html.unescape(text)):
             del cell.attachments[name]
     cell.source = text

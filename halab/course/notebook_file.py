@@ -19,7 +19,8 @@ STUB = f"# YOUR ANSWER HERE, in place of the next line\n{MISSING}"
 #: What `halab.solution` shows in a chapter that came with an edition.
 WITHHELD = f"# Only your teacher has the solution of this exercise.\n{MISSING}"
 #: nbformat allows 64 characters, and a fold puts 4 before the id of its cell.
-CELL_ID = re.compile(r"[A-Za-z0-9_-]{1,60}")
+MAX_ID_LENGTH = 60
+CELL_ID = re.compile(rf"[A-Za-z0-9_-]{{1,{MAX_ID_LENGTH}}}")
 #: The exercise that a cell's magic names.
 OPTION = re.compile(r"""\s*%%.*--exercise[ =]+["']?([^\s"']+)""")
 
@@ -36,12 +37,7 @@ def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
             raise ValueError("it has no cells")
         give_ids(notebook, path.name[:2])
         if is_handed_out(notebook):
-            marked = f"{solution_markers.BEGIN}\n{WITHHELD}\n{solution_markers.END}".replace(
-                "\n", r"\n\1"
-            )
-            stub = "(?m)^([ \t]*)" + STUB.replace("\n", r"\n\1")
-            for cell in notebook.cells:
-                cell.source = re.sub(stub, rf"\1{marked}", cell.source)
+            _replace_stubs(notebook)
         slips = solution_markers.tidy(notebook, foreign=not is_handed_out(notebook))
         if path.parent != NOTEBOOKS and not is_handed_out(notebook):  # a teacher's own chapter
             slips = hidden_content.remove_from(notebook) | slips
@@ -56,6 +52,16 @@ def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
         message = f"{path} cannot be read as a notebook: {error}"
         raise UsageError(message, fix="open it in JupyterLab, and save it") from None
     return notebook, slips
+
+
+def _replace_stubs(notebook: NotebookNode) -> None:
+    """Replace each stub by `WITHHELD` between markers, so that the chapter counts as complete."""
+    # The group \1 is the indentation of the stub, which each of the lines has.
+    stub = "(?m)^([ \t]*)" + STUB.replace("\n", r"\n\1")
+    solution = f"{solution_markers.BEGIN}\n{WITHHELD}\n{solution_markers.END}"
+    indented_solution = r"\1" + solution.replace("\n", r"\n\1")
+    for cell in notebook.cells:
+        cell.source = re.sub(stub, indented_solution, cell.source)
 
 
 @cache
@@ -76,11 +82,14 @@ def give_ids(notebook: NotebookNode, number: str) -> None:
     for cell in notebook.cells:
         if not CELL_ID.fullmatch(cell.get("id") or "") or cell.id in taken:
             about = cell.metadata.get("halab")
-            # Not its position: after a new cell, the ids of a hand-in would name other cells.
+            # The id follows from the text. One from the position would change with each new cell,
+            # and the ids in older hand-ins would then name other cells.
             digest = text_digest(cell.source)
             name = about.get("exercise", digest) if isinstance(about, dict) else digest
             cell.id = f"{number}-cell-{name}"
-            while len(cell.id) > 60 or not CELL_ID.fullmatch(str(name)) or cell.id in taken:
+            while (
+                len(cell.id) > MAX_ID_LENGTH or not CELL_ID.fullmatch(str(name)) or cell.id in taken
+            ):
                 name = text_digest(cell.id)
                 cell.id = f"{number}-cell-{name}"
         taken.add(cell.id)

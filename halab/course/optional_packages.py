@@ -28,7 +28,8 @@ FAILED = ".failed"
 
 def name_of(manifest: Manifest) -> str:
     """The name of a chapter's repository. It changes with the list of packages."""
-    return f"{manifest.name}-{hashlib.sha256(' '.join(manifest.packages).encode()).hexdigest()[:8]}"
+    digest = hashlib.sha256(" ".join(manifest.packages).encode()).hexdigest()
+    return f"{manifest.name}-{digest[:8]}"
 
 
 def wanted(manifest: Manifest) -> bool:

@@ -35,9 +35,13 @@ class Step:
     title: str
     source: str = ""
     exercise: Exercise | None = None
+    #: The cell changes the cluster.
     changes: bool = False
+    #: The cell continues an experiment, and needs the state that the cell above it has left.
     needs_previous: bool = False
+    #: The cell discards the work of this chapter and of later ones.
     starts_over: bool = False
+    #: The cells or exercises that must run again after a second run of this cell.
     then: tuple[str, ...] = ()
     #: The author says that no cell should follow a second run.
     stands_alone: bool = False
@@ -98,7 +102,9 @@ class Outline:
     @property
     def first_cells(self) -> tuple[Step, ...]:
         """The one or two cells that connect it to the lab; none if it begins in another way."""
-        for step in takewhile(lambda one: not (one.changes or one.starts_over), self.steps[:2]):
+        for step in self.steps[:2]:
+            if step.changes or step.starts_over:
+                break
             if CONNECTS.search(step.source):
                 return self.steps[: step.number + 1]
         return ()
@@ -126,47 +132,59 @@ def steps(chapter: str) -> tuple[Step, ...]:
         notebook = notebook_file.shared(chapters.path(chapter))
     except UsageError:
         return ()
-    own = {one.cell: one for one in exercises.of_chapter(chapter)}
-    checks = {f"check-{one.name}": one for one in own.values() if one.gets_check_cell}
-    found: list[Step] = []
+    by_cell = {exercise.cell: exercise for exercise in exercises.of_chapter(chapter)}
+    # A student's edition adds these cells, so the course's notebook may lack them.
+    check_cells = {
+        f"check-{exercise.name}": exercise
+        for exercise in by_cell.values()
+        if exercise.gets_check_cell
+    }
+    outline: list[Step] = []
     section = anchor = ""
     for cell in notebook.cells:
         if cell.cell_type != "code":
-            section = [section, *re.findall(r"(?m)^##+ (.+)", cell.source)][-1]
+            if headings := re.findall(r"(?m)^##+ (.+)", cell.source):
+                section = headings[-1]
             anchor = cell.id
-        elif cell.source.strip() and cell.id not in checks:
-            one, tags = own.get(cell.id), cell.metadata.get("tags", ())
+        elif cell.source.strip() and cell.id not in check_cells:
+            exercise, tags = by_cell.get(cell.id), cell.metadata.get("tags", ())
             then = cell.metadata.get("halab", {}).get("then", ())
+            title = f'the exercise "{exercise.name}"' if exercise else _title(cell.source, section)
             step = Step(
                 chapter,
-                len(found),
-                cell.id,
-                anchor or cell.id,
-                title=f'the exercise "{one.name}"' if one else _title(cell.source, section),
+                number=len(outline),
+                cell=cell.id,
+                anchor=anchor or cell.id,
+                title=title,
                 source=cell.source,
-                exercise=one,
-                changes=bool(one) or CHANGES in tags,
+                exercise=exercise,
+                changes=bool(exercise) or CHANGES in tags,
                 needs_previous=NEEDS_PREVIOUS in tags,
                 starts_over=STARTS_OVER in tags,
                 then=tuple(then) if isinstance(then, list | tuple) else (str(then),),
                 stands_alone=then == [],
                 section=section,
             )
-            found.append(step)
+            outline.append(step)
             anchor = ""
-        for name, one in checks.items():
-            if one.after == cell.id:
-                found.append(Step(chapter, len(found), name, name, f'the check of "{one.name}"'))
-    for step in reversed(found[:-1]):  # no author can tag a check in the middle of an experiment
-        if step.cell in checks and found[step.number + 1].needs_previous:
-            found[step.number] = replace(step, needs_previous=True)
-    return tuple(found)
+        for check_id, checked in check_cells.items():
+            if checked.after == cell.id:
+                title = f'the check of "{checked.name}"'
+                outline.append(Step(chapter, len(outline), check_id, anchor=check_id, title=title))
+    # No author can tag an added cell, so a check inside an experiment takes the next step's tag.
+    for step in reversed(outline[:-1]):
+        if step.cell in check_cells and outline[step.number + 1].needs_previous:
+            outline[step.number] = replace(step, needs_previous=True)
+    return tuple(outline)
 
 
 def _title(source: str, section: str) -> str:
     lines = [line for line in source.splitlines() if line.strip() and not line.startswith("%%")]
-    first = re.split(r"[`\[\]]", [*lines, source][0].strip())[0]
-    title = f"the cell `{first if len(first) <= 50 else first[:48] + '…'}`"
+    first_line = lines[0] if lines else source
+    excerpt = re.split(r"[`\[\]]", first_line.strip())[0]  # these signs would break a link
+    if len(excerpt) > 50:
+        excerpt = excerpt[:48] + "…"
+    title = f"the cell `{excerpt}`"
     if node := re.match(r"%%node (\w+)", source):  # the same command may follow for another node
         title += f" for {node[1]}"
     if CONNECTS.search(source):
@@ -187,20 +205,24 @@ def find(chapter: str, name: str) -> Step | None:
 
 
 def follow_ups(step: Step) -> list[Step]:
-    """The cells that must run again after this one: they complete it, or repair what it undoes."""
+    """Return the steps that must run again after this one, to complete it or to repair its harm."""
     if step.stands_alone:
         return []
-    later = steps(step.chapter)[step.number + 1 :]
-    found = list(takewhile(lambda one: one.needs_previous, later))
-    found = [one for one in found if one.changes]
+    later_steps = steps(step.chapter)[step.number + 1 :]
+    # The rest of the experiment that this step belongs to.
+    experiment = takewhile(lambda later: later.needs_previous, later_steps)
+    due = [later for later in experiment if later.changes]
+    # The steps between an exercise and its check. A prediction there may register the answer.
     if step.exercise and (last := find(step.chapter, step.exercise.after)):
-        for one in later[: max(last.number - step.number, 0)]:
-            if one.changes or "halab.predict(" in one.source:  # it may hand the answer in
-                found.append(one)
+        for later in steps(step.chapter)[step.number + 1 : last.number + 1]:
+            if later.changes or "halab.predict(" in later.source:
+                due.append(later)
+    # The steps that the author has named, in this chapter or in a later one.
     for name in step.then:
-        places = (find(chapter, name) for chapter in chapters.names() if chapter >= step.chapter)
-        if named := next(filter(None, places), None):
-            found.append(named)
+        for chapter in chapters.names():
+            if chapter >= step.chapter and (named := find(chapter, name)):
+                due.append(named)
+                break
     # Nobody has to do an optional exercise, so asking for one would never end.
-    found = [one for one in found if one.is_required or not one.exercise]
-    return sorted(set(found), key=lambda one: (one.chapter, one.number))
+    due = [later for later in due if later.is_required or not later.exercise]
+    return sorted(set(due), key=lambda later: (later.chapter, later.number))

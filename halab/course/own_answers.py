@@ -20,7 +20,8 @@ def is_answer(source: str, exercise: Exercise | None, node_name: str = "pacemake
     if MISSING in lines or (fetched and fetched[1] == fingerprint(source, node_name)):
         return False
     given = re.sub(rf"(?s){BEGIN}.*?{END}", "", exercise.text) if exercise else ""
-    return BEGIN in source or bool(Counter(lines) - Counter(_lines(given, "pacemaker")))
+    added_lines = Counter(lines) - Counter(_lines(given, "pacemaker"))
+    return BEGIN in source or bool(added_lines)
 
 
 def fingerprint(source: str, node_name: str) -> str:

@@ -19,6 +19,7 @@ lazy from halab.lab.lab import Lab
 #: Exits with 0 if pacemaker runs on a node, and with 1 if it has resources but does not run.
 _DOWN = """systemctl --quiet is-active pacemaker && exit
 grep -qs '<primitive' /var/lib/pacemaker/cib/cib.xml && exit 1; exit 2"""
+_RUNNING, _STOPPED_WITH_RESOURCES = 0, 1
 
 
 @dataclass(frozen=True)
@@ -48,7 +49,7 @@ def how_to_start(lab: Lab, own: Manifest | None = None) -> str:
         if any(node.state != "running" for node in lab):
             return "run `halab up` in a terminal, which powers on the nodes, and this cell again"
         found = lab.each(lambda node: node.run(_DOWN).status).values()
-        if 1 in found and 0 not in found:
+        if _STOPPED_WITH_RESOURCES in found and _RUNNING not in found:
             if own and function_of(own, "cold_start"):
                 return "run tools.cold_start(lab) in a new cell"
             return "run `systemctl start pacemaker` on each member, in a cell `%%node NAME`"
@@ -59,12 +60,12 @@ def _owner(lab: Lab) -> Manifest | None:
     """The optional chapter that has put its own cluster in place of that of the others."""
     with suppress(HalabError):
         for manifest in manifests.read_all().values():
-            begun = function_of(manifest, "begun") if manifest.optional else None
-            if (
-                begun(lab)
-                if begun
-                else manifest.rebuilds and optional_packages.begun(lab, manifest)
-            ):
+            # A chapter's code may have its own test; otherwise its packages give it away.
+            begun_hook = function_of(manifest, "begun") if manifest.optional else None
+            if begun_hook:
+                if begun_hook(lab):
+                    return manifest
+            elif manifest.rebuilds and optional_packages.begun(lab, manifest):
                 return manifest
     return None
 

@@ -57,8 +57,10 @@ def is_lower(
     `earned` is the earlier result of the same check, and `passed` names the exercises that passed.
     """
     if earned and not exercise:
-        now, before = (graded.points, not graded.exit_code), (earned.points, not earned.exit_code)
-        if now < before:
+        if graded.points < earned.points:
+            return True
+        has_new_failure = graded.exit_code and not earned.exit_code
+        if graded.points == earned.points and has_new_failure:
             return True
     for asked in [exercise] if exercise else exercises.of_chapter(graded.name):
         if asked.name in passed and not hand_in_note.passed(graded, asked):

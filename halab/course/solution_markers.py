@@ -25,7 +25,7 @@ INSIDE = re.compile(
 )
 #: Half a marker, or a tag, alone on its line.
 HALF = re.compile(r"##+ *(BEGIN|SOLUTION)[ #:]*|(?i:[# ]*</?solution>)")
-#: What somebody may write who means a marker.
+#: The first and the second word of a line that its author may mean as a marker.
 EDGES = ("BEGIN", "START", "END", "STOP")
 SECRETS = ("SOLUTION", "ANSWER", "HIDDEN", "HIDDENTESTS", "MARKSCHEME")
 #: The form of our markers around any words. Other programs mark their blocks with a single #.
@@ -35,13 +35,14 @@ OTHER_WORDS = (
     r"(MUSTER)?L(Ö|OE?)SUNG|ANTWOO?RT|ANTWOORD|OPLOSSING|L[ÖØ]SNING|SOLU[CÇZT]\w+|RESPUESTA"
     r"|R[EI]SPOSTA|R[EÉ]PONSE|CORRIG[EÉ]|ROZWI[AĄ]ZANIE|ŘEŠENÍ|РЕШЕНИЕ|解答|答案"
 )
-#: So a single # counts only with one of these.
+#: A marker in another language, such as `# ANFANG LÖSUNG`. Here a single # is enough.
 TRANSLATED = re.compile(
     r"(?i)\s*(#|<!--|==)\W*(BEGINN?|START|ANFANG|D[EÉ]BUT|INI[CZ]IO|ENDE?|FINE?)[\s_:-]+"
     rf"({OTHER_WORDS})[\W\d]*"
 )
-#: The blocks of this form in an init script and in grub.cfg.
+#: Kinds of `### BEGIN` blocks that init scripts and grub.cfg have, and that hide nothing.
 FOREIGN = ("INIT INFO", "ETC GRUB D")
+#: A shell's here-document, from `<<WORD` to the line `WORD`.
 HERE_DOCUMENT = re.compile(r"""(?ms)(?<!<)<<-?[ \t]*['"\\]?(\w+)\b[^\n]*\n.*?^[ \t]*\1$""")
 #: otter's mark at the end of a line, also after the comment signs of other languages.
 LINE_MARK = re.compile(
@@ -107,6 +108,7 @@ def resembles_marker(line: str) -> bool:
     found = [word for word in words(line) if word not in ("OF", "HERE") and not word.isdigit()]
     if not 0 < len(found) <= 3:
         return False
+    # The word for the edge may come first ("BEGIN SOLUTION") or last ("SOLUTION END").
     for edge, rest in ((found[0], found[1:]), (found[-1], found[:-1])):
         secret = "".join(rest)
         # Short words are near too many others, as in "## Solution steps" and "# start solr".
@@ -194,7 +196,9 @@ def refuse_unknown_pair(text: str) -> None:
 
 def refuse_foreign_marks(cell: NotebookNode) -> None:
     """Raise ValueError if students would see what a tidy cell marks as secret in another way."""
-    for place in foreign_marks(cell) if FOR_STUDENTS.upper() not in tags(cell) else ():
+    if FOR_STUDENTS.upper() in tags(cell):
+        return
+    if place := next(foreign_marks(cell), None):
         raise ValueError(
             f"{place} marks a solution or another secret; put that part between {BEGIN} and "
             f'{END}, or give the cell the tag "{FOR_STUDENTS}" if students may see it'
@@ -203,10 +207,12 @@ def refuse_foreign_marks(cell: NotebookNode) -> None:
 
 def foreign_marks(cell: NotebookNode) -> Iterator[str]:
     """The place of each mark that may mean a secret outside our markers."""
-    for tag in tags(cell) if BEGIN not in cell.source else ():
-        is_teachers = re.match("(FOR.)?(TEACHER|INSTRUCTOR)", tag)
-        if tag != "SOLUTION" and (names_solution(tag) or is_teachers or tag in REMOVING):
-            yield f'the tag "{tag.lower()}"'
+    if BEGIN not in cell.source:
+        for tag in tags(cell):
+            is_for_teachers = re.match("(FOR.)?(TEACHER|INSTRUCTOR)", tag)
+            # `require_solution` deals with the tag "solution" itself.
+            if tag != "SOLUTION" and (names_solution(tag) or is_for_teachers or tag in REMOVING):
+                yield f'the tag "{tag.lower()}"'
     yield from find_marked_lines(cell.source, cell.cell_type)
 
 
@@ -224,11 +230,15 @@ def find_marked_lines(source: str, cell_type: str) -> tuple[str, ...]:
         plain = re.sub(r"(?<!`)`[^`]+`", "code", line)
         has_tests = is_otters and words(line) == ["BEGIN", "TESTS"]
         is_mark = bool(has_tests or LINE_MARK.search(plain) or IGNORED.search(plain))
-        begins = number == 1 or not lines[number - 2].strip()  # so no sentence has wrapped here
-        rest = after_secret_title(plain[:1].upper() + plain[1:] if begins else plain, is_code)
+        # Elsewhere, a line in lower case may be the rest of a wrapped sentence, and no title.
+        begins_paragraph = number == 1 or not lines[number - 2].strip()
+        if begins_paragraph:
+            plain = plain[:1].upper() + plain[1:]
+        rest = after_secret_title(plain, is_code)
         if rest is not None:
             below = re.sub(r"</?\w+>", "", "\n".join([rest, *lines[number:]]))
-            is_mark = is_mark or not below.lstrip(":*_ \t\n").startswith(BEGIN)  # ours may follow
+            # Such a title is harmless if our own marker follows it at once.
+            is_mark = is_mark or not below.lstrip(":*_ \t\n").startswith(BEGIN)
         if is_mark or (cell_type != "markdown" and HIDDEN.match(line)):
             places.append(f'line {number} ("{line.strip()[:60]}")')
     return tuple(places)
@@ -242,8 +252,9 @@ def after_secret_title(line: str, is_code: bool) -> str | None:
     if BOX.match(line):
         return ""
     titles = [*FOLD.finditer(line), *EMPHASIS.finditer(line), *re.finditer("^#+ (.*)", line)]
+    # Blank out HTML tags and parentheses, and keep the positions of everything else.
     bare = re.sub(r"</?\w[^>]*>|\([^)]*\)", lambda found: " " * len(found[0]), line)
-    # A sentence may wrap before the word, or end with it.
+    # A line that begins in lower case, or ends like a sentence, is no title.
     if not re.match(r"[\s>]*[a-z]|[^:#]*[.?,]\s*$", line) and (start := START.match(bare)):
         titles.append(start)
     for title in titles:

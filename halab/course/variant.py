@@ -54,7 +54,7 @@ class Variant(BaseModel):
         about = notebook.metadata.get("halab")
         about = about if isinstance(about, dict) else {}
         found = {key: about[key] for key in cls.model_fields if key in about}
-        if not found:  # some editors remove the metadata
+        if not found:  # some editors remove the metadata, so we count names such as "vega01"
             words = re.findall(r"\b([a-z]+)01\b", " ".join(cell.source for cell in notebook.cells))
             names = Counter(word for word in words if word in STARS or word == "pacemaker")
             found = {"node_name": names.most_common(1)[0][0]} if names else {}

@@ -53,6 +53,7 @@ class Fit(Enum):
 class Offer:
     """The cluster that a chapter should get: a student's by its number, or else ours."""
 
+    #: The number of a kept cluster, or PRESENT; None for a cluster that halab builds.
     number: int | None = None
     mark: Bookmark | None = None
     #: The chapter starts from a copy, so that the cluster itself stays for the next one.
@@ -78,7 +79,8 @@ class Standing:
         """How far the cluster is. None for an incident's, and if no node can tell."""
         if self.in_practice:
             return None
-        # halab records each cluster that it finishes, so its own without a record is no start.
+        # halab writes a bookmark for each cluster that it finishes. So one that halab has made,
+        # and that has no bookmark, is unfinished, whatever its disks say.
         is_unfinished = saved_clusters.maker(self.paths) and not self.bookmark.reached
         if self.is_recorded or (is_unfinished and not clusters.in_command()):
             return self.bookmark
@@ -127,7 +129,7 @@ class Standing:
             return None
         found = offer(self.chapter, self.present, _kept(self.paths))
         is_behind = self.fit is Fit.BEHIND and self.present.reached
-        if found and is_behind and self.can_begin():  # by work in a terminal
+        if found and is_behind and self.can_begin():  # the student has caught up in a terminal
             return None
         return found
 
@@ -138,7 +140,9 @@ class Standing:
         found = offer(self.chapter, mark, _kept(self.paths))
         if found and found.number == PRESENT:
             return Offer(waiting, mark, copies=True)
-        if waiting and not (found and (found.mark or mark.reached)):  # it fits, or nobody knows
+        # Without a bookmark, nobody knows whether the waiting cluster fits, so we bring it back.
+        has_better_offer = found and (found.mark or mark.reached)
+        if waiting and not has_better_offer:
             return Offer(waiting, mark)
         return found or Offer()
 
@@ -204,7 +208,8 @@ class Standing:
         """True if this is another chapter's cluster. A lower score then does not count."""
         if self.in_practice or not self.present:
             return False
-        # Such a chapter has no cluster of its own, and a terminal's work leaves no bookmark.
+        # A chapter with `anytime` works on another chapter's cluster. The bookmark may not list
+        # it, because work in a terminal leaves no trace there.
         is_visit = self.chapter.manifest.anytime and self.fit is Fit.START and self.present.chapter
         return self.fit is not Fit.OWN and not is_visit
 
@@ -230,7 +235,10 @@ def left_aside(paths: LabPaths) -> Bookmark | None:
     if present.reached or present.made_for:
         return None
     kept = _kept(paths)
-    return kept[-1][1] if kept and kept[-1][1].chapter else None
+    if not kept:
+        return None
+    _, newest = kept[-1]
+    return newest if newest.chapter else None
 
 
 def place(paths: LabPaths) -> Place:
@@ -252,7 +260,8 @@ def fit(mark: Bookmark, chapter: Outline) -> Fit:
     if manifest.anytime and _still_has(mark, manifest.after or ""):
         return Fit.OWN if chapter.name in mark.visits else Fit.START
     # A chapter that builds on none takes an empty lab, or bare nodes.
-    if mark.reached in ([manifest.after] if chapter.before else ["", chapters.names()[0]]):
+    starting_points = [manifest.after] if chapter.before else ["", chapters.names()[0]]
+    if mark.reached in starting_points:
         return Fit.START
     if mark.reached == chapter.name or mark.has_left(chapter.name):
         return Fit.BEYOND
@@ -276,7 +285,8 @@ def offer(chapter: Outline, present: Bookmark, kept: list[Kept]) -> Offer | None
         if fit(mark, chapter) is Fit.OWN:
             return Offer(about.number, mark)
     if stands is Fit.START:
-        # The work of a visiting chapter would end up in a cluster which no longer fits that one.
+        # This chapter would make the cluster unfit for the `anytime` chapters that have work on it,
+        # so it gets a copy.
         takes_over = manifest.optional and not manifest.anytime and present.visits
         return Offer(PRESENT, present, copies=True) if takes_over else None
     if stands is Fit.BEYOND and present.chapter and _still_has(present, chapter.name):
