@@ -51,8 +51,8 @@ class Check(BaseModel):
 
     `points` were earned of `max_points`. `seconds`: how long the check took. `attempts`: how
     often it was graded on this instance of the lab. `held_back`: it came from an instructor's
-    folder. `guard`: it passes without any answer. `parts`: the message as fields. Reports of
-    earlier releases lack the last two.
+    folder. `guard`: it passes without any answer. `needs`: the id of the check because of which
+    it was skipped. `parts`: the message as fields. Reports of earlier releases lack the last three.
     """
 
     id: str
@@ -65,6 +65,7 @@ class Check(BaseModel):
     attempts: int = Field(0, ge=0)
     held_back: bool = False
     guard: bool = Field(False, exclude_if=not_)
+    needs: str = Field("", exclude_if=not_)
     parts: Parts | None = None
 
     @property

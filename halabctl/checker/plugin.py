@@ -95,6 +95,8 @@ class Progress:
 
 
 _PROGRESS = pytest.StashKey[Progress]()
+#: On a skipped check: the id of the check that is the reason.
+_SKIPPED_FOR = pytest.StashKey[str]()
 #: The id of each guard, even one that does not run now -> its points before they are scaled.
 _GUARDS = pytest.StashKey[dict[str, float]]()
 
@@ -331,6 +333,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         verdict = progress.verdicts.get(check, "not run")
         if verdict not in ("passed", "warning") and check not in progress.met:
             title = _list_titles(item.session).get(check, needed)
+            item.stash[_SKIPPED_FOR] = check
             pytest.skip(f"needs “{title}”, which {VERDICT_PHRASES[verdict]}")
 
 
@@ -468,6 +471,7 @@ def _decide_outcome(item: pytest.Item, call: pytest.CallInfo) -> verdict.Outcome
     cause = _find_cause(item)
     if not cause:
         return outcome
+    item.stash[_SKIPPED_FOR] = cause
     title, chapter = _list_titles(item.session)[cause], cause.partition("/")[0]
     place = "" if chapter == _get_chapter(item) else f" of {chapter}"
     return outcome._replace(verdict="skipped", message=f"needs “{title}”{place}, which failed")
@@ -497,6 +501,7 @@ def _enter_verdict(
         attempts=attempts,
         held_back=_is_held_back(item),
         guard=bool(get_marker(item).get("guard")),
+        needs=item.stash.get(_SKIPPED_FOR, "") if verdict == "skipped" else "",
     )
     if entry.id in item.config.stash[_GUARDS]:
         item.config.stash[_GUARDS][entry.id] = entry.points

@@ -18,6 +18,15 @@ LABEL = re.compile(
 NEXT_NODE = re.compile(r"; (?=(?:\w+ of )?(?:[a-z]{3,12}\d\d(?:, | and |(?=: )))+: )")
 #: One such answer. The groups are its nodes and its text.
 NODE_ANSWER = re.compile(rf"(?s)({NODES.pattern}): (.*)")
+#: The message of a check that was skipped because of another one of its chapter.
+NEEDS = re.compile(r"needs “(.*)”, which ")
+
+
+def find_needed_id(check: Check, neighbours: list[Check]) -> str:
+    """Return the id of the check for which one was skipped, in a report of halab 0.8 or earlier."""
+    needs = NEEDS.match(check.message) if check.verdict == "skipped" else None
+    ids_by_title = {other.title: other.id for other in neighbours}
+    return ids_by_title.get(needs[1], "") if needs else ""
 
 
 def add_parts(check: Check) -> Check:

@@ -1,13 +1,10 @@
 """Why a student has lost points. The losses of a chapter add up to the points that it lacks."""
 
-import re
 from dataclasses import dataclass
 
 from halab.grading.report import Chapter, Check, ExerciseVerdict
 from halabctl.migrations import verdict_messages
 
-#: The message of a check that was skipped because of another one, which may be of another chapter.
-NEEDS = re.compile(r"needs “(.*)”(?: of (\S+))?, which ")
 NO_ANSWER = "You gave no answer."
 NOT_REACHED = "Its checks did not pass after your answer, even with the earlier mistakes mended."
 BEYOND_EXERCISES = (
@@ -102,12 +99,12 @@ def _explain(exercise: ExerciseVerdict, chapter: Chapter) -> str:
 
 def _find_cause(check: Check, chapter: Chapter) -> Check:
     """Follow a skipped check to the check of its chapter that explains it. Any other is its own."""
-    by_title = {other.title: other for other in chapter.checks}
-    for _ in by_title:  # two checks with one title must not make a circle
-        needs = NEEDS.match(check.message) if check.verdict == "skipped" else None
-        if not needs or needs[2] or needs[1] not in by_title:
+    by_id = {other.id: other for other in chapter.checks}
+    for _ in by_id:  # at most once through all checks, in case two need each other
+        needed = check.needs or verdict_messages.find_needed_id(check, chapter.checks)
+        if needed not in by_id:
             break
-        check = by_title[needs[1]]
+        check = by_id[needed]
     return check
 
 

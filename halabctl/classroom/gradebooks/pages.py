@@ -53,7 +53,9 @@ def collect_mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
                     mistake = by_check.setdefault(key, Mistake(chapter.name, check.title))
                     mistake.students.append(outcome.student)
                     # The evidence differs between students who made the same mistake.
-                    message = check.message.partition("\nevidence: ")[0]
+                    message = check.message
+                    for evidence in check.parts.evidence if check.parts else ():
+                        message = message.replace(f"\n{evidence}", "")
                     mistake.messages.setdefault(message, []).append(outcome.student)
     return sorted(by_check.values(), key=lambda mistake: -len(mistake.students))
 
