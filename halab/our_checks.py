@@ -54,14 +54,15 @@ class Package:
     """Finds the folders and modules of this package (importlib.abc.MetaPathFinder)."""
 
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
-        """The module of this name, or None."""
+        """Return the spec of one of our folders or modules, or None for any other name."""
         if not name.startswith(f"{__name__}."):
             return None
         file = file_of(name)
-        if name.count(".") == 2 and FOLDER.fullmatch(file.stem):
-            return (
-                ModuleSpec(name, None, is_package=True) if file.with_suffix("").is_dir() else None
-            )
+        is_folder_name = name.count(".") == 2 and FOLDER.fullmatch(file.stem)
+        if is_folder_name:
+            if not file.with_suffix("").is_dir():
+                return None
+            return ModuleSpec(name, None, is_package=True)
         return spec_from_file_location(name, file) if file.is_file() else None
 
 
@@ -75,9 +76,12 @@ class BareNames:
         self.folders: list[Path] = []
 
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
-        """The module of this name, or None; `path` is that of a package, which has none."""
-        for folder in self.folders if path is None else ():
-            if (file := folder / f"{name}.py").is_file():
+        """Return the spec of NAME.py in the first folder that has it, or None."""
+        if path is not None:  # Python is looking for a submodule of some package
+            return None
+        for folder in self.folders:
+            file = folder / f"{name}.py"
+            if file.is_file():
                 return spec_from_file_location(name, file)
         return None
 

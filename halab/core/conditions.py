@@ -22,9 +22,10 @@ class NoCondition(TypeError):
 
 
 def is_true(value: object) -> bool:
-    """Like `bool`, but a list or a dictionary of answers counts by its members.
+    """Tell whether a condition holds. A list or a dictionary of yes/no answers must be all yes.
 
-    Raises NoCondition for code that has not run yet, such as a function or a generator.
+    Any other value counts as `bool` sees it, unless it contains a failed command. Raises
+    NoCondition for code that has not run yet, such as a function or a generator.
 
     >>> is_true({"a": True, "b": False}), is_true((False, "why")), is_true([0])
     (False, False, True)
@@ -33,11 +34,12 @@ def is_true(value: object) -> bool:
     is_function = inspect.isroutine(value) or isinstance(value, partial)
     if is_generator or is_function or inspect.isawaitable(value) or inspect.isasyncgen(value):
         raise NoCondition(f"a {type(value).__name__} is always true; give what it computes")
-    answers = _members(value)
-    if isinstance(value, tuple) and len(answers) == 2 and isinstance(answers[1], str):
-        answers.pop()  # a condition and its message
-    if answers and all(map(is_answer, answers)):
-        return all(map(is_true, answers))
+    members = _members(value)
+    has_message = isinstance(value, tuple) and len(members) == 2 and isinstance(members[1], str)
+    if has_message:  # (condition, "message"), as in an assert statement
+        members.pop()
+    if members and all(map(is_answer, members)):
+        return all(map(is_true, members))
     return bool(value) and not _has_failed(value)
 
 

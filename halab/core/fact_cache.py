@@ -41,21 +41,23 @@ class FactCache:
             self._sharing = before
 
     def forget(self, *, but: str = "") -> None:
-        """Ask each question anew, except those for the shell with the name `but`."""
-        for question in list(self._known):
-            if question[0] != but:
-                self._known.pop(question, None)
+        """Empty the cache, except for the results from the shell whose name is `but`."""
+        for where, command, input in list(self._known):
+            if where != but:
+                self._known.pop((where, command, input), None)
 
     def ask(
         self, where: str, command: str, input: bytes | None, run: Callable[[], Result]
     ) -> Result:
-        """Return `run()`, or the fresh answer to the same question. A failure is never shared."""
+        """Return a fresh cached result of this command, or else `run()`. Failures are not cached."""
         if not self._sharing or command not in self._declared:
             return run()
         now = time.monotonic()
-        known = self._known.get((where, command, input))
-        if known and now - known[0] < FRESH:
-            return known[1]
+        cached = self._known.get((where, command, input))
+        if cached:
+            asked_at, result = cached
+            if now - asked_at < FRESH:
+                return result
         result = run()
         if result.ok:
             self._known[where, command, input] = now, result

@@ -40,11 +40,12 @@ def caller() -> pwd.struct_passwd:
 
 
 def _maps(uid: int) -> bool:
-    """True when this process sees the machine's user of that id under an id of its own."""
-    ranges = [
-        map(int, line.split()) for line in Path("/proc/self/uid_map").read_text().splitlines()
-    ]
-    return any(outside <= uid < outside + count for _, outside, count in ranges)
+    """Tell whether the machine's user with this id has an id in our user namespace."""
+    for line in Path("/proc/self/uid_map").read_text().splitlines():
+        _first_inside, first_outside, count = map(int, line.split())
+        if first_outside <= uid < first_outside + count:
+            return True
+    return False
 
 
 def refuse_untrusted(folder: Path, setting: str) -> None:

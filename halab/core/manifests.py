@@ -171,33 +171,44 @@ def _contents(folder: Path) -> tuple[tuple[str, bytes], ...]:
 
 @lru_cache(maxsize=8)
 def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Manifest]:
-    """`contents` is only the key of the cache: grading asks thousands of times."""
-    notebooks = [path for folder in folders for path in folder.glob("[0-9][0-9]-*.ipynb")]
-    taken = numbers_of_teachers(folders[1:])
-    notebooks = [one for one in notebooks if one.parent != folders[0] or one.name[:2] not in taken]
-    found: dict[str, Manifest] = {}
+    """Parse the manifests in these folders. The first folder is ours, and the others a teacher's.
+
+    `contents` only serves as the key of the cache, because grading calls this thousands of times.
+    """
+    our_folder = folders[0]
+    teacher_numbers = numbers_of_teachers(folders[1:])
+    notebooks = [
+        path
+        for folder in folders
+        for path in folder.glob("[0-9][0-9]-*.ipynb")
+        if path.parent != our_folder or path.name[:2] not in teacher_numbers
+    ]
+    manifests: dict[str, Manifest] = {}
     previous = None
     for notebook in sorted(notebooks, key=lambda path: path.name):
         original = notebook.with_stem(re.sub(r"-Copy\d+$", "", notebook.stem))
         if original != notebook and original in notebooks:  # JupyterLab's "Duplicate" made it
             continue
         if previous and previous[:2] == notebook.name[:2]:
-            message = f"{notebook} has the same number as {found[previous].notebook}"
+            message = f"{notebook} has the same number as {manifests[previous].notebook}"
             raise UsageError(message, fix="give your chapter a free number, such as 50")
         path = notebook.with_suffix(".toml")
         text = path.read_bytes() if path.exists() else b""
-        own = notebook.parent != folders[0]
-        if own and previous and found[previous].folder == folders[0]:
+        is_teachers = notebook.parent != our_folder
+        if is_teachers and previous and manifests[previous].folder == our_folder:
             # A chapter that we add must not come between two of a teacher's.
-            theirs = [name for name in found if name[:2] in taken]
-            previous = theirs[-1] if theirs else min(previous, _BEFORE_A_TEACHERS)
-        manifest = _parse(path, text, previous, optional=own)
-        if manifest.after and manifest.after not in found:
+            teacher_chapters = [name for name in manifests if name[:2] in teacher_numbers]
+            if teacher_chapters:
+                previous = teacher_chapters[-1]
+            else:
+                previous = min(previous, _BEFORE_A_TEACHERS)
+        manifest = _parse(path, text, previous, optional=is_teachers)
+        if manifest.after and manifest.after not in manifests:
             message = f"{path}: after: {manifest.after} is no earlier chapter"
-            raise UsageError(message, fix=f"name one of {', '.join(found)}")
-        found[manifest.name] = manifest
+            raise UsageError(message, fix=f"name one of {', '.join(manifests)}")
+        manifests[manifest.name] = manifest
         previous = manifest.name
-    return found
+    return manifests
 
 
 @lru_cache(maxsize=200)

@@ -48,7 +48,7 @@ def in_words(value: object) -> str:
 
 
 def once(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Join the rows of nodes that say the same, if only each about itself.
+    """Merge the rows (name, text) of nodes whose texts are equal, apart from their own names.
 
     >>> once([("node01", "node01 is off"), ("node02", "node02 is off"), ("node03", "on")])
     [('node01 and node02', 'the node is off'), ('node03', 'on')]
@@ -57,14 +57,22 @@ def once(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     texts = [text for _, text in rows]
     groups: dict[object, list[tuple[str, str]]] = {}
     for name, text in rows:
-        key: object = (name, text)
-        if NODE.fullmatch(name):
-            key = text if texts.count(text) > 1 else _about_itself(name, text)
+        key: object
+        if not NODE.fullmatch(name):
+            key = (name, text)  # not a node, so the row stays alone
+        elif texts.count(text) > 1:
+            key = text
+        else:
+            key = _about_itself(name, text)
         groups.setdefault(key, []).append((name, text))
-    return [
-        (listed(name for name, _ in group), str(key)) if len(group) > 1 else group[0]
-        for key, group in groups.items()
-    ]
+
+    merged = []
+    for shared_text, group in groups.items():
+        if len(group) == 1:
+            merged.append(group[0])
+        else:
+            merged.append((listed(name for name, _ in group), str(shared_text)))
+    return merged
 
 
 def _about_itself(name: str, text: str) -> str:

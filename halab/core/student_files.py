@@ -19,9 +19,8 @@ DIGESTS = Path(".jupyter", "written")
 def write(path: Path, content: bytes) -> Path | None:
     """Write a file. Returns the copy of the student's version, if there was one. Raises OSError."""
     present = path.read_bytes() if path.is_file() else b""
-    kept = (
-        keep_copy(path) if present not in (b"", content) and not is_noted(path, present) else None
-    )
+    has_student_changes = present not in (b"", content) and not is_noted(path, present)
+    kept = keep_copy(path) if has_student_changes else None
     if present != content or not lexists(path):
         write_bytes(path, content)
     note(path, content)
