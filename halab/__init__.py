@@ -56,22 +56,23 @@ __all__ = [
     "until",
 ]
 
-# The first import of this package sets `halab.lab`, so it must come before the function.
+# `halab.lab` is both a subpackage and the function below. Importing the subpackage binds that name,
+# so we import it now: a later first import would replace the function.
 import_module("halab.lab")
 
 
 def lab(name: str | None = None, *, engine: str | None = None, nodes: int | None = None) -> Lab:
-    """Return the lab as it is. Arguments that you give must agree with it."""
+    """Return the lab without changing it. Any argument must match the lab's settings."""
     return current(name, engine=engine, nodes=nodes)
 
 
 def __getattr__(name: str) -> str:
-    """Give `halab.__version__`, which is slow to look up, only when it is used (PEP 562)."""
+    """Return `halab.__version__` on demand, because it is slow to look up (PEP 562)."""
     if name == "__version__":
         return metadata.version("halab")
     raise AttributeError(f"module 'halab' has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
-    """The names that a notebook offers after `halab.` and the Tab key."""
+    """Return the names that a notebook offers after `halab.` and the Tab key."""
     return __all__

@@ -4,7 +4,7 @@ import os
 import signal
 import sys
 
-lazy from halab._program import collect_less
+lazy from halab._program import reduce_garbage_collection
 lazy from halabctl.cli.main import main as command
 
 
@@ -13,7 +13,7 @@ def main() -> None:
     # While the modules load, Ctrl-C ends the command without a traceback. Later,
     # `halabctl.cli.lab_host_entry.handle_signals` takes over.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    collect_less()
+    reduce_garbage_collection()
     if "/usr/sbin" not in os.get_exec_path():  # as after `su`
         os.environ["PATH"] = os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])
     command()

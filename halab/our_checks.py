@@ -16,7 +16,7 @@ from pathlib import Path
 
 from halab.core.paths import CHECKS
 
-#: This makes the module a package. It is empty, so that only `Package` finds what is in it.
+#: This makes the module a package. It is empty, so only `PackageFinder` finds its modules.
 __path__: list[str] = []
 #: The names of our folders in `checks/`.
 FOLDER = re.compile(r"ch[0-9]{2}_\w+|common|incidents")
@@ -25,39 +25,39 @@ FOLDER = re.compile(r"ch[0-9]{2}_\w+|common|incidents")
 # -- files and names -------------------------------------------------------------------------------
 
 
-def folder_of(chapter: str) -> Path:
-    """The folder of one of our chapters, such as `05-apache`."""
+def get_chapter_folder(chapter: str) -> Path:
+    """Return the folder in `checks/` for one of our chapters, such as `05-apache`."""
     return CHECKS / f"ch{chapter.replace('-', '_')}"
 
 
 def is_ours(file: Path) -> bool:
-    """Whether a file lies in one of our folders in `checks/`."""
+    """Tell whether a file lies in one of our folders in `checks/`."""
     return file.parent.parent == CHECKS and FOLDER.fullmatch(file.parent.name) is not None
 
 
-def top_of(file: Path) -> Path:
-    """`checks/` for a file in one of our folders; for any other file, its own folder."""
+def get_import_root(file: Path) -> Path:
+    """Return `checks/` for a file in one of our folders, otherwise the file's own folder."""
     return CHECKS if is_ours(file) else file.parent
 
 
-def name_of(file: Path) -> str:
-    """The module name of one of our files."""
+def get_module_name(file: Path) -> str:
+    """Return the dotted module name of one of our files."""
     return f"{__name__}.{file.parent.name}.{file.stem}"
 
 
-def file_of(name: str) -> Path:
-    """The file of a module of this package; it need not exist."""
+def get_module_file(name: str) -> Path:
+    """Return the file for a dotted module name in this package. The file need not exist."""
     return CHECKS.joinpath(*name.split(".")[2:]).with_suffix(".py")
 
 
-class Package:
-    """Finds the folders and modules of this package (importlib.abc.MetaPathFinder)."""
+class PackageFinder:
+    """An import hook that finds this package's modules (importlib.abc.MetaPathFinder)."""
 
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
         """Return the spec of one of our folders or modules, or None for any other name."""
         if not name.startswith(f"{__name__}."):
             return None
-        file = file_of(name)
+        file = get_module_file(name)
         is_folder_name = name.count(".") == 2 and FOLDER.fullmatch(file.stem)
         if is_folder_name:
             if not file.with_suffix("").is_dir():
@@ -69,8 +69,8 @@ class Package:
 # -- bare names ------------------------------------------------------------------------------------
 
 
-class BareNames:
-    """Finds a bare name in some folders, after Python's own search (MetaPathFinder)."""
+class BareNameFinder:
+    """An import hook for `import facts` and the like. Python's own search comes first."""
 
     def __init__(self) -> None:
         self.folders: list[Path] = []
@@ -86,11 +86,11 @@ class BareNames:
         return None
 
 
-def offer_bare_names(*folders: Path) -> None:
-    """From now on, search these folders too for a name that Python does not find, ours last."""
-    known = dict.fromkeys([*_bare_names.folders, *folders])
-    _bare_names.folders = sorted(known, key=lambda folder: folder == CHECKS)
+def add_import_folders(*folders: Path) -> None:
+    """Let `import NAME` also search these folders from now on, with `checks/` last."""
+    all_folders = dict.fromkeys([*_bare_name_finder.folders, *folders])
+    _bare_name_finder.folders = sorted(all_folders, key=lambda folder: folder == CHECKS)
 
 
-_bare_names = BareNames()
-sys.meta_path += [Package(), _bare_names]
+_bare_name_finder = BareNameFinder()
+sys.meta_path += [PackageFinder(), _bare_name_finder]

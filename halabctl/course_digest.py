@@ -44,7 +44,7 @@ def of_own_files(*, checks: bool = True) -> dict[str, str]:
     own_manifests = [
         manifest for manifest in chapter_manifests.values() if manifest.folder != NOTEBOOKS
     ]
-    for folder in manifests.own_folders():
+    for folder in manifests.list_teacher_folders():
         paths = {str(path.relative_to(folder)): path for path in files(folder)}
         code = {name: _read_code(path) for name, path in paths.items()}
         for chapter in chapter_manifests:
@@ -122,7 +122,7 @@ def of_chapters(notebooks: list[Path]) -> str:
     A teacher's folder counts only if it has one of them.
     """
     parents = [path.parent for path in notebooks]
-    named = _named([folder for folder in manifests.own_folders() if folder in parents])
+    named = _named([folder for folder in manifests.list_teacher_folders() if folder in parents])
     named = {path: name for path, name in named.items() if not path.match(TESTS)}
     return _of(named | {path: path.name for path in notebooks})
 

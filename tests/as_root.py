@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halabctl.root_side.images import mirror_access
 
 ROOT = Path(__file__).parents[1]
@@ -49,7 +49,7 @@ def main(command: list[str]) -> int:
         command = through_sudo(command)
         os.execvp(command[0], command)
     signal.signal(signal.SIGINT, lambda *_: None)  # pytest gets Ctrl-C too, and ends its labs
-    since, user = time.time(), caller()
+    since, user = time.time(), get_calling_user()
     status = subprocess.run(command, check=False).returncode
     give_back(ROOT, since, user.pw_uid, user.pw_gid)
     return status

@@ -9,7 +9,10 @@ from halabctl.checker import runner
 
 def modules() -> dict[str, ModuleType]:
     """Return chapter -> its module in checks/."""
-    return {name: manifests.code(runner.find_module(name)) for name in runner.list_chapters()}
+    return {
+        name: manifests.import_course_module(runner.find_module(name))
+        for name in runner.list_chapters()
+    }
 
 
 def checks(module: ModuleType) -> dict[str, tuple[str, dict]]:

@@ -19,7 +19,7 @@ import nbval.kernel
 import pytest
 from jupyter_client.manager import KernelManager
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError, HostDown, UsageError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
@@ -63,7 +63,7 @@ class Chapters:
         self.last = name
         is_branch = name in chapters.names() and chapters.all_manifests()[name].optional
         if is_branch and name != previous and not chapters.goes_on(name, previous):
-            subprocess.run(python("halab", "reset", name), check=True)
+            subprocess.run(build_python_command("halab", "reset", name), check=True)
 
     def kernel(self, **options: object) -> KernelManager:
         return KernelManager(transport="ipc", connection_file=next(self.files), **options)
@@ -79,7 +79,7 @@ def require_recorded_settings(notebooks: Sequence[str] = ()) -> None:
         demanded |= chapters.demanded_settings(name)
     usual = Settings.model_construct(**demanded)
     if usual.capabilities.boots_kernel:
-        usual = usual.slowed(SLOWNESS["tcg"])
+        usual = usual.scale_timeouts(SLOWNESS["tcg"])
     if not lab.host.inside:
         raise HostDown("nbval runs only in the lab host", fix="make nbval")
     for name in RECORDED_WITH:

@@ -26,7 +26,7 @@ from typing import IO
 import click
 
 from halab.core import manifests
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError, MachineLacks, UsageError
 from halab.core.paths import CHECKS, ROOT
 from halab.drills.drill import is_fencing_enabled, run
@@ -40,8 +40,8 @@ from . import inputs, results
 KEPT = ROOT / "build" / "drills"
 #: Describes the labs of the campaign, in the same folder.
 ABOUT = "about.json"
-LAST_CHAPTER = manifests.with_service().name[:2]
-fencing_setup = manifests.code(CHECKS / "ch07_fencing/fencing_setup.py")
+LAST_CHAPTER = manifests.find_first_with_service().name[:2]
+fencing_setup = manifests.import_course_module(CHECKS / "ch07_fencing/fencing_setup.py")
 
 #: (fault, with fencing)
 Job = tuple[str, bool]
@@ -146,7 +146,7 @@ def in_lab(name: str, jobs: Sequence[Job], keep: bool) -> int:
 
     def halab(*argv: str, output: IO | None = None) -> int:
         """Run halab for this lab; return its exit status."""
-        command = python("halab", *argv)
+        command = build_python_command("halab", *argv)
         return subprocess.run(command, env=env, stdout=output, stderr=output).returncode
 
     def worker(jobs: Sequence[Job], output: IO | None = None) -> int:

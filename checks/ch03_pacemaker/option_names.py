@@ -2,7 +2,7 @@
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
-from halab.core.errors import with_closest
+from halab.core.errors import add_closest_match
 from halab.core.shell import Shell
 
 #: The daemons that read cluster options, and describe them (Pacemaker Explained, cluster options).
@@ -31,7 +31,7 @@ def list_unknown(node: Shell, cib: Element) -> list[str]:
         if values.get("id") != "cib-bootstrap-options":
             in_further_sets |= {pair.get("name") for pair in values}
     for name in _list_names(cib, "crm_config") - known:
-        described = with_closest(name, known)
+        described = add_closest_match(name, known)
         # Agents and tools keep values of their own in further sets, such as `mysql_replication`.
         if name not in in_further_sets or described != name:
             unknown.append(described)
@@ -40,7 +40,9 @@ def list_unknown(node: Shell, cib: Element) -> list[str]:
     answer = node.run("crm_resource --list-options=primitive --all --output-as=xml")
     if answer.ok:
         known = _list_parameters(pacemaker.result(answer.stdout)) | set(_ALSO_IN_DEFAULTS.split())
-        unknown += [with_closest(name, known) for name in _list_names(cib, "rsc_defaults") - known]
+        unknown += [
+            add_closest_match(name, known) for name in _list_names(cib, "rsc_defaults") - known
+        ]
     return sorted(unknown)
 
 

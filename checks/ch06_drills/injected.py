@@ -92,7 +92,7 @@ def moves(lab: Lab) -> list[Move]:
         home = lab.nodes.index(lab.node(until.held(lab)))
         try:
             for node in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
-                progress_events.say(f"moving the service to {node.name}")
+                progress_events.report_step(f"moving the service to {node.name}")
                 others = [other for other in lab if other is not node]
                 with _standby(node, others), Probe(lab, holders=True) as probe:
                     unserved = spares.why_unserved(probe, node, detection=0)
@@ -138,7 +138,7 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
         with suppress(DeadlinePassed):  # an operation that hangs was reported at the last cut
             settled = spares.SETTLES_WITHIN
             eventually(lambda: pacemaker.idle(successor), within=settled, retry=(StudentError,))
-        progress_events.say(f"cutting the power of {victim.name}")
+        progress_events.report_step(f"cutting the power of {victim.name}")
         cut, began = probe.mark("power cut"), time.monotonic()
         try:
             victim.power_off()
@@ -193,12 +193,12 @@ def apache_killed(lab: Lab) -> Injected:
         try:
             with Probe(lab, holders=True) as probe:
                 until.served(probe, by=victim)
-                progress_events.say(f"killing Apache on {victim.name}")
+                progress_events.report_step(f"killing Apache on {victim.name}")
                 probe.mark("apache killed")
                 with faults.killed(victim, "apache2"), suppress(DeadlinePassed):
                     until.silent(probe)
                     eventually(lambda: probe.now, within=LOST_AFTER)
-                    progress_events.say(f"the page is back after {probe.longest:.0f} s")
+                    progress_events.report_step(f"the page is back after {probe.longest:.0f} s")
                 until.idle(lab.nodes[0])
             return _measured(lab.nodes[0], probe.read_journals(victim, elsewhere=False))
         finally:

@@ -288,7 +288,7 @@ def test_pause_forgiven(lab: Lab) -> None:
     """corosync pauses for a second and a half on one node, and the node stays a member"""
     holder = until.held(lab)
     spare = next(node for node in reversed(lab.nodes) if node.name != holder)
-    progress_events.say(f"pausing corosync on {spare.name} for {PAUSE:g} s")
+    progress_events.report_step(f"pausing corosync on {spare.name} for {PAUSE:g} s")
     with full_waits():
         forgiven = token_timeout.forgiven(spare, PAUSE)
         until.all_ready(lab)
@@ -515,7 +515,7 @@ def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
     """The predictions of a time that were put to the test before these checks began.
 
     The lab does not know when the power of a machine was cut that it has not made."""
-    began = time.time() - Process.of(os.getpid()).age
+    began = time.time() - Process.from_pid(os.getpid()).age
     known = lab.settings.capabilities.makes_nodes
     found = []
     for one in predictions.registered(lab.settings):

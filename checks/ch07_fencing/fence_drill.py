@@ -246,7 +246,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         observer.start(machines.zero)
         at_end.callback(observer.stop)
         at_end.enter_context(machines)
-        progress_events.say(f"cutting off {name}, which hangs")
+        progress_events.report_step(f"cutting off {name}, which hangs")
         missing = _cut_off(lab, victim, survivors, machines, before)
         victim.close()
         missing = missing or _wait_for_return(lab, victim)
@@ -289,7 +289,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
 
 
 def _say(machines: Machines, text: str) -> None:
-    progress_events.say(f"{text} after {time.monotonic() - machines.zero:.0f} s")
+    progress_events.report_step(f"{text} after {time.monotonic() - machines.zero:.0f} s")
 
 
 def _ask_fencers(

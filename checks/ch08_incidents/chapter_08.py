@@ -37,7 +37,7 @@ def begin(lab: Lab, name: str, seed: int) -> None:
     with lock_lab(lab, "a cell of chapter 08"):
         if attempt := record.current(lab.settings.paths):
             print(f"{attempt.name} ends unsolved")
-            clusters.begin_practice(lab, notebook_wording.tell)
+            clusters.begin_practice(lab, notebook_wording.print_reworded)
     lab.close()
     incident.start(name, seed=seed)
 

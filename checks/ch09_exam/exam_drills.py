@@ -52,7 +52,7 @@ class SiteProbe(Probe):
         """Wait for a page after a fault at this time of the probe's clock."""
         if not wait_for(lambda: self.since(fault), "resource"):
             return False
-        progress_events.say(f"the page is back after {self.longest:.0f} s")
+        progress_events.report_step(f"the page is back after {self.longest:.0f} s")
         return True
 
     def outage(self, victim: Node, server: str | None, *, ended: bool) -> Outage:
@@ -102,7 +102,7 @@ class Site:
 
     def _serve_on(self, node: Node) -> None:
         if self.server() != node.name:
-            progress_events.say(f"moving the site to {node.name}")
+            progress_events.report_step(f"moving the site to {node.name}")
         with standby_all_but(self.lab, node):
             wait_for(lambda: self.server() == node.name and pacemaker.idle(node), "resource")
         wait_for(self._healthy, "resource")
@@ -114,7 +114,7 @@ class Site:
         probe = SiteProbe(self.lab, self.spec)
         with probe:
             wait_for(lambda: probe.now, every=FAST_POLL)
-            progress_events.say(f"killing Apache on {victim.name}")
+            progress_events.report_step(f"killing Apache on {victim.name}")
             begun = fencing.clock(victim)
             victim.run(KILL)
             killed = probe.clock
@@ -144,7 +144,7 @@ class Site:
         try:
             with probe:
                 wait_for(lambda: probe.now, every=FAST_POLL)
-                progress_events.say(f"cutting the power of {victim.name}")
+                progress_events.report_step(f"cutting the power of {victim.name}")
                 victim.power_off()
                 ended = probe.page_returns(probe.clock)
         finally:
@@ -154,7 +154,7 @@ class Site:
     def _server_with(self, booting: Node) -> str | None:
         """The node that serves when a node has returned; None if it does not return."""
         started = time.monotonic()
-        progress_events.say(f"{booting.name} has power again")
+        progress_events.report_step(f"{booting.name} has power again")
         if not wait_for(lambda: booting.placed and booting.answers, "boot", every=FAST_POLL):
             return None
         if self._only_sleep(booting):
@@ -189,13 +189,13 @@ class Site:
 
     def black_out(self) -> str:
         """What went wrong after all nodes lost their power; empty if nothing."""
-        progress_events.say("cutting the power of all nodes")
+        progress_events.report_step("cutting the power of all nodes")
         try:
             self.lab.each(lambda node: node.power_off())
         finally:
             self.lab.each(lambda node: node.start())
         started = time.monotonic()
-        progress_events.say("all nodes have power again")
+        progress_events.report_step("all nodes have power again")
         self.lab.each(lambda node: node.wait_for_ssh())
         if self._only_sleep(*self.lab):
             self.lab.each(lambda node: node.run(boot_delay.RELEASE))
@@ -208,7 +208,7 @@ class Site:
         # A timer may start the cluster when the boot has ended, and nothing shows that before.
         if not wait_for(lambda: not down(), "membership", patience=WAITS["membership"]):
             return f"pacemaker does not run on {', '.join(down())}"
-        progress_events.say("waiting for the election of a DC, and for the page")
+        progress_events.report_step("waiting for the election of a DC, and for the page")
         # The specification sets no limit for this.
         if not wait_for(self._healthy, WAITS["boot"] + WAITS["election"]):
             return "not all nodes are ready" if self.server() else "the page did not come back"

@@ -78,18 +78,18 @@ def tour(lab: Lab) -> dict[str, str]:
     before = lab.each(lambda node: node.run("cat %s", LOG).stdout)
     home = lab.node(lab.holder() or 1)
     served = _passed_on(lab, home)
-    progress_events.say(f"moving the site back to {home.name}")
+    progress_events.report_step(f"moving the site back to {home.name}")
     with standby_all_but(lab, home):
         if wait_for(lambda: _settled_on(lab) == home.name, "failover"):
             served.append(home.name)
-            progress_events.say(f"{home.name} serves")
+            progress_events.report_step(f"{home.name} serves")
     _tidy(lab)
 
     def alerts() -> dict[str, str]:
         now = {name: lab.node(name).run("cat %s", LOG).stdout for name in served}
         return {name: _added(before[name], text) for name, text in now.items()}
 
-    progress_events.say("reading the alerts of each node")
+    progress_events.report_step("reading the alerts of each node")
     wait_for(lambda: all(_starts(name, text) for name, text in alerts().items()), WAITS["fact"])
     return alerts()
 
@@ -103,7 +103,7 @@ def _passed_on(lab: Lab, home: Node) -> list[str]:
     left = {node.name: node for node in lab if node.name != home.name}
     with ExitStack() as stack:
         while left:
-            progress_events.say(f"moving the site to {' or '.join(left)}")
+            progress_events.report_step(f"moving the site to {' or '.join(left)}")
             stack.enter_context(standby_all_but(lab, *left.values()))
             if not wait_for(lambda: _settled_on(lab) in left, "failover"):
                 break
@@ -111,7 +111,7 @@ def _passed_on(lab: Lab, home: Node) -> list[str]:
             if name not in left:
                 break
             served.append(left.pop(name).name)
-            progress_events.say(f"{name} serves")
+            progress_events.report_step(f"{name} serves")
     return served
 
 
@@ -145,10 +145,10 @@ def _settled_on(lab: Lab) -> str | None:
 def lose_gateway(lab: Lab) -> bool:
     """Whether the site leaves a node whose pings get no answer."""
     home = lab.node(lab.holder() or 1)
-    progress_events.say(f"the gateway ignores the pings of {home.name}")
+    progress_events.report_step(f"the gateway ignores the pings of {home.name}")
     with no_pings(home):
         left = wait_for(lambda: server(lab) not in (None, home.name), LIMIT)
-    progress_events.say(
+    progress_events.report_step(
         f"the site has {'moved' if left else 'not moved'}; the gateway answers again"
     )
     wait_for(lambda: pingd(home) not in ("", "0") and pacemaker.idle(home))
@@ -158,7 +158,7 @@ def lose_gateway(lab: Lab) -> bool:
 def kill_program(lab: Lab) -> bool:
     """Whether the files come back after the death of the program that listens at their port."""
     home = lab.node(lab.holder() or 1)
-    progress_events.say(f"killing the program at port 8000 on {home.name}")
+    progress_events.report_step(f"killing the program at port 8000 on {home.name}")
     killed = set(home.run("fuser --kill 8000/tcp").stdout.split())
     # The cluster may have started the next program already, or have fenced the node.
     wait_for(
@@ -166,7 +166,7 @@ def kill_program(lab: Lab) -> bool:
         "fact",
     )
     back = wait_for(lambda: has_files(lab), LIMIT)
-    progress_events.say("the files are back" if back else "the files are not back")
+    progress_events.report_step("the files are back" if back else "the files are not back")
     if not back:
         with suppress(HalabError):
             home.run("crm_resource --restart --resource Downloads --timeout %ss", LIMIT)
@@ -177,7 +177,7 @@ def kill_program(lab: Lab) -> bool:
 def _tidy(lab: Lab) -> None:
     """Clean up after a drill. If an action has failed in it, the cluster may have fenced a node."""
     if not all(lab.each(lambda node: node.answers).values()):
-        progress_events.say("waiting for a node that was fenced")
+        progress_events.report_step("waiting for a node that was fenced")
         lab.close()
         wait_for_all_nodes(lab)
         wait_for(lambda: not {"", "0"} & set(lab.each(pingd).values()), "resource")

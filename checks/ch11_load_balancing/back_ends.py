@@ -105,7 +105,9 @@ def restart_each(
     with Probe(lab, timeout=PATIENCE) as probe:
         probe.mark("first stop")
         for node in lab:
-            progress_events.say(f"{node.name} restarts Apache, while a client sends requests")
+            progress_events.report_step(
+                f"{node.name} restarts Apache, while a client sends requests"
+            )
             with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
                 if not wait_for(partial(_is_closed, node), "resource", every=FAST_POLL):
                     expected = f"after a ban, the cluster stops Apache on {node.name}"
@@ -131,10 +133,12 @@ def crash_one(lab: Lab) -> Requests:
     victim = lab.nodes[-1]
     until_balanced(lab)
     with Probe(lab, timeout=PATIENCE) as probe:
-        progress_events.say(f"killing Apache on {victim.name} in the middle of its requests")
+        progress_events.report_step(
+            f"killing Apache on {victim.name} in the middle of its requests"
+        )
         probe.mark("Apache hangs, then dies")
         victim.check_output("killall -STOP apache2; sleep 0.4; killall -KILL apache2")
-    progress_events.say("waiting for the cluster to restart that Apache")
+    progress_events.report_step("waiting for the cluster to restart that Apache")
     # A probe finds the death at once, and the monitor only after its interval.
     victim.run("crm_resource --refresh --resource WebClone --node %s", victim.name)
     wait_for(lambda: not missing(lab), every=FAST_POLL)

@@ -160,7 +160,7 @@ def _break(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
 
     with ExitStack() as undo:
         for node in victims:
-            progress_events.say(f"letting Apache on {node.name} refuse its page")
+            progress_events.report_step(f"letting Apache on {node.name} refuse its page")
             mode = node.check_output("stat --format %%a %s", PAGE).strip()
             undo.enter_context(undone_by(node, "chmod %s %s", mode, PAGE))
             node.check_output("chmod 600 %s", PAGE)
@@ -245,7 +245,7 @@ def _follow(
     lab: Lab, sides: dict[str, Lab], heir: Node, keep_off: Callable[[str, str], None]
 ) -> Findings:
     """Let only `heir` run HAProxy, and return what is wrong with each address."""
-    progress_events.say(f"letting only {heir.name} run HAProxy")
+    progress_events.report_step(f"letting only {heir.name} run HAProxy")
     keep_off("ne", heir.name)
     if not wait_for(lambda: _proxies(lab) == (heir.name,), WAITS["resource"]):
         return dict.fromkeys(sides, f"the cluster did not run HAProxy on {heir.name} alone")
@@ -274,7 +274,7 @@ def _leaves(side: Lab, name: str, keep_off: Callable[[str, str], None]) -> bool:
 
     That is enough: a script's `weight` may outweigh the next priority, and not the lowest one.
     """
-    progress_events.say(f"stopping HAProxy on {name} alone")
+    progress_events.report_step(f"stopping HAProxy on {name} alone")
     keep_off("eq", name)
     wait_for(lambda: len(_proxies(side)) == len(side.nodes) - 1, WAITS["resource"])
     others = [node for node in side if node.name != name]

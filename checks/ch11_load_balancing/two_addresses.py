@@ -75,7 +75,7 @@ def watched(lab: Lab) -> Iterator[dict[str, Probe]]:
 def until_whole(lab: Lab) -> None:
     """Wait until every node is ready, and gets requests."""
     lab.close()
-    progress_events.say("waiting until all nodes are ready")
+    progress_events.report_step("waiting until all nodes are ready")
     if not wait_for_all_nodes(lab):
         until.all_ready(lab)  # says what is missing
     until_everywhere(lab, "Proxy")

@@ -95,7 +95,7 @@ def until_primary(lab: Lab) -> Node:
 
 def until_whole(lab: Lab) -> None:
     """Wait until all standbys stream, and the agent would promote each of them."""
-    progress_events.say("waiting until all standbys stream from a primary")
+    progress_events.report_step("waiting until all standbys stream from a primary")
     what = "a primary, and all other nodes stream from it"
     eventually(lambda: missing(lab), lambda seen: not seen, within="election", every=0.5, what=what)
     server = primary(lab)
@@ -160,15 +160,15 @@ def copy_owed(node: Node) -> AbstractContextManager[None]:
 def copy_primary(node: Node, *, keep_settings: bool) -> None:
     """Replace a node's data."""
     login = _login(node)
-    progress_events.say(f"giving {node.name} a new copy of the data, and letting it join")
+    progress_events.report_step(f"giving {node.name} a new copy of the data, and letting it join")
     node.check_output(COPY, login, "true" if keep_settings else "false", timeout=SLOW)
 
 
 def cold_start(lab: Lab) -> None:
     """Start the cluster after all nodes have lost their power."""
-    progress_events.say("letting each server recover")
+    progress_events.report_step("letting each server recover")
     lab.each(lambda node: node.run(RECOVER, timeout=SLOW))
-    progress_events.say("starting the cluster")
+    progress_events.report_step("starting the cluster")
     lab.each(lambda node: node.check_output("systemctl start pacemaker", timeout=SLOW))
     until_whole(lab)
 
@@ -184,7 +184,7 @@ def booted(lab: Lab) -> None:
     # The disks may be a hand-in's: with two primaries, or with servers that start at boot.
     if len(others) == 1 and not eager(lab.nodes):
         (server,) = others
-        progress_events.say(f"giving the standbys the data of {server.name}")
+        progress_events.report_step(f"giving the standbys the data of {server.name}")
         lab.each(lambda node: node.check_output(_STOP, timeout=SLOW))
         server.check_output(RECOVER, timeout=SLOW)
         lab.each(lambda node: node.run(COPY_STOPPED, server.name, timeout=SLOW), standbys)

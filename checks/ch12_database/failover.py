@@ -101,32 +101,32 @@ def usual_latency(client: Writer) -> float:
 
 def await_heir(client: Writer, off: float) -> None:
     """Wait until a new primary takes rows. `off` is the time of the power cut."""
-    progress_events.tell(
+    progress_events.publish(
         progress_events.Step("now", "waiting for the fencing, and for a promotion")
     )
     if later := _acknowledged(client, 50, since=off, within="failover"):
-        progress_events.say(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
+        progress_events.report_step(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
 
 
 def _crash(victim: Node, patience: str | float) -> Rows:
     lab = victim.lab
     replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
-    progress_events.say(f"a client writes rows to {victim.name}")
+    progress_events.report_step(f"a client writes rows to {victim.name}")
     with Writer(make_address(lab, PRIMARY), patience) as client:
         latency = usual_latency(client)
         try:
-            progress_events.say("cutting the replication")
+            progress_events.report_step("cutting the replication")
             with drop_packets(victim, replication):
                 cut = time.monotonic()
                 Event().wait(BEHIND)
-                progress_events.say(f"cutting the power of {victim.name}")
+                progress_events.report_step(f"cutting the power of {victim.name}")
                 victim.power_off()
             off = time.monotonic()
             await_heir(client, off)
         finally:
             with suppress(HalabError):  # the fence device may start it at this moment
                 victim.start()
-    progress_events.say(f"waiting for the boot of {victim.name}")
+    progress_events.report_step(f"waiting for the boot of {victim.name}")
     victim.wait_for_ssh()
     return fates(client, cut, off, latency)
 

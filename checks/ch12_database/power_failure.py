@@ -48,7 +48,7 @@ def _in_blackout(lab: Lab) -> bool:
 
 
 def _power_cycle(lab: Lab) -> None:
-    progress_events.say("cutting the power of all nodes")
+    progress_events.report_step("cutting the power of all nodes")
     lab.each(lambda node: node.power_off())  # all at once: an interrupt must leave no survivor
     lab.close()
     for node in lab:
@@ -61,7 +61,7 @@ def _comes_up(lab: Lab) -> bool:
     """Wait for the database, if pacemaker runs on all nodes or is about to."""
     if not wait_for(lambda: all(map(in_cluster, lab)), "daemon", patience=inf):
         return False
-    progress_events.say("waiting for the election of a DC, and for the promotion")
+    progress_events.report_step("waiting for the election of a DC, and for the promotion")
     return wait_for(lambda: not missing(lab), "election", patience=inf)
 
 

@@ -80,10 +80,12 @@ def link_cut(node: Node) -> Iterator[bool]:
         return _machines(node.lab) == machines  # a silent node is fenced, or only busy
 
     samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
-    progress_events.say(f"cutting link 0 of {node.name} for longer than token and consensus")
+    progress_events.report_step(
+        f"cutting link 0 of {node.name} for longer than token and consensus"
+    )
     with drop_packets(node, f"ip saddr {node.address} meta l4proto udp"):
         yield stays(all_stay, samples=samples, every=0.5)
-    progress_events.say("waiting for link 0 to connect again")
+    progress_events.report_step("waiting for link 0 to connect again")
     wait_for(lambda: links(node) > 1, "membership")
 
 
@@ -135,7 +137,9 @@ def ask_without_a_link(lab: Lab) -> list[tuple[int, str]]:
 
     if not first.run("test -x %s", CHECK_CLUSTER).ok or not wait_for(well, "fact"):
         return []
-    progress_events.say(f"asking your program, then cutting link 1 of {last.name} and asking again")
+    progress_events.report_step(
+        f"asking your program, then cutting link 1 of {last.name} and asking again"
+    )
     answers = [answer()]
     # Link 0 carries the traffic, so no member is at risk.
     with drop_packets(last, f"ip saddr {member_boot.second_address(last)} meta l4proto udp"):
@@ -164,11 +168,13 @@ def lose_each_other(lab: Lab) -> Split:
     def fenced() -> list[str]:
         return [one.name for one, pid in machines.items() if lab.hypervisor.pid(one.name) != pid]
 
-    progress_events.say("cutting both links between the members")
+    progress_events.report_step("cutting both links between the members")
     with Probe(lab, every=0.2, holders=True) as probe, split(lab):
         with suppress(HalabError):
             until_one_is_fenced(lab)
-        progress_events.say(f"fenced: {', '.join(fenced()) or 'no member'}; waiting for the page")
+        progress_events.report_step(
+            f"fenced: {', '.join(fenced()) or 'no member'}; waiting for the page"
+        )
         served = wait_for(lambda: ask(probe.url, 1) not in (None, *fenced()), "resource")
     during = ""
     if len(fenced()) != 1:
@@ -176,7 +182,7 @@ def lose_each_other(lab: Lab) -> Split:
     elif probe.doubles or not served:
         during = "two nodes held the address" if probe.doubles else "the other one did not serve"
     # The fenced member proves its own boot. That leaves us time to look at the other one.
-    progress_events.say("the links are whole again; waiting for both members")
+    progress_events.report_step("the links are whole again; waiting for both members")
     survivors = [node for node in members(lab) if node.name not in fenced()]
     next_boot = "" if during else _lasting(member_boot.next_boot_problem, "fact", *survivors)
     if wait_for(lambda: not missing(lab) and min(map(links, members(lab))) > 1, "election"):
@@ -221,7 +227,7 @@ def restart_the_device(lab: Lab) -> str:
 
     They read their options and certificates only at their start. The members keep their quorum.
     """
-    progress_events.say("restarting the server of the quorum device, then its clients")
+    progress_events.report_step("restarting the server of the quorum device, then its clients")
     quorum_device.restart(lab[2], SERVER)
     if read_service_state(lab[2], SERVER) != "active":
         return f"{lab[2].name}: {quorum_device.state(lab[2], SERVER)}"

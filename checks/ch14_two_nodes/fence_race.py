@@ -56,7 +56,7 @@ def race(lab: Lab, handicap: bool = True) -> Race:
     server = pair.wait_for_server(lab)
     spare = pair.get_peer(server)
     ways = ([server.name], [spare.name]), ([spare.name], [server.name])
-    progress_events.say(f"cutting the link while {server.name} serves")
+    progress_events.report_step(f"cutting the link while {server.name} serves")
     machines = machines_of(lab)
     with lab.network.dropping(*ways):
         with Probe(lab, every=0.1, holders=True) as probe:
@@ -64,7 +64,7 @@ def race(lab: Lab, handicap: bool = True) -> Race:
             await_winner(server, machines, probe, handicap)
         quorate = any(map(has_quorum_after_its_boot, restarted(machines)))
     losers = [node.name for node in restarted(machines)]
-    progress_events.say("the link is back; waiting for both members")
+    progress_events.report_step("the link is back; waiting for both members")
     bring_back(lab)
     return Race(server.name, losers, quorate, of_members(lab, probe.history))
 
@@ -113,7 +113,7 @@ def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
 
 def has_quorum_after_its_boot(node: Node) -> bool:
     """With quorum, it would fence the other node as soon as it has elected itself."""
-    progress_events.say(f"{node.name} boots, and the link is still cut")
+    progress_events.report_step(f"{node.name} boots, and the link is still cut")
     return until_started(node) and not stays(lambda: not corosync.quorate(node))
 
 
@@ -156,14 +156,14 @@ def _death(server: Node) -> tuple[History, float]:
         loads.append(outages.read_load())
         return probe.now == heir
 
-    progress_events.say(f"cutting the power of {server.name}")
+    progress_events.report_step(f"cutting the power of {server.name}")
     with Probe(lab, every=0.1, holders=True) as probe:
         wait_for(lambda: probe.now, "http", every=FAST_POLL)
         probe.mark("power cut")
         server.power_off()
         server.close()
         wait_for(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=FAST_POLL)
-    progress_events.say(f"waiting for {server.name}")
+    progress_events.report_step(f"waiting for {server.name}")
     bring_back(lab)
     return of_members(lab, probe.history), fmean(loads)
 
@@ -199,7 +199,7 @@ def _move_to(server: Node) -> bool:
     lab = server.lab
     if pair.fetch_page(lab) == server.name:
         return True
-    progress_events.say(f"moving the site to {server.name}")
+    progress_events.report_step(f"moving the site to {server.name}")
     with standby_all_but(restrict_to(*pair.members(lab)), server):
         moved = wait_for(lambda: pair.fetch_page(lab) == server.name, "resource", every=FAST_POLL)
     return moved and wait_for(lambda: pair.is_whole(lab), "resource", every=FAST_POLL)

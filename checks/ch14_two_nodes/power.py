@@ -44,10 +44,10 @@ def require_empty_nodes(lab: Lab) -> None:
 def fail_and_boot_first(lab: Lab) -> bool:
     """The same, in whatever state the members are."""
     first, _ = members(lab)
-    progress_events.say("cutting the power of both nodes")
+    progress_events.report_step("cutting the power of both nodes")
     lab.each(lambda node: node.power_off(), members(lab))
     lab.close()
-    progress_events.say(f"booting only {first.name}")
+    progress_events.report_step(f"booting only {first.name}")
     first.start()
     return boots_alone(first)
 
@@ -56,7 +56,7 @@ def boots_alone(first: Node) -> bool:
     """Wait until the first node has elected itself, and return whether it has quorum."""
     first.wait_for_ssh()
     first.put("", ALONE)
-    progress_events.say(f"waiting until {first.name} has elected itself")
+    progress_events.report_step(f"waiting until {first.name} has elected itself")
     if not wait_for(lambda: pacemaker.status(first).dc, "election", patience=90):
         raise StudentError(
             f"{first.name} starts the cluster at boot",

@@ -76,7 +76,7 @@ def ready_pair(lab: Lab) -> None:
         node.check_output("systemctl enable corosync pacemaker")
         node.check_output("systemctl restart corosync pacemaker")
 
-    progress_events.say("installing pacemaker, and starting the cluster")
+    progress_events.report_step("installing pacemaker, and starting the cluster")
     lab.each(make)
     until_ready(lab)
     lab[1].check_output("crm_attribute --type rsc_defaults --name resource-stickiness --update 100")

@@ -56,7 +56,7 @@ def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | Non
     if wait_for(counts_as_off, shop.STEP, every=shop.EVERY):
         took = time.monotonic() - crashed
         drill_progress.report_elapsed(crashed, f"{witness.name} counts {victim.name} as off")
-    progress_events.say(f"waiting for {victim.name}")
+    progress_events.report_step(f"waiting for {victim.name}")
     returned = wait_for(lambda: victim.answers and victim.check_output(BOOT) != boot, "boot")
     if not returned:
         victim.power_off()

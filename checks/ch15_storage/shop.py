@@ -161,7 +161,7 @@ def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -
     """Place orders for `duration` seconds, and cut the power. The node stays off."""
     with ordering(server, files, delay) as clients:
         Event().wait(duration)
-        progress_events.say(f"cutting the power of {server.name}")
+        progress_events.report_step(f"cutting the power of {server.name}")
         server.power_off()
     return clients
 
@@ -176,7 +176,7 @@ def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders
     clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
     server.check_output("sync")  # the cut must not take the student's last changes
     since = fencing.clock(heir)
-    progress_events.say(f"placing orders on {server.name}")
+    progress_events.report_step(f"placing orders on {server.name}")
     with ExitStack() as stack:
         if delay:
             stack.enter_context(record_undo(server, NO_DELAY))
@@ -230,7 +230,7 @@ def _without_delay(server: Node) -> None:
 
 def bring_back(node: Node) -> str:
     """Power on the node that does not serve. Returns what went wrong; empty if nothing did."""
-    progress_events.say(f"{node.name} boots, and catches up")
+    progress_events.report_step(f"{node.name} boots, and catches up")
     node.start()
     node.wait_for_ssh()
     both = []
@@ -291,13 +291,13 @@ def replication_cut(lab: Lab) -> Iterator[None]:
 def cut_replication(lab: Lab) -> Verdicts:
     """Place an order that only the primary can store, and see whether the old copy could win."""
     spare, during = pair.get_peer(serving(lab)), ""
-    progress_events.say("cutting replication, and placing an order")
+    progress_events.report_step("cutting replication, and placing an order")
     with replication_cut(lab):
         if not order(lab, SAFE, "without a copy", max(STEP, seconds(STEP) / 2)):
             during = "without its peer, the primary acknowledges no order"
         elif could_take_over(spare):
             during = f"an order was acknowledged, and {spare.name} could take over without it"
-    progress_events.say("replication is back; waiting for the copy")
+    progress_events.report_step("replication is back; waiting for the copy")
     whole = partial(is_whole, lab)
     if not (wait_for(whole, "resource", every=EVERY) or _after_resync(lab, whole)):
         return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")

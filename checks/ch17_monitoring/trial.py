@@ -110,7 +110,7 @@ class Trial:
 
         `lasting`: the alert must also fire for as long as the fault lasts.
         """
-        progress_events.say(f"{fault}; waiting for the page")
+        progress_events.report_step(f"{fault}; waiting for the page")
         seen = self._test_rules(state)
         if not seen.in_time:
             raise self._unpaged(fault, state, seen)

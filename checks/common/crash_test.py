@@ -88,7 +88,7 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
     try:
         with standby_all_but(lab, victim, heir):
             wait_for(lambda: pacemaker.idle(heir), "resource", every=FAST_POLL)
-            progress_events.say(f"crashing {victim.name}")
+            progress_events.report_step(f"crashing {victim.name}")
             victim.check_output("killall -KILL corosync")
             crashed_at = time.monotonic()
             victim.close()
@@ -109,7 +109,7 @@ def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) ->
 def _power_cycle(victim: Node, peer: Node, *, was_fenced: bool) -> None:
     """Do what the fence device has not done, so that no half-dead node stays behind."""
     if not was_fenced:
-        progress_events.say(f"restarting {victim.name}, which was not fenced")
+        progress_events.report_step(f"restarting {victim.name}, which was not fenced")
         victim.power_off()
         with suppress(HalabError):
             peer.run("stonith_admin --confirm %s", victim.name, timeout=WAITS["fact"])

@@ -28,13 +28,13 @@ RESULT = re.compile(r" after \d+ s$")
 
 def report_elapsed(since: float, text: str) -> None:
     """Say what has happened, and how long after a moment of the monotonic clock."""
-    progress_events.say(f"{text} after {time.monotonic() - since:.0f} s")
+    progress_events.report_step(f"{text} after {time.monotonic() - since:.0f} s")
 
 
 def offer_timeline(history: History) -> None:
     """Offer a timeline to the student, who sees the one with the run's longest outage."""
     if progress_events.listeners and history.samples:
-        progress_events.tell(
+        progress_events.publish(
             progress_events.Step("timeline", TypeAdapter(History).dump_json(history).decode())
         )
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from halab.cluster import effective, pacemaker, trial_start
 from halab.cluster.pacemaker import Element
-from halab.core.errors import StudentError, with_closest
+from halab.core.errors import StudentError, add_closest_match
 from halab.grading.expect import Finding, describe, require_on_every_node
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -217,7 +217,7 @@ def require_managed(
         resources = effective.resources(node, pacemaker.cib(node), node.name)
         definition = resources.get(resource)
         if definition is None:
-            return f"no resource {with_closest(resource, resources)}"
+            return f"no resource {add_closest_match(resource, resources)}"
         if f"{resource}:0" in pacemaker.status(node).resources:
             return "a unique clone"
         refusal = (

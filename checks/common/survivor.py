@@ -33,7 +33,11 @@ def find_takeover_problem(node: Node, other: Node) -> str:
     lost = ("--quorum", "true", "--node-fail", other.name)
     transition = scheduler.simulate(node, pacemaker.cib(node), *lost)
     places = transition.after(pacemaker.status(node).places)
-    stopped = [name for name in manifests.with_service().service if places.get(name) != node.name]
+    stopped = [
+        name
+        for name in manifests.find_first_with_service().service
+        if places.get(name) != node.name
+    ]
     return f"without {other.name}, it would not run {' and '.join(stopped)}" if stopped else ""
 
 

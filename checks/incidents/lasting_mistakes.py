@@ -76,7 +76,7 @@ def has_setup_mistake(lab: Lab, chapters: Collection[str]) -> bool:
     with suppress(HalabError):  # a boot would also read the units anew
         lab.each(lambda node: node.run("systemctl daemon-reload"))
     with short_waits(0), FACT_CACHE.shared(True), finding.skip_explanations():
-        has_service = manifests.with_service().name in chapters
+        has_service = manifests.find_first_with_service().name in chapters
         if has_service and _fails(partial(_require_service, lab, cib)):
             return True
         for name in _select_checks(SETUP_CHECKS, chapters):
@@ -131,7 +131,7 @@ def make_booted_cib(cib: Element) -> Element:
 def _require_service(lab: Lab, cib: Element) -> None:
     """Require that the cluster would start the whole service on one node, whichever that is."""
     started = scheduler.simulate(lab.nodes[0], scheduler.unplaced(cib)).after({})
-    places = [started.get(name) for name in manifests.with_service().service]
+    places = [started.get(name) for name in manifests.find_first_with_service().service]
     require(
         all(places) and len(set(places)) == 1,
         expected="the service starts on one node",
@@ -150,8 +150,8 @@ def _is_corosync_as_saved(lab: Lab) -> bool:
 def _call_check(check_id: str, lab: Lab, cib: Element | None = None) -> None:
     """Call the check with this id. If it takes a CIB, give it `cib`, or else the cluster's."""
     chapter, _, short_name = check_id.partition("/")
-    module = our_checks.folder_of(chapter) / f"test_{chapter.replace('-', '_')}.py"
-    check = getattr(manifests.code(module), f"test_{short_name}")
+    module = our_checks.get_chapter_folder(chapter) / f"test_{chapter.replace('-', '_')}.py"
+    check = getattr(manifests.import_course_module(module), f"test_{short_name}")
     if "cib" in inspect.signature(check).parameters:
         check(lab, pacemaker.cib(lab.nodes[0]) if cib is None else cib)
     else:

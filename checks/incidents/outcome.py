@@ -93,7 +93,7 @@ def prepare(lab: Lab, after: str, active: Node) -> None:
     `after` is the chapter whose cluster this is. That of an optional chapter keeps its roles.
     """
     if _uses_crash_test(after) and until.held(lab) != active.name:
-        resource = manifests.with_service().service[-1]
+        resource = manifests.find_first_with_service().service[-1]
         active.check_output(MOVE, resource, active.name, resource)
         until.held(lab, by=active)
     active.run("stonith_admin --cleanup --history '*'")  # a slow boot may have cost a fence
@@ -181,7 +181,7 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
     settled.watched = lab
     if not _uses_crash_test(after):
         return _judge_by_checks(lab, after)
-    progress_events.say("looking at the service, and at what protects it")
+    progress_events.report_step("looking at the service, and at what protects it")
     sacrifices = _find_sacrifices(lab, after)
     # The chapters' advice is for a cluster that never had the safeguard, so a sacrifice gets none.
     test = RepairTest(remaining_cause=None) if sacrifices else _test_repair(lab, after, untouched)
@@ -232,7 +232,7 @@ def _test_repair(lab: Lab, after: str, untouched: bool) -> RepairTest:
     # Our own checks say nothing about a chapter whose checks a teacher has replaced.
     names = [manifest.name for manifest in chapters.way_to(after)]
     our_chapters = [name for name in names if is_ours(runner.find_module(name))]
-    progress_events.say("looking for mistakes that no reboot would mend")
+    progress_events.report_step("looking for mistakes that no reboot would mend")
     if lasting_mistakes.has_setup_mistake(lab, our_chapters):
         return RepairTest(remaining_cause=STILL_WRONG, details=None)
     if outage := _wait_for_health(lab, untouched=untouched):
@@ -268,14 +268,14 @@ def _judge_by_checks(lab: Lab, chapter: str) -> Verdict:
     """Judge by a chapter's own checks, because the crash test does not fit its cluster."""
     sacrifices, remaining_cause, details = _find_sacrifices(lab, chapter), None, ""
     if not sacrifices:
-        progress_events.say(f"running the checks of {chapter}")
+        progress_events.report_step(f"running the checks of {chapter}")
         checks = _run_own_checks(chapter)
         not_passed = _select_by_verdict(checks, "failed", "skipped", "error")
         # The second run gets the same waits: longer ones would relax the drills' limits too.
         if not_passed and (
             machine_load.is_overloaded() or not _select_by_verdict(checks, "failed")
         ):
-            progress_events.say("running them again, to be sure")
+            progress_events.report_step("running them again, to be sure")
             checks = _run_own_checks(chapter)
         details = _describe_failures(checks)
         remaining_cause = "one of them fails" if details else ""
@@ -408,7 +408,7 @@ def _find_confirmed_failures(after: str) -> str:
     checks = {check.id: check for check in _run_quiet_checks(after)}
     for verdicts in (["failed"], ["skipped", "error"]):  # most skipped ones need a failed one
         if again := [check.id for check in _select_by_verdict(checks.values(), *verdicts)]:
-            progress_events.say("looking a second time, with more patience")
+            progress_events.report_step("looking a second time, with more patience")
             with full_waits():
                 checks |= {check.id: check for check in _run_only(again)}
         if _select_by_verdict(checks.values(), "failed"):
@@ -418,7 +418,7 @@ def _find_confirmed_failures(after: str) -> str:
 
 def _run_quiet_checks(after: str) -> list[Check]:
     """Run the quiet checks, which change nothing, of all chapters that lead to `after`."""
-    progress_events.say("running the earlier chapters' checks, without their drills")
+    progress_events.report_step("running the earlier chapters' checks, without their drills")
     whole_chapters, single_checks = [], []
     for manifest in chapters.way_to(after):
         if manifest.incident.checks == "all":
@@ -440,7 +440,7 @@ def _count_checks() -> Iterator[None]:
 
     def tell(step: progress_events.Step) -> None:
         if step.kind == "verdict":
-            progress_events.tell(
+            progress_events.publish(
                 progress_events.Step("now", f"running the checks: {next(done)} done")
             )
 
@@ -448,7 +448,7 @@ def _count_checks() -> Iterator[None]:
         with progress_events.listening(tell):
             yield
     finally:
-        progress_events.tell(progress_events.Step("now", "working"))
+        progress_events.publish(progress_events.Step("now", "working"))
 
 
 def _run_only(ids: list[str]) -> list[Check]:

@@ -62,7 +62,7 @@ class Keys:
 
     def _known(self, node: Identity) -> str:
         if node.machine:
-            return node.machine.known
+            return node.machine.known_hosts_line
         key = _public(self._key(f"{node.name}.host"))
         return f"{node.name},{node.address} {key}\n"
 

@@ -14,13 +14,13 @@ from pathlib import Path
 lazy import psutil
 
 from halab.core.errors import HostDown
-from halab.core.paths import MARK
+from halab.core.paths import LAB_HOST_MARKER
 from halab.core.settings import Settings, load
 
 
 def require_lab_host(settings: Settings) -> None:
     """Raise HostDown if the lab has a network of its own, and this process is outside it."""
-    if settings.capabilities.private_host and not MARK.exists():
+    if settings.capabilities.private_host and not LAB_HOST_MARKER.exists():
         raise outside()
 
 

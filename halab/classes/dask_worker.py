@@ -12,7 +12,7 @@ import sys
 
 from distributed import Worker
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError, LabError, UsageError
 from halabctl.classroom.graders import leftovers
 from halabctl.run.other_labs import count_possible_labs
@@ -42,9 +42,11 @@ def prove_can_grade(threads: int) -> None:
     leftovers.remove()
     env = {**os.environ, "HALAB_NAME": f"grade-proof-{os.getpid()}"}
     try:
-        result = subprocess.run(python("halab", "up"), env=env, capture_output=True, text=True)
+        result = subprocess.run(
+            build_python_command("halab", "up"), env=env, capture_output=True, text=True
+        )
     finally:
-        subprocess.run(python("halab", "down", "--yes"), env=env, capture_output=True)
+        subprocess.run(build_python_command("halab", "down", "--yes"), env=env, capture_output=True)
     if result.returncode:
         last_line = (result.stderr or result.stdout).strip().splitlines()[-1:]
         raise LabError(f"no lab starts here: {''.join(last_line)}", fix="halab doctor")

@@ -12,7 +12,7 @@ from difflib import get_close_matches
 from halab.cluster import trial_start
 from halab.cluster.errors import Unobserved
 from halab.core.command import Result, quote
-from halab.core.errors import StudentError, with_closest
+from halab.core.errors import StudentError, add_closest_match
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.shell import Shell
 from halab.core.timeouts import seconds
@@ -306,7 +306,7 @@ def unknown_options(cmap: dict[str, str]) -> list[str]:
         section, option = _option(key)
         known = OPTIONS[section].split() if section else []
         if section and option not in known:
-            found.append(key.removesuffix(option) + with_closest(option, known))
+            found.append(key.removesuffix(option) + add_closest_match(option, known))
     return sorted(found)
 
 

@@ -1,7 +1,8 @@
-"""Keep what the checks asked a lab, and answer the same questions again without the lab.
+"""Record a lab's answers to the checks, and play them back without the lab (`--regrade`).
 
-A question is a command on a node or in the lab host, or a request to the lab's broker. Each of them
-passes through `ask`. Without `keep` and `play_back`, `ask` does nothing but ask.
+A question is a command on a node or in the lab host, or a request to the lab's broker. Every
+question passes through `ask`, which simply forwards it unless a recording or a playback has
+started.
 """
 
 import hashlib
@@ -18,8 +19,8 @@ from halab.core.error_data import ErrorData
 from halab.core.errors import HalabError, LabError
 
 
-class Kept(BaseModel):
-    """What came back when a check asked: a result, or an error."""
+class RecordedAnswer(BaseModel):
+    """One line of a recording: a check's question, and the result or the error that came back."""
 
     check: str
     question: list[str]
@@ -28,14 +29,15 @@ class Kept(BaseModel):
 
 
 class NotRecorded(LabError):
-    """A check asks what no check has asked before, so only the lab itself can answer."""
+    """The recording has no answer to a question, so only a running lab could answer it."""
 
 
 class Recording:
-    """The answers in a file, one line of JSON each.
+    """Writes answers to a file, or plays them back from it. Each answer is one line of JSON.
 
-    `check` is the id of the check that runs. `unanswered` is the last question without an answer.
-    `repeats` is true when the last answer was a repetition: more questions will tell nothing new.
+    `check` is the id of the running check. `unanswered` is the error for its last question that the
+    file could not answer. `repeats` is true once the playback has reached the final answer to a
+    question, so that further polls would show nothing new.
     """
 
     def __init__(self) -> None:
@@ -43,25 +45,25 @@ class Recording:
         self.unanswered: NotRecorded | None = None
         self.repeats = False
         self._file: IO[str] | None = None
-        self._known: dict[tuple[str, ...], list[Kept]] | None = None
-        self._writing = threading.Lock()
+        self._recorded: dict[tuple[str, ...], list[RecordedAnswer]] | None = None
+        self._write_lock = threading.Lock()
 
     @property
     def is_playing_back(self) -> bool:
-        """Do kept answers stand for the lab?"""
-        return self._known is not None
+        """True if answers come from the file instead of the lab."""
+        return self._recorded is not None
 
     def begin(self, check: str) -> None:
-        """Note the check that asks from now on."""
+        """Attribute the following questions to the check with this id."""
         self.check, self.unanswered = check, None
 
     def keep(self, path: Path) -> None:
-        """Add every answer from now on to the file at `path`."""
+        """Append every answer to the file at `path` from now on."""
         self._file = path.open("a")
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """Do not keep what is asked in this block: it is no question of the check."""
+        """Record nothing in this block, whose questions do not belong to the check."""
         file, self._file = self._file, None
         try:
             yield
@@ -70,43 +72,45 @@ class Recording:
 
     def play_back(self, path: Path) -> None:
         """Answer from the file at `path` from now on, without the lab."""
-        self._known = defaultdict(list)
-        # Not as text: its lines would also end at U+2028, which can be in an answer.
+        self._recorded = defaultdict(list)
+        # Split as bytes, because str.splitlines would also split an answer at U+2028.
         for line in path.read_bytes().splitlines():
-            answer = Kept.model_validate_json(line)
-            self._known[answer.check, *answer.question].append(answer)
-            self._known[_chapter(answer.check), *answer.question] = [answer]  # the last one
+            answer = RecordedAnswer.model_validate_json(line)
+            self._recorded[answer.check, *answer.question].append(answer)
+            self._recorded[_get_chapter(answer.check), *answer.question] = [answer]  # last wins
 
     def ask[T](self, get: Callable[[], T], kind: type[T], *question: str) -> T:
-        """Return `get()`, which is a `kind`, or the answer that was kept for this question.
+        """Return the result of `get()`, or during a playback the recorded answer.
 
-        Raises the error of `get`, or the one that was kept; NotRecorded if no answer was kept.
+        `kind` is the type of the result, and the words of `question` identify it in the file.
+        Raises the error of `get`, or the recorded error; NotRecorded if the file has no answer.
         """
-        if self._known is not None:
-            return self._again(kind, question)
+        if self._recorded is not None:
+            return self._play_next_answer(kind, question)
         if self._file is None:
             return get()
-        answer = Kept(check=self.check, question=list(question))
+        answer = RecordedAnswer(check=self.check, question=list(question))
         try:
             result = get()
             answer.result = TypeAdapter(kind).dump_python(result, mode="json")
             return result
         except HalabError as error:
-            answer.problem = ErrorData.of(error)
+            answer.problem = ErrorData.from_error(error)
             raise
         finally:
-            with self._writing:
+            with self._write_lock:
                 self._file.write(answer.model_dump_json() + "\n")
                 self._file.flush()
 
-    def _again[T](self, kind: type[T], question: tuple[str, ...]) -> T:
-        """Return the kept answers in order, then repeat the last one.
+    def _play_next_answer[T](self, kind: type[T], question: tuple[str, ...]) -> T:
+        """Return the next recorded answer to a question, and repeat the last one at the end.
 
-        A check that did not ask this question gets the last answer of its chapter.
+        If this check did not ask the question during the recording, it gets the last answer that
+        any check of its chapter got.
         """
-        assert self._known is not None
-        answers = self._known.get((self.check, *question))
-        answers = answers or self._known.get((_chapter(self.check), *question))
+        assert self._recorded is not None
+        answers = self._recorded.get((self.check, *question))
+        answers = answers or self._recorded.get((_get_chapter(self.check), *question))
         if not answers:
             missing = f"nobody asked this before: {' '.join(question)[:200]}"
             self.unanswered = NotRecorded(missing)
@@ -118,12 +122,12 @@ class Recording:
         return TypeAdapter(kind).validate_python(answer.result)
 
 
-def _chapter(check: str) -> str:
-    """The chapter of a check. The same question can have another answer in the next chapter."""
+def _get_chapter(check: str) -> str:
+    """Return the chapter in a check's id. The same question may get other answers in the next."""
     return check.partition("/")[0]
 
 
-#: The answers of this process.
+#: The one recording of this process.
 recording = Recording()
 ask = recording.ask
 

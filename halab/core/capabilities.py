@@ -19,7 +19,7 @@ class NodeState(StrEnum):
     SHUT_OFF = "shut off"
     #: Not made yet, or removed.
     ABSENT = "absent"
-    #: The node is silent, and nobody can tell why. Unknown never counts as off.
+    #: The node does not answer, and the cause is unknown. Unknown never counts as off.
     UNKNOWN = "unknown"
 
     def __repr__(self) -> str:
@@ -59,13 +59,13 @@ class Capabilities:
     programs: tuple[str, ...]
 
     def libvirt_uri_through(self, socket: str) -> str:
-        """The URI that reaches the nodes' driver through another socket of libvirt."""
+        """Return the URI that reaches the nodes' libvirt driver through another socket."""
         driver, rest = self.libvirt_uri.split(":", 1)
         return f"{driver}+unix:{rest}?socket={socket}"
 
     @property
     def outlives_host(self) -> bool:
-        """Nodes that the lab made go on running when no process of the lab host is left."""
+        """True if the nodes keep running after the last process of the lab host has ended."""
         return self.makes_nodes and not self.private_host
 
 
@@ -127,6 +127,6 @@ ENGINES = {
 }
 
 
-def refused(engine: str, what: str) -> UsageError:
-    """The error for something that this engine cannot do. `what` completes "cannot …"."""
-    return UsageError(f"engine {engine} cannot {what}", fix="use a lab with engine lxc or vm")
+def make_unsupported_error(engine: str, action: str) -> UsageError:
+    """Return the error for an action that this engine lacks. `action` completes "cannot …"."""
+    return UsageError(f"engine {engine} cannot {action}", fix="use a lab with engine lxc or vm")

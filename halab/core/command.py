@@ -21,7 +21,7 @@ PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 
 @dataclass(frozen=True)
 class Result:
-    """What a command did: where it ran, its exit status (0 to 255) and both streams as text.
+    """The outcome of a command: where it ran, its exit status (0 to 255) and its output.
 
     It is true if the command succeeded.
     """
@@ -34,7 +34,7 @@ class Result:
 
     @property
     def ok(self) -> bool:
-        """Is the exit status 0?"""
+        """True if the exit status is 0."""
         return self.status == 0
 
     def __bool__(self) -> bool:
@@ -65,8 +65,8 @@ def quote(command: str, *args: object) -> str:
     return command % tuple(shlex.quote(str(arg)) for arg in args)
 
 
-def python(module: str, *args: str) -> list[str]:
-    """The command line that runs a module of halab or halabctl.
+def build_python_command(module: str, *args: str) -> list[str]:
+    """Return the command line that runs a module of halab or halabctl as a program.
 
     `-P` imports nothing from the working directory: another user may own that folder (python(1)).
     """
@@ -91,7 +91,7 @@ def run_here(
     )
     command = shlex.join(argv)
     try:
-        out, err = process.communicate(input, timeout)
+        stdout, stderr = process.communicate(input, timeout)
     except subprocess.TimeoutExpired:
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate()
@@ -101,8 +101,8 @@ def run_here(
         process.wait()
         raise
     status = process.returncode
-    if status < 0:  # a signal ended it: 128 and its number, as in the shell
+    if status < 0:  # killed by a signal: report 128 plus its number, as the shell does
         status = 128 - status
     return Result(
-        where, command, status, out.decode(errors="replace"), err.decode(errors="replace")
+        where, command, status, stdout.decode(errors="replace"), stderr.decode(errors="replace")
     )

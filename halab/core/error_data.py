@@ -6,7 +6,7 @@ from halab.core import errors
 from halab.core.errors import HalabError, LabError
 
 #: The name of each class of errors -> the class.
-KINDS = {
+ERROR_CLASSES = {
     name: kind
     for name, kind in vars(errors).items()
     if isinstance(kind, type) and issubclass(kind, HalabError)
@@ -14,7 +14,7 @@ KINDS = {
 
 
 class ErrorData(BaseModel):
-    """The class of an error, and its three parts."""
+    """An error's class name (`kind`), and the three parts of its message."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -24,13 +24,13 @@ class ErrorData(BaseModel):
     fix: str = ""
 
     @classmethod
-    def of(cls, error: HalabError) -> ErrorData:
+    def from_error(cls, error: HalabError) -> ErrorData:
         """Describe an error."""
-        # Some modules have subclasses of their own, and the reader knows only `halab.core.errors`.
-        kinds = [one.__name__ for one in type(error).__mro__ if one.__name__ in KINDS]
+        # The reader knows only the classes of `halab.core.errors`, so store the nearest of them.
+        kinds = [one.__name__ for one in type(error).__mro__ if one.__name__ in ERROR_CLASSES]
         return cls(kind=kinds[0], expected=error.expected, seen=error.seen_in_words, fix=error.fix)
 
     @property
     def error(self) -> HalabError:
-        """The same error again."""
-        return KINDS.get(self.kind, LabError)(self.expected, self.seen, self.fix)
+        """The error that this data describes, ready to be raised."""
+        return ERROR_CLASSES.get(self.kind, LabError)(self.expected, self.seen, self.fix)

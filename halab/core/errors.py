@@ -23,9 +23,10 @@ from difflib import get_close_matches
 from halab.core import notebook_wording
 from halab.core.plain_values import in_words
 
-_IN_VAIN = "it did not happen"
-#: What write(2) says about a full disk, and about an exhausted quota.
-FULL = (errno.ENOSPC, errno.EDQUOT)
+#: What a wait reports as seen if its last poll returned nothing.
+_DID_NOT_HAPPEN = "it did not happen"
+#: The error numbers of write(2) for a full disk, and for an exhausted quota.
+DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
 class HalabError(Exception):
@@ -55,6 +56,7 @@ class HalabError(Exception):
 
     @property
     def seen_in_words(self) -> str:
+        """The value of `seen` as text for a student."""
         return in_words(self.seen)
 
     @property
@@ -65,8 +67,8 @@ class HalabError(Exception):
         return f"{self.seen_in_words} (expected: {self.expected})"
 
     def _render_traceback_(self) -> list[str]:
-        """What IPython prints for this error in a notebook: the message, no traceback."""
-        return [notebook_wording.sentence(str(self))]
+        """Return what IPython prints for this error: the message, without a traceback."""
+        return [notebook_wording.reword_as_sentence(str(self))]
 
 
 class UsageError(HalabError):
@@ -108,20 +110,24 @@ class DeadlinePassed(LabError):
 
     @property
     def seen_in_words(self) -> str:
+        """The value of `seen` as text; "it did not happen" for an empty or false value."""
         words = in_words(self.seen)
-        return _IN_VAIN if words in ("no", "none", "nothing") else words
+        return _DID_NOT_HAPPEN if words in ("no", "none", "nothing") else words
 
     def _render_traceback_(self) -> list[str]:
+        """Return what IPython prints. An expired wait gets a sentence of its own."""
         wait = re.fullmatch(r"(.*) within ([\d.]+ s)", self.expected)
         if not wait:
             return super()._render_traceback_()
         lines = [f"We waited {wait[2]} in vain for this: {wait[1]}."]
-        if self.seen_in_words not in ("", _IN_VAIN):
+        if self.seen_in_words not in ("", _DID_NOT_HAPPEN):
             lines.append(f"  seen: {self.seen_in_words}")
         if self.fix:
             lines.append(f"  fix: {self.fix}")
         return [
-            notebook_wording.sentence("\n".join(lines).encode(errors="backslashreplace").decode())
+            notebook_wording.reword_as_sentence(
+                "\n".join(lines).encode(errors="backslashreplace").decode()
+            )
         ]
 
 
@@ -137,33 +143,35 @@ class CommandFailed(StudentError):
 
 @contextmanager
 def as_lab_errors() -> Iterator[None]:
-    """Turn a StudentError of this block, which is the lab's own work, into a LabError."""
+    """Turn a StudentError in this block into a LabError, because the lab does this work."""
     try:
         yield
     except StudentError as error:
         raise LabError(error.expected, error.seen, error.fix) from error
 
 
-def from_os_error(error: OSError) -> LabError:
-    """The error that a command reports when a system call has failed."""
-    if error.errno in FULL:
+def convert_os_error(error: OSError) -> LabError:
+    """Convert a failed system call into the error that a command reports."""
+    if error.errno in DISK_FULL_ERRNOS:
         fix = "free some disk space, and run the command again"
         return DiskFull(f"cannot write {error.filename or 'a file'}: {error.strerror}", fix=fix)
     return LabError(f"operating-system error: {error}", fix="halab doctor")
 
 
-def with_closest(name: str, known: Iterable[str]) -> str:
+def add_closest_match(name: str, known_names: Iterable[str]) -> str:
     """Return an unknown name, followed by the most similar known name if there is one.
 
     >>> with_closest("tokn", ["token", "hold"])
     'tokn (did you mean token?)'
     """
-    close = get_close_matches(name, list(known), n=1, cutoff=0.75)
-    return f"{name} (did you mean {close[0]}?)" if close else name
+    matches = get_close_matches(name, list(known_names), n=1, cutoff=0.75)
+    return f"{name} (did you mean {matches[0]}?)" if matches else name
 
 
-def unknown(kind: str, name: object, known: Iterable[str], see: str = "") -> UsageError:
-    """The error for a name that does not exist, with a close match and the way to the list.
+def make_unknown_name_error(
+    kind: str, name: object, known: Iterable[str], see: str = ""
+) -> UsageError:
+    """Return the error for an unknown name, with a close match and a way to list the names.
 
     >>> print(unknown("fault", "flod", ["flood", "move"], "halab drill"))
     unknown fault "flod"; did you mean "flood"?
@@ -173,7 +181,7 @@ def unknown(kind: str, name: object, known: Iterable[str], see: str = "") -> Usa
     """
     names = list(known)
     message = f'unknown {kind} "{name}"'
-    if close := get_close_matches(str(name), names, n=1):
-        message += f'; did you mean "{close[0]}"?'
+    if matches := get_close_matches(str(name), names, n=1):
+        message += f'; did you mean "{matches[0]}"?'
     fix = f"run `{see}` for the list" if see else f"the {kind}s are {', '.join(names)}"
     return UsageError(message, fix=fix)

@@ -1,7 +1,7 @@
-"""Files and folders that root uses: never reached through a link, never writable by other users.
+"""Read and write files safely as root: follow no link, and trust no other user's file.
 
 Anyone who may change a file that root reads, or the folder that it is in, decides what root does.
-So configuration, state and cache must belong to root or to the user who called halab (`trusted`).
+So configuration, state and cache must belong to root or to the user who called halab.
 """
 
 import grp
@@ -20,26 +20,26 @@ from halab.core.errors import UsageError
 #: (user_namespaces(7), "Unmapped user and group IDs").
 NOBODY = 65534
 #: The kernel follows at most this many links on the way to a file (path_resolution(7)).
-LINKS = 40
+MAX_LINKS = 40
 
 
-def trusted() -> set[int]:
-    """The ids of the users whose files halab obeys: root, this user, and the caller of sudo(8)."""
+def get_trusted_uids() -> set[int]:
+    """Return the ids of the users whose files halab trusts: root, us, and sudo's caller."""
     users = {0, os.getuid()}
-    if not _maps(0):  # on the student's side of a lab host, root's files are nobody's
+    if not _is_uid_mapped(0):  # on the student's side of a lab host, root's files are nobody's
         users.add(NOBODY)
-    caller = os.environ.get("SUDO_UID", "")
-    if os.geteuid() == 0 and re.fullmatch("[0-9]{1,10}", caller):
-        users.add(int(caller))
+    sudo_uid = os.environ.get("SUDO_UID", "")
+    if os.geteuid() == 0 and re.fullmatch("[0-9]{1,10}", sudo_uid):
+        users.add(int(sudo_uid))
     return users
 
 
-def caller() -> pwd.struct_passwd:
-    """The user who called halab: the one behind sudo, or this process's own."""
+def get_calling_user() -> pwd.struct_passwd:
+    """Return the user who called halab: the one who ran sudo, or else the current user."""
     return pwd.getpwuid(int(os.environ.get("SUDO_UID", os.getuid())))
 
 
-def _maps(uid: int) -> bool:
+def _is_uid_mapped(uid: int) -> bool:
     """Tell whether the machine's user with this id has an id in our user namespace."""
     for line in Path("/proc/self/uid_map").read_text().splitlines():
         _first_inside, first_outside, count = map(int, line.split())
@@ -49,9 +49,10 @@ def _maps(uid: int) -> bool:
 
 
 def refuse_untrusted(folder: Path, setting: str) -> None:
-    """Check a folder, all folders above it, and what lies on the way of each link among them.
+    """Make sure that only trusted users can change a folder, or the path that leads to it.
 
-    Folders that do not exist are left out. `setting` names the folder in messages.
+    This examines the folder, all its parents, and the path to the target of each link among them.
+    Folders that do not exist are skipped. `setting` names the folder in messages.
 
     Raises UsageError when one of them belongs to a user who is not trusted, or when others may
     write to it. A folder above it may be open to others if it has the sticky bit, as /tmp has
@@ -59,39 +60,39 @@ def refuse_untrusted(folder: Path, setting: str) -> None:
     """
     try:
         str(folder).encode()  # records are UTF-8
-        ways = [Path(os.path.realpath(folder)), Path(os.path.abspath(folder))]
+        paths_to_check = [Path(os.path.realpath(folder)), Path(os.path.abspath(folder))]
     except ValueError as error:  # also for a NUL byte
         raise UsageError(f"{setting}: unusable folder {str(folder)!r}: {error}") from None
-    for path in ways:
-        if len(ways) > LINKS:
+    for path in paths_to_check:  # the list grows as we meet links
+        if len(paths_to_check) > MAX_LINKS:
             raise UsageError(
                 f"{setting}: {folder} leads through too many links", fix="choose another"
             )
         for part in (path, *path.parents):
             try:
-                seen = part.lstat()
+                status = part.lstat()
             except FileNotFoundError:
                 continue
             except OSError as error:
                 message = f"{setting}: {part} cannot be used: {error.strerror}"
                 raise UsageError(message, fix="choose another folder") from None
-            _refuse(seen, part, setting, sticky=part != path)
-            if stat.S_ISLNK(seen.st_mode):
-                behind = os.path.join(part.parent, os.readlink(part), path.relative_to(part))
-                way = Path(os.path.normpath(behind))
-                if way not in ways:
-                    ways.append(way)
+            _require_trusted(status, part, setting, sticky=part != path)
+            if stat.S_ISLNK(status.st_mode):
+                via_target = os.path.join(part.parent, os.readlink(part), path.relative_to(part))
+                resolved = Path(os.path.normpath(via_target))
+                if resolved not in paths_to_check:
+                    paths_to_check.append(resolved)
 
 
 def read_config(path: Path) -> bytes:
-    """The content of a configuration file; empty when there is no such file.
+    """Return the content of a configuration file, or no bytes if there is no such file.
 
     Raises UsageError when it is a link, belongs to a user who is not trusted, or when others may
     write to it.
     """
     try:
         with open_file(path, os.O_RDONLY) as file:
-            _refuse(os.fstat(file.fileno()), path, "configuration", sticky=False)
+            _require_trusted(os.fstat(file.fileno()), path, "configuration", sticky=False)
             return file.read()
     except FileNotFoundError, NotADirectoryError, IsADirectoryError:
         return b""
@@ -101,29 +102,31 @@ def read_config(path: Path) -> bytes:
         raise UsageError(message, fix=f"replace {path} by a regular file of your own") from None
 
 
-def _refuse(seen: os.stat_result, path: Path, setting: str, *, sticky: bool) -> None:
+def _require_trusted(status: os.stat_result, path: Path, setting: str, *, sticky: bool) -> None:
     """Raise UsageError when `path` belongs to a user who is not trusted, or others may write to it.
 
     `sticky`: others may write to a folder with the sticky bit.
     """
-    if seen.st_uid not in trusted():
-        owner = _name(seen.st_uid)
+    if status.st_uid not in get_trusted_uids():
+        owner = _get_user_name(status.st_uid)
         message = f"{setting}: {path} belongs to {owner}; only root and you are trusted"
         fix = "use a folder of your own, or ask root to give you this one (chown)"
         raise UsageError(message, fix=fix)
-    # The mode of a link says nothing, and its target is checked too.
-    if stat.S_ISLNK(seen.st_mode) or (sticky and seen.st_mode & stat.S_ISVTX):
+    # A link's own mode has no effect, and the caller checks its target too.
+    if stat.S_ISLNK(status.st_mode) or (sticky and status.st_mode & stat.S_ISVTX):
         return
-    by_group = seen.st_mode & stat.S_IWGRP and not private_group(seen.st_uid, seen.st_gid)
-    if by_group or seen.st_mode & stat.S_IWOTH:
-        # One with the sticky bit, as /tmp, is meant for everybody.
-        shared = seen.st_mode & stat.S_ISVTX
-        fix = "use a folder of your own" if shared else f"chmod go-w {path}"
+    group_may_write = status.st_mode & stat.S_IWGRP and not is_private_group(
+        status.st_uid, status.st_gid
+    )
+    if group_may_write or status.st_mode & stat.S_IWOTH:
+        # A folder with the sticky bit, such as /tmp, is meant for everybody: advise no chmod.
+        is_public = status.st_mode & stat.S_ISVTX
+        fix = "use a folder of your own" if is_public else f"chmod go-w {path}"
         raise UsageError(f"{setting}: other users may write to {path}", fix=fix)
 
 
-def private_group(uid: int, gid: int) -> bool:
-    """Is the group root's, or the user's own group (Debian gives each user one)?"""
+def is_private_group(uid: int, gid: int) -> bool:
+    """Tell whether the group is root's, or the user's own (Debian gives each user one)."""
     if gid == 0:
         return True
     try:
@@ -132,7 +135,7 @@ def private_group(uid: int, gid: int) -> bool:
         return False
 
 
-def _name(uid: int) -> str:
+def _get_user_name(uid: int) -> str:
     try:
         return pwd.getpwuid(uid).pw_name
     except KeyError:
@@ -140,7 +143,7 @@ def _name(uid: int) -> str:
 
 
 def open_file(path: Path, flags: int, mode: int = 0o644) -> IO[bytes]:
-    """Open a regular file in binary mode, and no link (O_NOFOLLOW of open(2)).
+    """Open a regular file in binary mode, without following a link (O_NOFOLLOW).
 
     `flags` are those of open(2). Raises OSError for a link (ELOOP), and for anything that is no
     regular file.
@@ -156,7 +159,7 @@ def open_file(path: Path, flags: int, mode: int = 0o644) -> IO[bytes]:
 
 
 def read_text(path: Path) -> str:
-    """The text of a file that is no link. Raises OSError, also for a link.
+    """Return a file's text. Raises OSError, also if the file is a link.
 
     Invalid bytes are replaced by U+FFFD.
     """
@@ -179,7 +182,7 @@ def write_bytes(
     `mode` and `owner` (user id, group id) are the new file's. Raises OSError; the old file stays
     then.
     """
-    descriptor, part = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
+    descriptor, temporary = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
     try:
         with os.fdopen(descriptor, "wb") as file:
             file.write(content)
@@ -188,9 +191,9 @@ def write_bytes(
             os.fchmod(file.fileno(), mode)
             file.flush()
             os.fsync(file.fileno())  # or a power cut could leave the name with an empty file
-        os.replace(part, path)
+        os.replace(temporary, path)
     except BaseException as error:
-        os.unlink(part)
+        os.unlink(temporary)
         if isinstance(error, OSError) and error.errno:
             error.filename = error.filename or str(path)  # write(2) names no file
         raise

@@ -46,7 +46,7 @@ class Machine(BaseModel):
 
     @field_validator("key")
     @classmethod
-    def _absolute(cls, key: Path) -> Path:
+    def _require_absolute_path(cls, key: Path) -> Path:
         if not key.is_absolute():
             raise ValueError(
                 "must be an absolute path: root and you have different home directories"
@@ -55,8 +55,8 @@ class Machine(BaseModel):
 
     @field_validator("host_key")
     @classmethod
-    def _readable(cls, text: str) -> str:
-        """The type and the key; the trailing comment is dropped."""
+    def _validate_host_key(cls, text: str) -> str:
+        """Validate a public host key, and return its type and key without the comment."""
         type_and_key = text.split()[:2]
         line = " ".join(type_and_key)
         try:
@@ -69,6 +69,6 @@ class Machine(BaseModel):
         return line
 
     @property
-    def known(self) -> str:
-        """Its line in a file of known hosts (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT)."""
+    def known_hosts_line(self) -> str:
+        """The machine's line in a `known_hosts` file (sshd(8))."""
         return f"{self.address} {self.host_key}\n"

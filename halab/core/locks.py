@@ -1,4 +1,4 @@
-"""Locks between processes: a file, held by every process that inherited its descriptor (flock(2)).
+"""Locks between processes, based on flock(2). A child that inherits the descriptor shares one.
 
 When a command is killed and a process that it started goes on, that process still holds the lock.
 """
@@ -14,8 +14,8 @@ from halab.core.errors import UsageError
 from halab.core.files import open_file
 
 
-def _open(path: Path) -> IO[bytes]:
-    """Open or make a lock's file. Root and the student's side may each find the other's file."""
+def _open_lock_file(path: Path) -> IO[bytes]:
+    """Open or create a lock file. It may belong to root or to the student's side."""
     with suppress(FileExistsError):
         file = open_file(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
         os.fchmod(file.fileno(), 0o644)  # whatever our umask(2) is
@@ -26,8 +26,8 @@ def _open(path: Path) -> IO[bytes]:
         return open_file(path, os.O_RDONLY | os.O_CREAT)
 
 
-def held(path: Path) -> bool:
-    """Does any process hold this lock now?"""
+def is_held(path: Path) -> bool:
+    """Tell whether any process holds this lock exclusively right now."""
     try:
         file = open_file(path, os.O_RDONLY)
     except FileNotFoundError:
@@ -41,12 +41,13 @@ def held(path: Path) -> bool:
 
 
 @contextmanager
-def only_one(path: Path, what: str, *, shared: bool = False) -> Iterator[IO]:
-    """Hold the lock at `path`, alone or `shared` with others who ask for that.
+def lock_or_refuse(path: Path, what: str, *, shared: bool = False) -> Iterator[IO]:
+    """Hold the lock at `path`, or raise UsageError at once if another process holds it.
 
-    `what` names what it is for, as in "a run". Raises UsageError when another process holds it.
+    Several processes can hold it together if all of them pass `shared`. `what` names the locked
+    activity in the error, as in "a run".
     """
-    with _open(path) as file:
+    with _open_lock_file(path) as file:
         try:
             fcntl.flock(file, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -56,19 +57,19 @@ def only_one(path: Path, what: str, *, shared: bool = False) -> Iterator[IO]:
 
 
 @contextmanager
-def lock(path: Path, waiting: Callable[[], None]) -> Iterator[IO]:
+def lock_or_wait(path: Path, waiting: Callable[[], None]) -> Iterator[IO]:
     """Hold the lock at `path`. If another process holds it, call `waiting` and wait.
 
     The file is removed at the end; processes that wait for it make a new one.
     """
     while True:
-        with _open(path) as file:
+        with _open_lock_file(path) as file:
             try:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 waiting()
                 fcntl.flock(file, fcntl.LOCK_EX)
-            if os.fstat(file.fileno()).st_nlink:
+            if os.fstat(file.fileno()).st_nlink:  # else the last holder removed it: try again
                 try:
                     yield file
                 finally:

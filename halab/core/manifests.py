@@ -1,4 +1,4 @@
-"""The manifest of each chapter, and the course's own code. halab knows no chapter by name.
+"""Read the chapters' manifests, and import their code. halab knows no chapter by name.
 
 A chapter is `NN-name.ipynb`, its manifest `NN-name.toml`, its checks `test_NN_name.py` and, if it
 needs code of its own, `chapter_NN.py`. Ours lie in `notebooks/` and in a folder of `checks/`. A
@@ -26,7 +26,7 @@ from halab.core.capabilities import Capabilities
 from halab.core.errors import UsageError
 from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import Settings, load, require_course
-from halab.core.validation import first_problem
+from halab.core.validation import describe_first_problem
 
 #: The name of a chapter. It becomes part of file names and of commands.
 NAME = r"[0-9]{2}-[A-Za-z0-9_-]{1,60}"
@@ -48,7 +48,7 @@ class Form(BaseModel):
 
 
 #: A teacher's first chapter starts from this one by default, whichever chapters we add.
-_BEFORE_A_TEACHERS = "13-membership"
+_DEFAULT_START_FOR_TEACHERS = "13-membership"
 
 
 class AfterIncident(BaseModel):
@@ -97,17 +97,17 @@ class Manifest(BaseModel):
 
     @field_validator("capabilities")
     @classmethod
-    def _known(cls, names: tuple[str, ...]) -> tuple[str, ...]:
-        known = [field.name for field in fields(Capabilities) if field.type is bool]
+    def _require_known_capabilities(cls, names: tuple[str, ...]) -> tuple[str, ...]:
+        capabilities = [field.name for field in fields(Capabilities) if field.type is bool]
         for name in names:
-            if name not in known:
-                raise ValueError(f"{name} is none of {', '.join(known)}")
+            if name not in capabilities:
+                raise ValueError(f"{name} is none of {', '.join(capabilities)}")
         return names
 
     @field_validator("settings")
     @classmethod
-    def _typed(cls, given: dict[str, Value]) -> dict[str, Value]:
-        """No lab has nodes = "2", so none could run the chapter."""
+    def _require_setting_types(cls, given: dict[str, Value]) -> dict[str, Value]:
+        """Refuse a value of the wrong type: no lab could ever match `nodes = "2"`."""
         for key, value in given.items():
             default = Settings.model_fields[key].default
             if type(value) is not type(default):
@@ -124,13 +124,13 @@ class Manifest(BaseModel):
         """The chapter's own module; it need not exist."""
         folder = self.folder
         if folder == NOTEBOOKS:  # a copy of the course may have a chapter at the top of `checks/`
-            ours = our_checks.folder_of(self.name)
+            ours = our_checks.get_chapter_folder(self.name)
             folder = ours if ours.is_dir() else CHECKS
         return folder / f"chapter_{self.name[:2]}.py"
 
 
-def own_folders() -> list[Path]:
-    """The folder of a teacher's chapters, if the settings name one. Raises UsageError."""
+def list_teacher_folders() -> list[Path]:
+    """Return a list with the teacher's folder, if the settings name one. Raises UsageError."""
     folder = load().course
     if not folder:
         return []
@@ -139,44 +139,47 @@ def own_folders() -> list[Path]:
 
 
 def read_all() -> dict[str, Manifest]:
-    """Name -> manifest of all chapters, in order. Raises UsageError."""
-    return read(NOTEBOOKS, *own_folders())
+    """Return the manifests of all chapters by name, in order. Raises UsageError."""
+    return read(NOTEBOOKS, *list_teacher_folders())
 
 
-def numbers_of_teachers(folders: Iterable[Path]) -> set[str]:
-    """The numbers that were free in halab 0.5 and that a teacher uses. Our chapter gives way."""
+def find_teacher_numbers(folders: Iterable[Path]) -> set[str]:
+    """Return the chapter numbers above 15 that occur in a teacher's folders.
+
+    These numbers were free in halab 0.5, so the teacher's chapter replaces ours of that number.
+    """
     numbers = {path.name[:2] for folder in folders for path in folder.glob("[0-9][0-9]-*.ipynb")}
     return {number for number in numbers if number > "15"}
 
 
 def read(*folders: Path) -> dict[str, Manifest]:
-    """Name -> manifest of the chapters in these folders, in order. Raises UsageError.
+    """Return the manifests in these folders by chapter name, in order. Raises UsageError.
 
     The chapters of all folders but the first are optional.
     """
-    return dict(_read(folders, tuple(map(_contents, folders))))
+    return dict(_read_cached(folders, tuple(map(_read_raw_manifests, folders))))
 
 
-def _contents(folder: Path) -> tuple[tuple[str, bytes], ...]:
-    """The names of a folder's chapters, each with the text of its manifest."""
-    found = []
+def _read_raw_manifests(folder: Path) -> tuple[tuple[str, bytes], ...]:
+    """Return (the notebook's file name, its manifest's bytes) for each chapter in a folder."""
+    chapters = []
     for name in glob("[0-9][0-9]-*.ipynb", root_dir=folder):
         try:
             with open(f"{folder}/{name.removesuffix('.ipynb')}.toml", "rb") as manifest:
-                found.append((name, manifest.read()))
+                chapters.append((name, manifest.read()))
         except FileNotFoundError:
-            found.append((name, b""))
-    return tuple(found)
+            chapters.append((name, b""))
+    return tuple(chapters)
 
 
 @lru_cache(maxsize=8)
-def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Manifest]:
+def _read_cached(folders: tuple[Path, ...], contents: object) -> dict[str, Manifest]:
     """Parse the manifests in these folders. The first folder is ours, and the others a teacher's.
 
     `contents` only serves as the key of the cache, because grading calls this thousands of times.
     """
     our_folder = folders[0]
-    teacher_numbers = numbers_of_teachers(folders[1:])
+    teacher_numbers = find_teacher_numbers(folders[1:])
     notebooks = [
         path
         for folder in folders
@@ -201,7 +204,7 @@ def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Manifest]:
             if teacher_chapters:
                 previous = teacher_chapters[-1]
             else:
-                previous = min(previous, _BEFORE_A_TEACHERS)
+                previous = min(previous, _DEFAULT_START_FOR_TEACHERS)
         manifest = _parse(path, text, previous, optional=is_teachers)
         if manifest.after and manifest.after not in manifests:
             message = f"{path}: after: {manifest.after} is no earlier chapter"
@@ -213,42 +216,41 @@ def _read(folders: tuple[Path, ...], contents: object) -> dict[str, Manifest]:
 
 @lru_cache(maxsize=200)
 def _parse(path: Path, text: bytes, previous: str | None, *, optional: bool) -> Manifest:
-    """A chapter starts from the one before it, unless its manifest names another."""
+    """Parse and validate one manifest. Its field `after` defaults to the `previous` chapter."""
     try:
-        given = {
+        values = {
             "after": previous,
             **toml_files.parse(text),
             "name": path.stem,
             "folder": path.parent,
         }
-        return Manifest.model_validate(given | {"optional": True} if optional else given)
+        return Manifest.model_validate(values | {"optional": True} if optional else values)
     except ValueError as error:
-        why = first_problem(error) if isinstance(error, ValidationError) else error
+        reason = describe_first_problem(error) if isinstance(error, ValidationError) else error
         raise UsageError(
-            f"{path}: {why}", fix="correct the manifest; see docs/chapters.md"
+            f"{path}: {reason}", fix="correct the manifest; see docs/chapters.md"
         ) from None
 
 
-def with_service() -> Manifest:
-    """The first chapter that ends with a service which a drill can watch."""
+def find_first_with_service() -> Manifest:
+    """Return the first chapter that ends with a service which a drill can watch."""
     return next(manifest for manifest in read(NOTEBOOKS).values() if manifest.service)
 
 
-def code(path: Path) -> ModuleType:
+def import_course_module(path: Path) -> ModuleType:
     """Import a module of the course. A teacher's may import those beside it, and `trouble`."""
-    our_checks.offer_bare_names(
-        our_checks.top_of(path), CHECKS
-    )  # to later imports, as in a notebook
+    # These folders also serve later imports, for example those in a notebook.
+    our_checks.add_import_folders(our_checks.get_import_root(path), CHECKS)
     if our_checks.is_ours(path):
-        return import_module(our_checks.name_of(path))
+        return import_module(our_checks.get_module_name(path))
     name = path.stem
-    known = sys.modules.get(name)
-    if known and getattr(known, "__file__", None) == str(path):
-        return known
+    imported = sys.modules.get(name)
+    if imported and getattr(imported, "__file__", None) == str(path):
+        return imported
     spec = spec_from_file_location(name, path)
     assert spec and spec.loader
     module = sys.modules[name] = module_from_spec(spec)
-    before = list(sys.path)
+    saved_path = list(sys.path)
     sys.path.insert(0, str(path.parent))
     try:
         spec.loader.exec_module(module)
@@ -256,5 +258,5 @@ def code(path: Path) -> ModuleType:
         del sys.modules[name]
         raise
     finally:
-        sys.path[:] = before
+        sys.path[:] = saved_path
     return module

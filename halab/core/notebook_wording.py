@@ -1,8 +1,8 @@
-"""Messages are written for a terminal, with its commands. This rewords them for a notebook."""
+"""Reword messages for a notebook. They are written for a terminal, and name its commands."""
 
 import re
 
-#: Pattern -> replacement, in this order: the commands that have a function.
+#: A command's pattern -> the function that a notebook calls instead. The order matters.
 FUNCTIONS = {
     r"halab incident check --explain": "halab.incident.check(explain=True)",
     r"halab tour --end": "halab.tour.end()",
@@ -10,51 +10,51 @@ FUNCTIONS = {
     r"\bhalab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
     r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',
 }
-#: The same for the labels of an error's lines.
+#: The pattern of a label in an error's message -> the label in a notebook.
 LABELS = {
     r"^(halab: )?expected: ": "Expected: ",
     r"^halab: ": "",
     r"^  seen: ": "Seen: ",
     r"^  fix: ": "What to do: ",
 }
-#: The last command of a line that says nowhere yet where to type it.
-COMMAND = re.compile(
+#: A line up to its last `halab` command, unless the line says already where to type that.
+TERMINAL_COMMAND = re.compile(
     r"^(?!.*(?:terminal|outside the lab|your machine))"
     r"(.*`(?:\w+=\S+ )*halab [^`\n]+`|What to do: (?:.*[ ,] )?(?:\w+=\S+ )*halab [^`\n]+$)",
     re.MULTILINE,
 )
-#: A first word that a capital letter does not change into another name.
-WORD = re.compile(r"(?!(halab|crm|pcs|corosync|pacemaker|libvirt|apt|sudo)\b)[a-z]+ ")
+#: A first word that may be capitalized, because it is not the name of a program.
+ORDINARY_WORD = re.compile(r"(?!(halab|crm|pcs|corosync|pacemaker|libvirt|apt|sudo)\b)[a-z]+ ")
 
 
-def in_notebook(text: str) -> str:
-    """Name a function for each command that has one, and say that the others need a terminal.
+def reword(text: str) -> str:
+    """Reword a message's labels and commands for a notebook.
 
     >>> in_notebook("`halab reset 04` replaces it, and `halab restore` brings it back")
     '`halab.reset("04")` replaces it, and `halab restore` in a terminal brings it back'
     """
     for pattern, replacement in LABELS.items():
         text = re.sub(pattern, replacement, text, flags=re.MULTILINE)
-    return with_functions(text)
+    return reword_commands(text)
 
 
-def with_functions(text: str) -> str:
-    """As `in_notebook`, for a check's message, whose labels stay."""
+def reword_commands(text: str) -> str:
+    """Replace commands by the notebook's functions, and add "in a terminal" to the others."""
     for pattern, replacement in FUNCTIONS.items():
         text = re.sub(pattern, replacement, text)
-    return COMMAND.sub(r"\1 in a terminal", text)
+    return TERMINAL_COMMAND.sub(r"\1 in a terminal", text)
 
 
-def tell(text: str) -> None:
-    """Print a message in a notebook."""
-    print(in_notebook(text))
+def print_reworded(text: str) -> None:
+    """Print a message, reworded for a notebook."""
+    print(reword(text))
 
 
-def sentence(text: str) -> str:
-    """A message for a notebook, whose first line begins and ends as a sentence does."""
-    first, end, rest = in_notebook(text).partition("\n")
-    if WORD.match(first):
-        first = first[0].upper() + first[1:]
-    if not first.startswith("Expected: ") and not first.endswith((".", "?", ":")):
-        first += "."
-    return first + end + rest
+def reword_as_sentence(text: str) -> str:
+    """Reword a message for a notebook, with a capital and a full stop in its first line."""
+    first_line, newline, rest = reword(text).partition("\n")
+    if ORDINARY_WORD.match(first_line):
+        first_line = first_line[0].upper() + first_line[1:]
+    if not first_line.startswith("Expected: ") and not first_line.endswith((".", "?", ":")):
+        first_line += "."
+    return first_line + newline + rest

@@ -1,4 +1,4 @@
-"""Where things lie: the package, the course that it teaches, and where output goes.
+"""The paths of the package, of the course, of its output, and of each lab's files.
 
 In a checkout the notebooks and the checks stand beside the package. A wheel has copies of them as
 data of the package (`setup.py`).
@@ -11,7 +11,7 @@ PACKAGE = Path(__file__).parent.parent
 TEMPLATES = PACKAGE / "templates"
 #: The package behind the command, which always lies beside this one.
 APPLICATION = PACKAGE.with_name("halabctl")
-#: Does the package stand in a checkout of the project?
+#: True if the package is in a checkout of the project, and not installed from a wheel.
 IN_CHECKOUT = (PACKAGE.parent / "pyproject.toml").is_file()
 _COURSE = PACKAGE.parent if IN_CHECKOUT else PACKAGE / "_data"
 NOTEBOOKS = _COURSE / "notebooks"
@@ -21,13 +21,13 @@ ROOT = PACKAGE.parent if IN_CHECKOUT else Path.cwd()
 RUNS = ROOT / "runs"
 #: The folders there that notebooks write to: results, and a student's own copies of the chapters.
 WRITABLE = (RUNS, ROOT / "work")
-#: A file that only processes in a lab host see.
-MARK = Path("/run/halab/lab")
+#: This file exists only inside a lab host, so it tells a process where it runs.
+LAB_HOST_MARKER = Path("/run/halab/lab")
 
 
 @dataclass(frozen=True)
 class LabPaths:
-    """Where one lab keeps what it has, also while it is stopped; `halab down` removes all of it.
+    """The paths of one lab's files. They outlast a stop, and `halab down` removes them all.
 
     The lab's owner writes to `keys`, `progress` and `locks`, which have mode 0700 and which nobody
     else can read. Everything else belongs to root.
@@ -37,12 +37,12 @@ class LabPaths:
 
     @property
     def change_lock(self) -> Path:
-        """Held by the one command that changes the lab; beside the folder, which it outlives."""
+        """Held by the command that changes the lab. It must outlive the lab's folder."""
         return self.folder.parent / f".{self.folder.name}.lock"
 
     @property
-    def are_a_labs(self) -> bool:
-        """True if a lab has or had this folder: also a damaged one, or one to migrate."""
+    def holds_a_lab(self) -> bool:
+        """True if the folder holds a lab, even a damaged one or one of an older release."""
         names = ("host.json", "process.json", "host.log", "keys", "records")
         return any((self.folder / name).exists() for name in names)
 
@@ -80,7 +80,7 @@ class LabPaths:
 
     @property
     def socket(self) -> Path:
-        """The socket on which a lab host that is this machine itself runs commands."""
+        """The socket through which the supervisor runs commands, with `host = "system"`."""
         return self.folder / "supervisor.sock"
 
     @property
@@ -90,12 +90,12 @@ class LabPaths:
 
     @property
     def broker(self) -> Path:
-        """The socket of the broker: what the student's side may ask of the machine's side."""
+        """The broker's socket, through which the student's side asks the machine's side."""
         return self.folder / "broker.sock"
 
     @property
     def nodes(self) -> Path:
-        """The nodes' disks, one folder a node."""
+        """The nodes' disks, in one folder per node."""
         return self.folder / "nodes"
 
     @property
@@ -117,7 +117,7 @@ class LabPaths:
 
     @property
     def desk(self) -> Path:
-        """Folders with the sockets of JupyterLab; on both sides they belong to whoever asks."""
+        """The folders with JupyterLab's sockets. Each belongs to the user who started it."""
         return self.folder / "desk"
 
     @property
@@ -142,7 +142,7 @@ class LabPaths:
 
     @property
     def reset(self) -> Path:
-        """The run that brought the lab to the start of a chapter."""
+        """The output of the run that brought the lab to the start of a chapter."""
         return self.progress / "reset"
 
     @property
@@ -152,7 +152,7 @@ class LabPaths:
 
     @property
     def locks(self) -> Path:
-        """Locks of commands that go on in the lab."""
+        """The lock files of the commands that run in the lab."""
         return self.folder / "locks"
 
     @property

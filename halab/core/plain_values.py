@@ -1,15 +1,16 @@
-"""Values in words, because a student need not know how Python writes them."""
+"""Put Python values into words for messages, so that students need not read Python's syntax."""
 
 import re
 from collections.abc import Iterable, Mapping
 
-NODE = re.compile(r"[a-z]{3,12}\d\d")
-#: How a dataclass, a named tuple or a model prints itself unless it has words of its own.
-RECORD = re.compile(r"\w+\(\w+=")
+#: The name of a node, such as `pacemaker01`.
+NODE_NAME = re.compile(r"[a-z]{3,12}\d\d")
+#: The default text of a dataclass, a named tuple or a model: `Name(field=…`.
+DEFAULT_REPR = re.compile(r"\w+\(\w+=")
 
 
 def listed(names: Iterable[object]) -> str:
-    """Names as a sentence has them.
+    """Join names as in a sentence, with commas and a final "and".
 
     >>> listed(["a", "b", "c"]), listed(["a"]), listed([])
     ('a, b and c', 'a', 'none')
@@ -19,7 +20,7 @@ def listed(names: Iterable[object]) -> str:
 
 
 def in_words(value: object) -> str:
-    """Any value, however deeply it is nested.
+    """Return any value as plain words, however deeply it is nested.
 
     >>> in_words({"node01": (), "node02": [], "node03": [None, True]})
     'node01 and node02: none; node03: nothing, yes'
@@ -35,11 +36,13 @@ def in_words(value: object) -> str:
     if isinstance(value, Exception):
         return str(getattr(value, "one_line", value))
     if isinstance(value, Mapping):
-        rows = once((str(key), in_words(one) or "nothing") for key, one in value.items())
+        rows = merge_equal_rows(
+            (str(key), in_words(item) or "nothing") for key, item in value.items()
+        )
         return "; ".join(f"{key}: {text}" for key, text in rows) or "nothing"
-    if RECORD.match(str(value)):
+    if DEFAULT_REPR.match(str(value)):
         fields = value._asdict() if hasattr(value, "_asdict") else getattr(value, "__dict__", {})
-        return in_words({name.replace("_", " "): one for name, one in fields.items()})
+        return in_words({name.replace("_", " "): item for name, item in fields.items()})
     if isinstance(value, (set, frozenset)):
         return ", ".join(sorted(map(in_words, value))) or "none"
     if isinstance(value, (list, tuple)):
@@ -47,10 +50,10 @@ def in_words(value: object) -> str:
     return str(value)
 
 
-def once(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+def merge_equal_rows(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Merge the rows (name, text) of nodes whose texts are equal, apart from their own names.
 
-    >>> once([("node01", "node01 is off"), ("node02", "node02 is off"), ("node03", "on")])
+    >>> merge_equal_rows([("node01", "node01 is off"), ("node02", "node02 is off"), ("node03", "on")])
     [('node01 and node02', 'the node is off'), ('node03', 'on')]
     """
     rows = list(dict.fromkeys(rows))
@@ -58,12 +61,12 @@ def once(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     groups: dict[object, list[tuple[str, str]]] = {}
     for name, text in rows:
         key: object
-        if not NODE.fullmatch(name):
+        if not NODE_NAME.fullmatch(name):
             key = (name, text)  # not a node, so the row stays alone
         elif texts.count(text) > 1:
             key = text
         else:
-            key = _about_itself(name, text)
+            key = _replace_own_name(name, text)
         groups.setdefault(key, []).append((name, text))
 
     merged = []
@@ -75,5 +78,6 @@ def once(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     return merged
 
 
-def _about_itself(name: str, text: str) -> str:
+def _replace_own_name(name: str, text: str) -> str:
+    """Replace a node's name in its own text, so that the texts of two nodes can be compared."""
     return "itself" if text == name else re.sub(rf"(?<!\S){name}(?![\w/-])", "the node", text)

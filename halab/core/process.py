@@ -1,6 +1,6 @@
-"""A process that outlives the one that recorded it, identified without the wall clock.
+"""Identify a process reliably, so that another program can find it or kill it later.
 
-The record is the pid, the process's start in clock ticks since boot, and the boot's id. The wall
+Pids are reused, so we also record the start in clock ticks since boot, and the boot's id. The wall
 clock would not do: it changes with NTP, and when a laptop wakes up.
 """
 
@@ -18,29 +18,27 @@ _PIDFD_OPEN = 434
 
 @dataclass(frozen=True)
 class Process:
-    """One run of a process: its pid, its start (clock ticks since boot) and the boot's id
-    (proc_pid_stat(5)).
-    """
+    """A process's pid, its start in clock ticks since boot (proc_pid_stat(5)), and the boot's id."""
 
     pid: int
     ticks: int
     boot: str
 
     @classmethod
-    def of(cls, pid: int) -> Process:
+    def from_pid(cls, pid: int) -> Process:
         """The process that has this pid now. Raises ProcessLookupError."""
-        _, ticks = _stat(pid)
+        _, ticks = _read_stat(pid)
         return cls(pid, ticks, BOOT_ID.read_text().strip())
 
     @property
     def alive(self) -> bool:
-        """Is this process still running? A zombie has ended."""
+        """True if this process is still running. A zombie counts as ended."""
         try:
-            state, ticks = _stat(self.pid)
+            state, ticks = _read_stat(self.pid)
         except ProcessLookupError:
             return False
-        same = ticks == self.ticks and self.boot == BOOT_ID.read_text().strip()
-        return same and state not in "ZX"
+        is_same_process = ticks == self.ticks and self.boot == BOOT_ID.read_text().strip()
+        return is_same_process and state not in "ZX"
 
     @property
     def age(self) -> float:
@@ -60,7 +58,7 @@ class Process:
             return
         try:
             if self.alive:
-                _kill(handle)
+                _send_sigkill(handle)
         except ProcessLookupError:
             pass
         finally:
@@ -76,26 +74,27 @@ class Process:
         return [int(pid) for pid in text.split()]
 
 
-def _kill(handle: int) -> None:
-    """Send SIGKILL. conda's Python is built without `signal.pidfd_send_signal`. Raises OSError."""
+def _send_sigkill(handle: int) -> None:
+    """Send SIGKILL through a pidfd, for which conda's Python has no function. Raises OSError."""
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.syscall(_PIDFD_SEND_SIGNAL, handle, signal.SIGKILL, None, 0) < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def pidfd_open(pid: int) -> int:
-    """`os.pidfd_open`, which conda's Python lacks. Raises OSError."""
+    """Return a pidfd, as `os.pidfd_open` does; conda's Python lacks that. Raises OSError."""
     handle: int = ctypes.CDLL(None, use_errno=True).syscall(_PIDFD_OPEN, pid, 0)
     if handle < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return handle
 
 
-def _stat(pid: int) -> tuple[str, int]:
-    """(state, start in ticks). The name, in parentheses, may contain any character."""
+def _read_stat(pid: int) -> tuple[str, int]:
+    """Return a process's state letter and its start in ticks. Raises ProcessLookupError."""
     try:
         text = Path(f"/proc/{pid}/stat").read_text(errors="replace")
     except FileNotFoundError, ProcessLookupError:
         raise ProcessLookupError(f"no process {pid}") from None
+    # The name, in parentheses, may contain any character. Fields 3 and 22 are state and starttime.
     fields = text.rpartition(")")[2].split()
     return fields[0], int(fields[19])

@@ -1,4 +1,4 @@
-"""The steps of long work, such as a check or a reset, for whoever shows them while it runs.
+"""Report the steps of long work, such as a check or a reset, to whoever displays them.
 
 A step travels as a line of JSON: from a child process through a pipe, and from the machine's side
 through the broker's connection. `halab.desk.narration` shows it.
@@ -12,16 +12,18 @@ from contextlib import contextmanager, suppress
 from threading import Lock, Thread
 from typing import IO, Any, Literal, NamedTuple
 
-#: Gives a child process the descriptor of its pipe.
-PIPE = "_HALAB_STEPS"
-#: How the line of a step begins.
-BEGINNING = '{"step":'
+#: The environment variable that tells a child process the descriptor of its pipe.
+PIPE_VARIABLE = "_HALAB_STEPS"
+#: Every line of JSON that carries a step begins like this.
+LINE_PREFIX = '{"step":'
 
 
 class Step(NamedTuple):
-    """`now` names the work in progress, and the text of a `timeline` is a History as JSON.
+    """One progress event.
 
-    `of_check`: it comes from a chapter's check, and so could give an incident's cause away.
+    With the kind `now`, the text names the work in progress; with `timeline`, it is a History as
+    JSON. `of_check` is true if the event comes from a chapter's check, and so could give away the
+    cause of an incident.
     """
 
     kind: Literal["step", "verdict", "now", "timeline", "end"]
@@ -33,20 +35,20 @@ Listener = Callable[[Step], None]
 listeners: list[Listener] = []
 
 
-def say(text: str) -> None:
-    """Tell a step, from any thread. Does nothing when nobody listens."""
-    tell(Step("step", text))
+def report_step(text: str) -> None:
+    """Report an ordinary step, from any thread. Does nothing if there is no listener."""
+    publish(Step("step", text))
 
 
-def tell(step: Step) -> None:
-    """Give a step of any kind to all who listen."""
+def publish(step: Step) -> None:
+    """Pass an event of any kind to all listeners."""
     for listener in list(listeners):
         listener(step)
 
 
 @contextmanager
 def listening(listener: Listener) -> Iterator[None]:
-    """Call `listener` with each step of this block, in the thread that tells it."""
+    """Call `listener` for each event in this block, in the thread that reports the event."""
     listeners.append(listener)
     try:
         yield
@@ -54,8 +56,8 @@ def listening(listener: Listener) -> Iterator[None]:
         listeners.remove(listener)
 
 
-def writer(file: IO[str]) -> Listener:
-    """A listener that writes lines for `hear`. The work goes on when their reader is gone."""
+def make_line_writer(file: IO[str]) -> Listener:
+    """Return a listener that writes each event as a line of JSON, and ignores write errors."""
     lock = Lock()
 
     def write(step: Step) -> None:
@@ -65,40 +67,40 @@ def writer(file: IO[str]) -> Listener:
     return write
 
 
-def hear(line: str) -> None:
-    """Tell the step in a line of `writer`. A process that was killed may leave half a line."""
+def publish_line(line: str) -> None:
+    """Publish the event in a line of JSON. Ignore half a line, as a killed process leaves it."""
     with suppress(json.JSONDecodeError):
-        tell(Step(*json.loads(line)["step"]))
+        publish(Step(*json.loads(line)["step"]))
 
 
-def to_parent() -> Listener | None:
-    """The listener of a process that `from_child` gave a pipe; None in other processes."""
-    number = os.environ.pop(PIPE, "")  # our own children do not have this descriptor
-    return writer(open(int(number), "w")) if number else None
+def connect_to_parent() -> Listener | None:
+    """Return a listener that writes to the parent's pipe, or None if the parent gave us none."""
+    descriptor = os.environ.pop(PIPE_VARIABLE, "")  # our own children do not have this descriptor
+    return make_line_writer(open(int(descriptor), "w")) if descriptor else None
 
 
 @contextmanager
-def from_child(env: dict[str, str], *others: int) -> Iterator[dict[str, Any]]:
-    """Give Popen's `env` and `pass_fds` for a child whose steps are told here.
+def relay_from_child(env: dict[str, str], *other_fds: int) -> Iterator[dict[str, Any]]:
+    """Yield Popen's `env` and `pass_fds` for a child, and publish its events in this process.
 
-    The child must end within the block. `others` are more descriptors for it.
+    The child must end within the block. `others` are further descriptors that it inherits.
     """
     if not listeners:
-        yield {"env": env, "pass_fds": others}
+        yield {"env": env, "pass_fds": other_fds}
         return
-    ours, theirs = os.pipe()
+    read_end, write_end = os.pipe()
     with suppress(OSError):  # room for all steps: a suspended reader must not hold up a drill
-        fcntl.fcntl(theirs, fcntl.F_SETPIPE_SZ, 1 << 20)
+        fcntl.fcntl(write_end, fcntl.F_SETPIPE_SZ, 1 << 20)
 
     def read() -> None:
-        with open(ours) as lines:
+        with open(read_end) as lines:
             for line in lines:
-                hear(line)
+                publish_line(line)
 
     reader = Thread(target=read, daemon=True)
     reader.start()
     try:
-        yield {"env": env | {PIPE: str(theirs)}, "pass_fds": (*others, theirs)}
+        yield {"env": env | {PIPE_VARIABLE: str(write_end)}, "pass_fds": (*other_fds, write_end)}
     finally:
-        os.close(theirs)
+        os.close(write_end)
         reader.join(5)

@@ -12,7 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from halab.core.errors import LabError
 from halab.core.files import open_file, write_text
-from halab.core.validation import first_problem
+from halab.core.validation import describe_first_problem
 
 
 def read_record[T](path: Path, kind: type[T], *, fix: str) -> T | None:
@@ -32,7 +32,7 @@ def read_record[T](path: Path, kind: type[T], *, fix: str) -> T | None:
     try:
         return TypeAdapter(kind).validate_json(content)
     except ValidationError as error:
-        raise LabError(f"{path} is damaged: {first_problem(error)}", fix=fix) from None
+        raise LabError(f"{path} is damaged: {describe_first_problem(error)}", fix=fix) from None
 
 
 def write_record(

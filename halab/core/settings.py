@@ -1,6 +1,6 @@
 """The one validated configuration. No other module contains an address.
 
-Settings come from `HALAB_*` environment variables, then from a file (`config_file`), then from the
+Settings come from `HALAB_*` environment variables, then from a file (`find_config_file`), then from the
 defaults below. Everything about node k follows from k: its name is `pacemaker` and k
 in two digits, its address is the subnet's 9 + k, the last byte of its MAC is 10 + k in decimal
 digits, its corosync node id is k. So pacemaker01 is 192.168.100.10 and 52:54:00:9b:d5:11, as in the
@@ -26,21 +26,21 @@ from pydantic_settings import (
 
 from halab.core import toml_files
 from halab.core.capabilities import ENGINES, Capabilities
-from halab.core.errors import UsageError, unknown
-from halab.core.files import caller, read_config, refuse_untrusted
+from halab.core.errors import UsageError, make_unknown_name_error
+from halab.core.files import get_calling_user, read_config, refuse_untrusted
 from halab.core.inventory import Machine
-from halab.core.paths import IN_CHECKOUT, MARK, ROOT, WRITABLE, LabPaths
+from halab.core.paths import IN_CHECKOUT, LAB_HOST_MARKER, ROOT, WRITABLE, LabPaths
 
 #: Root's password on the console. sshd accepts keys only, so it is useless over the network.
 CONSOLE_PASSWORD = "halab"
 
 PREFIX = "HALAB_"
 #: The command that lists the settings.
-LIST = "halab doctor --settings"
+LIST_COMMAND = "halab doctor --settings"
 #: Exists when the kernel has a datapath for Open vSwitch.
 OVS_MODULE = Path("/sys/module/openvswitch")
 #: Set by halab itself for the processes that it starts inside the lab host.
-INTERNAL = {
+INTERNAL_VARIABLES = {
     "HALAB_CELL",
     "HALAB_COMMAND",
     "HALAB_DESK",
@@ -50,7 +50,7 @@ INTERNAL = {
     "HALAB_REPORT",
 }
 #: Names another settings file.
-CONFIG = "HALAB_CONFIG"
+CONFIG_VARIABLE = "HALAB_CONFIG"
 
 
 @dataclass(frozen=True)
@@ -70,10 +70,10 @@ class Identity:
 
 
 class ConfigFile(TomlConfigSettingsSource):
-    """`halab.toml`: the bytes that are parsed are those whose owner was checked."""
+    """Reads `halab.toml` so that the bytes it parses are those whose owner was checked."""
 
     def _read_file(self, file_path: Any) -> dict[str, Any]:
-        """The settings in the file. Raises UsageError as `read_config` does."""
+        """Return the settings in the file. Raises UsageError as `read_config` does."""
         return toml_files.parse(read_config(file_path))
 
 
@@ -176,29 +176,30 @@ class Settings(BaseSettings):
         dotenv_settings: PydanticBaseSettingsSource,
         file_secret_settings: PydanticBaseSettingsSource,
     ) -> tuple[PydanticBaseSettingsSource, ...]:
-        return init_settings, env_settings, ConfigFile(settings_cls, config_file())
+        """Tell pydantic the sources by priority: arguments, the environment, the file."""
+        return init_settings, env_settings, ConfigFile(settings_cls, find_config_file())
 
     @model_validator(mode="before")
     @classmethod
-    def _shorthands(cls, given: Any) -> Any:
-        """Replace two shorthands.
+    def _expand_shorthands(cls, given: Any) -> Any:
+        """Expand two shorthands in the given settings.
 
         `bridge = "openvswitch"` means a bridge of that type, under the handbook's name. `machines`
-        without `nodes` means as many nodes.
+        without `nodes` means one node per machine.
         """
         if not isinstance(given, dict):
             return given
-        found = dict(given)
-        if found.get("bridge") == "openvswitch":
-            del found["bridge"]
-            found["bridge_type"] = "openvswitch"
-        machines = found.get("machines")
+        values = dict(given)
+        if values.get("bridge") == "openvswitch":
+            del values["bridge"]
+            values["bridge_type"] = "openvswitch"
+        machines = values.get("machines")
         if machines and isinstance(machines, (list, tuple)):
-            found.setdefault("nodes", len(machines))
-        return found
+            values.setdefault("nodes", len(machines))
+        return values
 
     @model_validator(mode="after")
-    def _machines_are_the_nodes(self) -> Settings:
+    def _validate_machines(self) -> Settings:
         machines = self.machines
         if self.engine == "ssh" and not machines:
             raise ValueError("engine ssh has no machines: add [[machines]] to halab.toml")
@@ -217,7 +218,7 @@ class Settings(BaseSettings):
         return self
 
     @model_validator(mode="after")
-    def _system_is_for_virtual_machines(self) -> Settings:
+    def _validate_host(self) -> Settings:
         if self.host == "private":
             return self
         if self.engine != "vm":
@@ -231,17 +232,17 @@ class Settings(BaseSettings):
         return self
 
     @model_validator(mode="after")
-    def _addresses_do_not_overlap(self) -> Settings:
+    def _validate_addresses(self) -> Settings:
         if self.subnet.prefixlen != 24 or self.outside.prefixlen != 24:
             raise ValueError("subnet and outside must be /24 networks")
         if self.subnet.overlaps(self.outside):
             raise ValueError(f"subnet {self.subnet} and outside {self.outside} overlap")
         if self.virtual_ip not in self.subnet:
             raise ValueError(f"virtual_ip {self.virtual_ip} is not in the subnet {self.subnet}")
-        taken = {self.host_address, self.subnet.network_address, self.subnet.broadcast_address}
+        reserved = {self.host_address, self.subnet.network_address, self.subnet.broadcast_address}
         numbers = range(1, self.nodes + 1) if self.machines else range(1, 17)
-        taken.update(self.identity(k).address for k in numbers)
-        if self.virtual_ip in taken:
+        reserved.update(self.identity(k).address for k in numbers)
+        if self.virtual_ip in reserved:
             raise ValueError(
                 f"virtual_ip {self.virtual_ip} is reserved for the lab host, a node or the network"
             )
@@ -282,7 +283,7 @@ class Settings(BaseSettings):
         return tuple(self.identity(k) for k in numbers)
 
     def identity(self, k: int) -> Identity:
-        """Node k, counted from 1."""
+        """Return the identity of node k, counted from 1."""
         name = f"{self.node_name}{k:02d}"
         if self.machines:
             machine = self.machines[k - 1]
@@ -297,8 +298,8 @@ class Settings(BaseSettings):
         """
         return "system" if OVS_MODULE.exists() else "netdev"
 
-    def slowed(self, factor: float) -> Settings:
-        """The same settings with every timeout multiplied by that factor, to a scale of 100."""
+    def scale_timeouts(self, factor: float) -> Settings:
+        """Return a copy whose `timeout_scale` is multiplied by a factor, up to 100."""
         scale = min(self.timeout_scale * factor, 100)
         return self.model_copy(update={"timeout_scale": scale})
 
@@ -332,50 +333,50 @@ class Settings(BaseSettings):
         return LabPaths(self.folder)
 
 
-def config_file() -> Path:
-    """The settings file: `halab.toml` at the top of the checkout, or `~/.config/halab.toml`.
+def find_config_file() -> Path:
+    """Return the path of `halab.toml`: at the top of the checkout, or else in `~/.config`.
 
-    Notebooks cannot write there. They can write to many a working directory, such as `work`.
+    We never look in the working directory, because notebooks may be able to write there.
     """
-    if CONFIG in os.environ:
-        return Path(os.environ[CONFIG])
+    if CONFIG_VARIABLE in os.environ:
+        return Path(os.environ[CONFIG_VARIABLE])
     if IN_CHECKOUT:
         return ROOT / "halab.toml"
-    return Path(caller().pw_dir) / ".config" / "halab.toml"
+    return Path(get_calling_user().pw_dir) / ".config" / "halab.toml"
 
 
 def load(**given: object) -> Settings:
-    """The settings in force: arguments override the environment, which overrides the file.
+    """Return the settings: arguments override the environment, which overrides the file.
 
     An argument that is None counts as not given. Raises UsageError that names the setting, what it
     must be and what was given.
     """
-    names = {name for name in os.environ if name.startswith(PREFIX)} - INTERNAL
+    names = {name for name in os.environ if name.startswith(PREFIX)} - INTERNAL_VARIABLES
     environment = {name: os.environ[name] for name in names}
     arguments = {name: value for name, value in given.items() if value is not None}
     # Every wait calls this: while environment and file are the same, the answer comes from a cache.
-    return _load(
+    return _load_cached(
         frozenset(environment.items()),
-        read_config(config_file()),
+        read_config(find_config_file()),
         frozenset(arguments.items()),
     )
 
 
 @lru_cache(maxsize=8)
-def _load(
+def _load_cached(
     environment: frozenset[tuple[str, str]], file: bytes, given: frozenset[tuple[str, object]]
 ) -> Settings:
-    """`environment` and `file` are what pydantic reads anew: they are the key of the cache."""
-    known = {PREFIX + name.upper() for name in Settings.model_fields}
+    """Validate the settings. `environment` and `file` only serve as the key of the cache."""
+    known_variables = {PREFIX + name.upper() for name in Settings.model_fields}
     for name in sorted(name for name, _ in environment):
-        if name not in known | {CONFIG}:
-            raise unknown("setting", name, known, LIST)
+        if name not in known_variables | {CONFIG_VARIABLE}:
+            raise make_unknown_name_error("setting", name, known_variables, LIST_COMMAND)
     try:
         settings = Settings(**dict(given))  # type: ignore[arg-type]
     except ValidationError as error:
-        raise _explained(error) from None
+        raise _explain_invalid(error) from None
     except (ValueError, RecursionError) as error:  # of TOML, UTF-8 or JSON, or of a huge number
-        raise _unreadable(error) from None
+        raise _explain_unreadable(error) from None
     refuse_untrusted(settings.state, "state")
     refuse_untrusted(settings.folder, "state")
     refuse_untrusted(settings.cache, "cache")
@@ -395,28 +396,32 @@ def require_course(folder: Path) -> None:
         raise UsageError(message, fix=fix)
     if any(folder.resolve().is_relative_to(place) for place in WRITABLE):
         raise UsageError(f"course: notebooks can write to {folder}", fix="choose another folder")
-    if not MARK.exists():  # a lab host has checked it, and shows other owners to notebooks
+    if (
+        not LAB_HOST_MARKER.exists()
+    ):  # a lab host has checked it, and shows other owners to notebooks
         refuse_untrusted(folder, "course")
 
 
-def _explained(error: ValidationError) -> UsageError:
-    """The first problem that pydantic found, in our words."""
+def _explain_invalid(error: ValidationError) -> UsageError:
+    """Convert the first problem that pydantic found into our own error."""
     problem = error.errors()[0]
     place, given = problem["loc"], problem["input"]
     where = ".".join(str(part) for part in place)
     if problem["type"] == "extra_forbidden" and len(place) == 1:
-        return unknown("setting", where, Settings.model_fields, LIST)
+        return make_unknown_name_error("setting", where, Settings.model_fields, LIST_COMMAND)
 
     message = problem["msg"].removeprefix("Value error, ")
     if where:
         message = f"{where}: {message}"
     if where and not isinstance(given, dict):
         message += f" (given: {str(given)[:200]})"
-    return UsageError(f"invalid setting: {message}", fix=f"run `{LIST}` for the list")
+    return UsageError(f"invalid setting: {message}", fix=f"run `{LIST_COMMAND}` for the list")
 
 
-def _unreadable(error: Exception) -> UsageError:
-    """The error for a damaged halab.toml, or for damaged JSON in the environment."""
+def _explain_unreadable(error: Exception) -> UsageError:
+    """Return the error for a damaged halab.toml, or for damaged JSON in the environment."""
     if isinstance(error, SettingsError):
-        return UsageError(f"unreadable setting in the environment: {error}", fix=f"see `{LIST}`")
+        return UsageError(
+            f"unreadable setting in the environment: {error}", fix=f"see `{LIST_COMMAND}`"
+        )
     return UsageError(f"halab.toml is not valid TOML: {error}", fix="correct that line of the file")

@@ -1,4 +1,4 @@
-"""A shell runs commands. Facts about a cluster take a shell, and need nothing else of a machine."""
+"""The protocol `Shell`, which is all that a query needs of a machine, and this machine's shell."""
 
 from typing import Protocol
 

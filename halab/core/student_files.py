@@ -17,26 +17,28 @@ DIGESTS = Path(".jupyter", "written")
 
 
 def write(path: Path, content: bytes) -> Path | None:
-    """Write a file. Returns the copy of the student's version, if there was one. Raises OSError."""
-    present = path.read_bytes() if path.is_file() else b""
-    has_student_changes = present not in (b"", content) and not is_noted(path, present)
-    kept = keep_copy(path) if has_student_changes else None
-    if present != content or not lexists(path):
+    """Write a file. Return the backup of the student's version, or None. Raises OSError."""
+    old_content = path.read_bytes() if path.is_file() else b""
+    has_student_changes = old_content not in (b"", content) and not is_written_by_halab(
+        path, old_content
+    )
+    backup = keep_copy(path) if has_student_changes else None
+    if old_content != content or not lexists(path):
         write_bytes(path, content)
-    note(path, content)
-    return kept
+    record_digest(path, content)
+    return backup
 
 
-def is_noted(path: Path, content: bytes) -> bool:
-    """True if halab has last written this content to that path."""
+def is_written_by_halab(path: Path, content: bytes) -> bool:
+    """Tell whether this content is what halab last wrote to that path."""
     with suppress(OSError):
         return (path.parent / DIGESTS / path.name).read_bytes() == _digest(content)
     return False
 
 
-def note(path: Path, content: bytes) -> None:
-    """Note that this content is halab's. If that fails, the next write only keeps a copy."""
-    if not is_noted(path, content):
+def record_digest(path: Path, content: bytes) -> None:
+    """Record the content's digest as halab's. A failure only causes a needless backup later."""
+    if not is_written_by_halab(path, content):
         with suppress(OSError):
             for folder in (DIGESTS.parent, DIGESTS):
                 (path.parent / folder).mkdir(mode=0o700, exist_ok=True)

@@ -1,4 +1,4 @@
-"""Texts from the `templates/` of both packages: domain XML, the files of a node, and pages."""
+"""Render the Jinja templates of both packages: domain XML, the files of a node, and pages."""
 
 from functools import cache
 
@@ -9,7 +9,7 @@ from halab.core.paths import APPLICATION, TEMPLATES
 
 
 @cache
-def _environment() -> Environment:
+def _get_environment() -> Environment:
     return jinja2.Environment(
         loader=jinja2.FileSystemLoader([TEMPLATES, APPLICATION / "templates"]),
         undefined=jinja2.StrictUndefined,
@@ -22,4 +22,4 @@ def _environment() -> Environment:
 
 def render(name: str, **values: object) -> str:
     """Render a template with these values. Raises jinja2.UndefinedError when one is missing."""
-    return _environment().get_template(name).render(**values)
+    return _get_environment().get_template(name).render(**values)

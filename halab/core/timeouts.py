@@ -1,4 +1,4 @@
-"""Waiting: a helper with a deadline, one that asks whether a state lasts, a table of named waits.
+"""Wait for a state to appear, or test that it lasts. Also has the table of named waits.
 
 A cluster is eventually consistent: a single poll proves nothing in either direction. Everything
 that waits in this project uses `eventually` or `stays`, on the monotonic clock.
@@ -11,12 +11,12 @@ from contextlib import contextmanager
 from threading import Event
 
 from halab.core import answers
-from halab.core.conditions import accepts
+from halab.core.conditions import is_accepted
 from halab.core.errors import DeadlinePassed, HalabError
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.settings import load
 
-SCALE = "HALAB_TIMEOUT_SCALE"
+SCALE_VARIABLE = "HALAB_TIMEOUT_SCALE"
 
 #: Seconds that a state may take to appear, by name; multiplied by HALAB_TIMEOUT_SCALE.
 #: Membership and failover follow corosync.conf(5): token + consensus after a loss, with room for a
@@ -39,8 +39,8 @@ WAITS = {
 #: for a node that does not answer.
 LONGEST_PAUSE = 0.3
 
-#: The share of each wait that a check waits for: the state that it checks should be there already,
-#: and a student who left something out waits for the verdict.
+#: Checks multiply each wait by this factor. The state that they test should exist already, and a
+#: student who has left something out should get the verdict soon.
 CHECK_WAITS = 0.4
 
 #: Seconds that a named wait takes at most for a state that is unlikely to appear (`short_waits`).
@@ -48,7 +48,7 @@ SHORT_WAIT = 2.5
 
 
 def seconds(within: str | float) -> float:
-    """A wait in seconds: a name from `WAITS` or a number, times HALAB_TIMEOUT_SCALE."""
+    """Return a wait's length: a name from `WAITS` or a number, times HALAB_TIMEOUT_SCALE."""
     length = WAITS[within] if isinstance(within, str) else within
     return length * load().timeout_scale
 
@@ -74,27 +74,27 @@ def eventually[T](
     limit = seconds(within)
     deadline = time.monotonic() + limit
     while True:
-        last: object
-        begun = time.monotonic()
+        last_outcome: object
+        poll_started = time.monotonic()
         try:
             value = poll()
-            if accepts(until, value):
+            if is_accepted(until, value):
                 return value
-            last = value
+            last_outcome = value
         except retry as error:
-            last = error
+            last_outcome = error
         FACT_CACHE.forget()
         if answers.recording.repeats:
-            deadline = 0  # kept answers stand for the lab, and have nothing new
+            deadline = 0  # we play back a recording, and it has no newer answer
         now = time.monotonic()
-        late = now + every > deadline
+        is_late = now + every > deadline
         # `give_up` may take longer than the deadline, so after it `poll` has another chance.
-        if late or (give_up and not _recovering.is_set() and give_up(last)):
-            seen = last.one_line if isinstance(last, HalabError) else last
+        if is_late or (give_up and not _recovering.is_set() and give_up(last_outcome)):
+            seen = last_outcome.one_line if isinstance(last_outcome, HalabError) else last_outcome
             raise DeadlinePassed(f"{what} within {limit:g} s", seen)
-        pause = min(now - begun, seconds(LONGEST_PAUSE), deadline - now)
+        pause = min(now - poll_started, seconds(LONGEST_PAUSE), deadline - now)
         Event().wait(max(every, pause))
-        FACT_CACHE.forget()  # `give_up` may have asked
+        FACT_CACHE.forget()  # `give_up` may have filled the cache
 
 
 def stays[T](
@@ -113,7 +113,7 @@ def stays[T](
         raise ValueError("samples must be at least 1")
     value = poll()
     for _ in range(samples - 1):
-        if not accepts(holds, value):
+        if not is_accepted(holds, value):
             break
         Event().wait(every)
         FACT_CACHE.forget()
@@ -128,25 +128,25 @@ _recovering = Event()
 @contextmanager
 def short_waits(longest: float = SHORT_WAIT) -> Iterator[None]:
     """Shorten the waits in `WAITS`, but not the time that a command may take."""
-    before = dict(WAITS)
-    WAITS.update({name: min(length, longest) for name, length in before.items()})
+    saved_waits = dict(WAITS)
+    WAITS.update({name: min(length, longest) for name, length in saved_waits.items()})
     try:
         yield
     finally:
-        WAITS.update(before)
+        WAITS.update(saved_waits)
 
 
 @contextmanager
 def full_waits() -> Iterator[None]:
     """Give waits their full length in a check that injects a fault: recovery takes its time."""
-    before = os.environ.get(SCALE)
-    os.environ[SCALE] = str(seconds(1) / CHECK_WAITS)
+    saved_scale = os.environ.get(SCALE_VARIABLE)
+    os.environ[SCALE_VARIABLE] = str(seconds(1) / CHECK_WAITS)
     _recovering.set()
     try:
         yield
     finally:
         _recovering.clear()
-        if before is None:
-            del os.environ[SCALE]
+        if saved_scale is None:
+            del os.environ[SCALE_VARIABLE]
         else:
-            os.environ[SCALE] = before
+            os.environ[SCALE_VARIABLE] = saved_scale

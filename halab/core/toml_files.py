@@ -1,4 +1,4 @@
-"""TOML files as people's editors save them."""
+"""Parse TOML files in the encodings that people's editors use, with helpful errors."""
 
 import tomllib
 from typing import Any

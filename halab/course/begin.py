@@ -12,7 +12,7 @@ lazy from IPython.display import display
 from halab.access import network_guard
 from halab.core import manifests, notebook_wording, progress_events
 from halab.core.capabilities import NodeState
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import DeadlinePassed, HalabError, LabError, StudentError, UsageError
 from halab.core.plain_values import in_words
 from halab.core.timeouts import eventually, seconds
@@ -91,7 +91,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     if own.optional and not before:  # no chapter has made its nodes
         lab.up()
     if clusters.in_practice(lab):  # in a batch run, or in a chapter with incidents of its own
-        notebook_wording.tell(PRACTICE)
+        notebook_wording.print_reworded(PRACTICE)
     if own.rebuilds and optional_packages.begun(lab, own):
         _print_how_to_go_on(lab, own, chapter)
         return lab
@@ -163,7 +163,7 @@ def tools(chapter: str) -> ModuleType:
         raise UsageError(f"{manifest.name} has no code of its own", fix=f"write {manifest.code}")
     if not exercises.this_kernel.chapter:  # a notebook need not call `begin`
         exercises.this_kernel.chapter = manifest.name
-    return manifests.code(manifest.code)
+    return manifests.import_course_module(manifest.code)
 
 
 def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
@@ -224,7 +224,7 @@ def remove_nodes(lab: Lab) -> None:
     else:
         print("there are no nodes to remove")
     with lab_lock.lock_lab(lab, "a cell of chapter 01"):
-        clusters.remove_nodes(lab, "chapter 01", notebook_wording.tell)
+        clusters.remove_nodes(lab, "chapter 01", notebook_wording.print_reworded)
 
 
 def reset(chapter: str) -> None:
@@ -262,9 +262,9 @@ def run_halab(*words: str, quiet: bool = False) -> int:
     elif words == ("tour",) or words[:2] == ("incident", "start"):
         clusters.ask_at_limit(current(), saved_clusters.INCIDENT)
     with (
-        progress_events.from_child(os.environ | {text_layout.FOR_CELL: "1"}) as inherited,
+        progress_events.relay_from_child(os.environ | {text_layout.FOR_CELL: "1"}) as inherited,
         subprocess.Popen(
-            python("halab", *words),
+            build_python_command("halab", *words),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -280,7 +280,7 @@ def run_halab(*words: str, quiet: bool = False) -> int:
                     for image in text.images():
                         display(image, raw=True)
                 elif quiet and not line.startswith(("halab: ", "Traceback")):
-                    progress_events.say(line.strip())
+                    progress_events.report_step(line.strip())
                 else:
                     quiet = False  # the further lines of an error stay visible, too
                     print(_reword_for_notebook(line), end="", flush=True)
@@ -295,5 +295,5 @@ def run_halab(*words: str, quiet: bool = False) -> int:
 def _reword_for_notebook(line: str) -> str:
     """Return a line of a command's output in the wording for notebooks."""
     if line.startswith("halab: "):  # an error
-        return notebook_wording.sentence(line)
-    return notebook_wording.in_notebook(line)
+        return notebook_wording.reword_as_sentence(line)
+    return notebook_wording.reword(line)

@@ -10,7 +10,7 @@ from pathlib import Path
 lazy from nbformat import NotebookNode
 
 from halab.core import manifests
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 from halab.core.manifests import Manifest, Value
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS
 from halab.core.settings import PREFIX
@@ -25,7 +25,7 @@ ANYWHERE = tuple(manifest.name[:2] for manifest in _OURS if not manifest.capabil
 
 def all_manifests() -> dict[str, Manifest]:
     """Name -> manifest of all chapters. Raises UsageError for a wrong manifest."""
-    return manifests.read(NOTEBOOKS, *manifests.own_folders())
+    return manifests.read(NOTEBOOKS, *manifests.list_teacher_folders())
 
 
 def names() -> list[str]:
@@ -143,7 +143,7 @@ def named(which: str, known: list[str] | None = None) -> str:
     for name in known:
         if which == name or which.zfill(2) == name.split("-")[0]:
             return name
-    raise unknown("chapter", which, known)
+    raise make_unknown_name_error("chapter", which, known)
 
 
 def possible(chosen: list[str], settings: Settings) -> list[str]:

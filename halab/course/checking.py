@@ -9,7 +9,7 @@ from IPython import get_ipython
 from IPython.display import display
 
 from halab.core import progress_events
-from halab.core.errors import LabError, StudentError, UsageError, unknown
+from halab.core.errors import LabError, StudentError, UsageError, make_unknown_name_error
 from halab.core.paths import RUNS
 from halab.course import (
     batch_runs,
@@ -125,7 +125,7 @@ def name_cause(cell: str, last: Exercise | None) -> None:
     try:
         report = _verdicts(chapter, own_report(f"{chapter}-cause"), only=only)
     finally:
-        progress_events.tell(progress_events.Step("end"))  # the cell has ended before
+        progress_events.publish(progress_events.Step("end"))  # the cell has ended before
     graded = report.chapter(chapter)
     graded._scored = False
     if graded.exit_code == StudentError.exit_code:
@@ -189,10 +189,10 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     """
     known = checked_chapters.list_chapters()
     if chapter not in known:
-        raise unknown("chapter", chapter, known)
+        raise make_unknown_name_error("chapter", chapter, known)
     clusters.refuse_tour(current())
     # pytest takes long to start on a busy machine, so we say what the student is waiting for.
-    progress_events.tell(progress_events.Step("now", "starting the checks"))
+    progress_events.publish(progress_events.Step("now", "starting the checks"))
     if exercise:
         path = own_report(f"{chapter}-{exercise.name}")
     else:

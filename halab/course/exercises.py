@@ -23,9 +23,9 @@ from typing import Literal
 from pydantic import BaseModel, ValidationError
 lazy import nbformat
 
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 from halab.core.settings import Settings
-from halab.core.validation import first_problem
+from halab.core.validation import describe_first_problem
 from halab.course import chapters, notebook_file, solution_markers
 
 BEGIN, END = solution_markers.BEGIN, solution_markers.END
@@ -122,7 +122,7 @@ def read_marker(about: dict, where: str) -> Marker:
         return Marker.model_validate({**about, **single})
     except ValidationError as error:
         raise UsageError(
-            f"{where} has a wrong description of its exercise: {first_problem(error)}",
+            f"{where} has a wrong description of its exercise: {describe_first_problem(error)}",
             fix='correct the part "halab" of its metadata',
         ) from None
 
@@ -200,7 +200,7 @@ def find(name: str, chapter: str | None = None) -> Exercise:
                         return one
                 name = manifest.renamed[name]
     if name not in known():
-        raise unknown("exercise", name, known())
+        raise make_unknown_name_error("exercise", name, known())
     return known()[name]
 
 

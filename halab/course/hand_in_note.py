@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import HalabError
 from halab.core.settings import load
 from halab.core.timeouts import seconds
@@ -49,7 +49,9 @@ def note(folder: Path, chapter: str, right: list[str]) -> str:
     asked += [one for name, one in exercises.reloads(chapter).items() if name in right]
     if not asked or not any(_has_stub(path, asked) for path in folder.glob("[!.]*.ipynb")):
         return ""
-    program = python("halabctl.editions.missing_answers", str(folder), chapter, *right)
+    program = build_python_command(
+        "halabctl.editions.missing_answers", str(folder), chapter, *right
+    )
     with suppress(HalabError):
         return run_here(
             *program, input=json.dumps(RAN).encode(), timeout=seconds(30)

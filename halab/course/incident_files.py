@@ -11,10 +11,10 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from halab.core import manifests, toml_files
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings
-from halab.core.validation import first_problem
+from halab.core.validation import describe_first_problem
 
 #: Shell functions for the scripts of all incidents.
 COMMON = NOTEBOOKS / "incidents" / "common.sh"
@@ -60,7 +60,7 @@ def filled(text: str, values: dict[str, str]) -> str:
 def catalogue() -> dict[str, Incident]:
     """Name -> incident: ours, and those in a teacher's folder. Raises UsageError."""
     paths: dict[str, Path] = {}
-    for folder in (NOTEBOOKS, *manifests.own_folders()):
+    for folder in (NOTEBOOKS, *manifests.list_teacher_folders()):
         for path in sorted(folder.glob("incidents/[!.]*.toml")):
             if paths.setdefault(path.stem, path) != path:
                 raise UsageError(f"{path} has the name of {paths[path.stem]}", fix="rename it")
@@ -71,7 +71,7 @@ def find(name: str) -> Incident:
     """Raises UsageError for an unknown name."""
     known = catalogue()
     if name not in known:
-        raise unknown("incident", name, known, see="halab incident list")
+        raise make_unknown_name_error("incident", name, known, see="halab incident list")
     return known[name]
 
 
@@ -95,5 +95,5 @@ def _read(path: Path, others: dict[str, Path]) -> Incident:
             raise ValueError(f"after: {found.after} is no chapter")
         return found
     except (ValueError, TypeError) as error:
-        why = first_problem(error) if isinstance(error, ValidationError) else error
+        why = describe_first_problem(error) if isinstance(error, ValidationError) else error
         raise UsageError(f"{path}: {why}", fix="correct it; see docs/incidents.md") from None

@@ -71,7 +71,11 @@ def _owner(lab: Lab) -> Manifest | None:
 
 
 def function_of(manifest: Manifest, name: str) -> Callable | None:
-    return getattr(manifests.code(manifest.code), name, None) if manifest.code.exists() else None
+    return (
+        getattr(manifests.import_course_module(manifest.code), name, None)
+        if manifest.code.exists()
+        else None
+    )
 
 
 def result_of(manifest: Manifest) -> Prerequisite:
@@ -84,7 +88,9 @@ def _is_observed(manifest: Manifest) -> bool:
 
 
 def _missing(manifest: Manifest, lab: Lab) -> dict:
-    return manifests.code(manifest.code).missing(lab) if _is_observed(manifest) else {}
+    return (
+        manifests.import_course_module(manifest.code).missing(lab) if _is_observed(manifest) else {}
+    )
 
 
 #: The results of the chapters that are not optional, from the first on.

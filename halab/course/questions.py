@@ -11,7 +11,7 @@ from functools import cache
 lazy from IPython import get_ipython
 lazy from nbformat import NotebookNode
 
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 from halab.course import chapters, exercises, notebook_file
 from halab.drills import prediction
 from halab.drills.prediction import Prediction
@@ -30,7 +30,7 @@ def predict(*unnamed: object, **said: object) -> Prediction:
     if asked:
         for name in said:
             if name not in asked:
-                raise unknown("question", name, asked)
+                raise make_unknown_name_error("question", name, asked)
         if missing := [name for name in asked if name not in said]:
             raise UsageError(
                 f"your prediction has no answer to {' and '.join(missing)}",

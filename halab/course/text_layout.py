@@ -92,7 +92,9 @@ class Text:
         """Return the timeline as a `halab.desk.picture.Picture`; None if there are no events."""
         if not self.timeline or not self.timeline.events:
             return None
-        return manifests.code(CHECKS / "incidents/incident_timeline.py").draw(self.timeline)
+        return manifests.import_course_module(CHECKS / "incidents/incident_timeline.py").draw(
+            self.timeline
+        )
 
 
 def _needs_blank_line(previous_kind: str, kind: str) -> bool:

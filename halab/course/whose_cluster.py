@@ -337,7 +337,7 @@ def _on_the_disks(lab: Lab) -> str:
             return owner.name
         for manifest in reversed(chapters.all_manifests().values()):
             if not manifest.optional and manifest.code.exists():
-                test = getattr(manifests.code(manifest.code), "HAS_WORK", "")
+                test = getattr(manifests.import_course_module(manifest.code), "HAS_WORK", "")
                 if test and nodes[0].run(test).ok:
                     return manifest.name
         return ""

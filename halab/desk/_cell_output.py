@@ -6,7 +6,7 @@ from pathlib import Path
 from halab.core import student_files
 from halab.core.command import Result
 from halab.core.errors import CommandFailed
-from halab.core.long_texts import CUT, LONGEST, shortened
+from halab.core.long_texts import CUT_NOTICE, MAX_CHARACTERS, shorten
 from halab.desk import _file_cells, _no_terminal, _repeats, cell_ends
 from halab.desk._cell_scripts import too_late
 from halab.desk._node_cells import TIMED_OUT
@@ -26,14 +26,14 @@ WHOLE = "long-output.txt"
 
 def _shortened(text: str) -> str:
     """Shorten a text that is too long for a notebook, and write all of it to a file."""
-    if len(text) <= LONGEST:
+    if len(text) <= MAX_CHARACTERS:
         return text
     try:
         student_files.write(Path(WHOLE), text.encode())
     except OSError as error:
-        return shortened(text, f"{WHOLE} could not be written: {error.strerror}")
-    how_many = "more" if CUT.strip() in text else "all of them"
-    return shortened(text, f"the file {WHOLE} has {how_many}")
+        return shorten(text, f"{WHOLE} could not be written: {error.strerror}")
+    how_many = "more" if CUT_NOTICE.strip() in text else "all of them"
+    return shorten(text, f"the file {WHOLE} has {how_many}")
 
 
 def _cleaned(text: str, cell: str) -> str:

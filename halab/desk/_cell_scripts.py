@@ -14,7 +14,7 @@ from contextlib import suppress
 
 from halab.core.command import Result
 from halab.core.errors import DeadlinePassed, LabError, Unreachable
-from halab.core.long_texts import bounding
+from halab.core.long_texts import build_limit_filter
 from halab.core.timeouts import seconds
 from halab.desk import _long_cells, _no_terminal, _node_cells
 from halab.desk._file_cells import PASTED
@@ -54,7 +54,9 @@ def script(lab: Lab, cell: str) -> str:
     # With `host = "system"`, a cell lacks our environment.
     if uri := virsh_address.uri(lab.settings):
         text = f"export LIBVIRT_DEFAULT_URI={shlex.quote(uri)}; {text}"
-    output = f">(trap '' ALRM; {bounding()})"  # that signal reaches the whole process group
+    output = (
+        f">(trap '' ALRM; {build_limit_filter()})"  # that signal reaches the whole process group
+    )
     # A command of its own, or a daemon would inherit bash's copy of the pipe, and hold the cell.
     return f"exec > {output} 2>&1; exec timeout {limit} {_long_cells.bash(text)} < /dev/null"
 

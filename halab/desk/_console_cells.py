@@ -3,7 +3,7 @@
 import re
 
 from halab.core.command import run_here
-from halab.core.long_texts import KEPT, LONGEST, bounding
+from halab.core.long_texts import KEPT, MAX_CHARACTERS, build_limit_filter
 from halab.core.timeouts import seconds
 from halab.desk import _long_cells
 from halab.desk._cell_scripts import DEADLINE, preamble
@@ -27,9 +27,9 @@ def as_typed(lab: Lab, command: str) -> str:
     """What a console gets for one command. A console is too slow for more than a notebook shows."""
     return _TYPED.format(
         start=preamble(lab),
-        trim=_TRIM.format(limit=seconds(DEADLINE), most=KEPT, kept=2 * LONGEST),
+        trim=_TRIM.format(limit=seconds(DEADLINE), most=KEPT, kept=2 * MAX_CHARACTERS),
         command=_long_cells.for_terminal(command),
-        show=bounding(LONGEST),
+        show=build_limit_filter(MAX_CHARACTERS),
     )
 
 

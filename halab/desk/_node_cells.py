@@ -13,7 +13,7 @@ from halab.access import ssh
 from halab.cluster import pacemaker
 from halab.core.command import Result
 from halab.core.errors import HalabError
-from halab.core.long_texts import bounded
+from halab.core.long_texts import append_with_limit
 from halab.core.timeouts import seconds
 from halab.course import questions
 from halab.desk import _long_cells
@@ -84,7 +84,7 @@ def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
         while not (finished := ssh.has_finished(channel)) and not ended.is_set():
             select.select([channel], [], [], 0.2)
             if channel.recv_ready():
-                bounded(printed, channel.recv(ssh.CHUNK))
+                append_with_limit(printed, channel.recv(ssh.CHUNK))
                 last_output = time.monotonic()
             still = time.monotonic() - last_output > key_wait
             if still and WAITING.search(printed[-20:].decode(errors="replace")):

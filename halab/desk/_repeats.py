@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from halab.core.errors import CommandFailed
-from halab.core.long_texts import LONGEST
+from halab.core.long_texts import MAX_CHARACTERS
 from halab.core.settings import load
 from halab.host import saved_clusters
 
@@ -28,7 +28,7 @@ def explained(output: str) -> Iterator[None]:
     try:
         yield
     except CommandFailed as error:
-        is_refusal = REFUSAL.search("\n".join(output[-LONGEST:].splitlines()[-5:]))
+        is_refusal = REFUSAL.search("\n".join(output[-MAX_CHARACTERS:].splitlines()[-5:]))
         if is_refusal and not saved_clusters.is_grading_lab(load().paths):  # a grading runs once
             error.fix = error.fix or SENTENCE
         raise

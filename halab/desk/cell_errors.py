@@ -15,8 +15,14 @@ from typing import Any
 
 from IPython.core.interactiveshell import ExecutionResult
 
-from halab.core.errors import CommandFailed, DeadlinePassed, HalabError, Unreachable, with_closest
-from halab.core.notebook_wording import sentence
+from halab.core.errors import (
+    CommandFailed,
+    DeadlinePassed,
+    HalabError,
+    Unreachable,
+    add_closest_match,
+)
+from halab.core.notebook_wording import reword_as_sentence
 from halab.course import asking, chapters, questions
 from halab.desk import _directions, _guide, _repeats, _variables
 lazy from halab.course import checking, exercises, notebook_file
@@ -64,7 +70,7 @@ def _show_a_no_calmly(
 ) -> None:
     """Print a person's no as ordinary text, and pass any other error on."""
     if isinstance(error, asking.Declined) and questions.is_interactive():
-        print(sentence(str(error)))
+        print(reword_as_sentence(str(error)))
     else:
         show_error(kind, error, lines)
 
@@ -73,7 +79,7 @@ def _show_wrong_magic(shell: Any, error: Exception) -> None:
     """Show a real error. IPython would only print a line, which papermill and nbval overlook."""
     if below := re.match(r"Line magic function `(%%\w+)` not found", str(error)):
         error = type(error)(f"{below[1]} must be the cell's first line, so move comments below it")
-    shell._showtraceback(type(error), error, [sentence(str(error))])
+    shell._showtraceback(type(error), error, [reword_as_sentence(str(error))])
 
 
 def _name_shell_command(result: ExecutionResult) -> None:
@@ -149,16 +155,16 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
             return _NOT_CONNECTED
         if name in _names():
             return FORGOTTEN.format(name=name)
-        name = with_closest(name, [*names, *dir(builtins)])
+        name = add_closest_match(name, [*names, *dir(builtins)])
         return f"Python does not know the name {name}. A text needs quotes.\n    {line}"
     if isinstance(error, AttributeError) and error.name and f".{error.name}" in line:
-        name = with_closest(error.name, dir(error.obj))
+        name = add_closest_match(error.name, dir(error.obj))
         return f"There is no {name} after the dot. The Tab key lists the names there.\n    {line}"
     # A context manager reports a wrong call from inside the standard library.
     called = re.match(r"(?:\w+\.)*(\w+)\(\) (got|missing|takes) ", str(error))
     if called and f"{called[1]}(" in line:
-        return f"{sentence(str(error))} Shift+Tab on its name shows the arguments.\n    {line}"
-    return f"{sentence(str(error))}\n    {line}" if own[-1] else ""
+        return f"{reword_as_sentence(str(error))} Shift+Tab on its name shows the arguments.\n    {line}"
+    return f"{reword_as_sentence(str(error))}\n    {line}" if own[-1] else ""
 
 
 @cache

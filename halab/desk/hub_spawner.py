@@ -14,7 +14,7 @@ from jupyterhub.spawner import LocalProcessSpawner
 from tornado.web import HTTPError
 from traitlets import Bool, default
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 
 ONE_HOST = (
     "all users of this hub share one host name, so a student's page could use a visitor's login; "
@@ -37,7 +37,7 @@ class LabSpawner(LocalProcessSpawner):
 
     @default("cmd")
     def _program(self) -> list[str]:
-        return python("halabctl.jupyter.hub_server")
+        return build_python_command("halabctl.jupyter.hub_server")
 
     @default("http_timeout")
     def _seconds(self) -> int:

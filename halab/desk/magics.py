@@ -29,7 +29,7 @@ from IPython.core.magic_arguments import argument, magic_arguments, parse_argstr
 from halab.cluster import pacemaker
 from halab.core import manifests
 from halab.core.errors import CommandFailed, HalabError, UsageError
-from halab.core.long_texts import shortened
+from halab.core.long_texts import shorten
 from halab.core.shell import Shell
 from halab.course import clusters, exercises, own_answers, questions
 from halab.course.exercises import Exercise
@@ -230,7 +230,7 @@ class LabMagics(Magics):
             raise CommandFailed(f"nothing was typed, because `{start}` has no end: {missing}")
         with lab.node(args.node).console() as console, self._try(lab, args, console.run):
             for command in commands:
-                print(f"root@console:~# {shortened(command, 'the cell has them')}")
+                print(f"root@console:~# {shorten(command, 'the cell has them')}")
                 _no_terminal.warn_if_endless(command)
                 typed = as_typed(lab, command)
                 show(run_script(f"{args.node} console", console.run, typed), args.fails, command)

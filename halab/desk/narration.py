@@ -127,14 +127,14 @@ def narrated(now: str = "working", *, has_heartbeat: bool = True) -> Iterator[No
 
     With `has_heartbeat`, a line says after each silence that the work `now` goes on.
     """
-    listener = progress_events.to_parent()
+    listener = progress_events.connect_to_parent()
     # A kernel has one of these variables. The outputs of a batch run have no steps.
     if not listener and {"JPY_PARENT_PID", RELAYED} & os.environ.keys() and not _person_looks():
         yield
         return
     narrator = Narrator(has_heartbeat=has_heartbeat)
     with progress_events.listening(listener or narrator):
-        progress_events.tell(progress_events.Step("now", now))
+        progress_events.publish(progress_events.Step("now", now))
         try:
             yield
         finally:

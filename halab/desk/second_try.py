@@ -71,8 +71,12 @@ def fresh(
         if undone:
             print(STAYS)
         code = manifests.read_all()[exercise.chapter].code
-        if not keep and code.exists() and hasattr(manifests.code(code), "before_try"):
-            manifests.code(code).before_try(lab, exercise.name)
+        if (
+            not keep
+            and code.exists()
+            and hasattr(manifests.import_course_module(code), "before_try")
+        ):
+            manifests.import_course_module(code).before_try(lab, exercise.name)
         yield
 
 

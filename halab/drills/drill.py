@@ -144,11 +144,11 @@ def run_on_holder(
         probe.mark(name)
         try:
             with fault.inject(victim, service):
-                progress_events.say(f"{name} on {victim.name}: waiting for the service")
+                progress_events.report_step(f"{name} on {victim.name}: waiting for the service")
                 problems += _wait_for_service(probe, fault, victim, service, hold, limit)
                 probe.mark("undone")
                 reader.read(skip=victim if fault.breaks.may_fence else None)
-                progress_events.say(f"undoing {name}, and waiting for the cluster")
+                progress_events.report_step(f"undoing {name}, and waiting for the cluster")
         except UsageError:
             raise
         except HalabError as caught:  # for example, a failed stop has got the node fenced
@@ -186,7 +186,7 @@ def repair_service(lab: Lab, service: Service, *, home: Node) -> str:
     """
     drill_repair.clean_up(lab, service)
     if lab.holder(service.address) != home.name and service.ask(lab):
-        progress_events.say(f"bringing the service back to {home.name}")
+        progress_events.report_step(f"bringing the service back to {home.name}")
         with suppress(HalabError), placement.service_on(home, service):
             pass  # it stays there, unless the user's configuration prefers another node
     return drill_repair.find_problem(lab, service)

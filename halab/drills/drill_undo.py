@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from halab.cluster import pacemaker
 from halab.core import progress_events
 from halab.core.errors import HalabError
-from halab.core.locks import only_one
+from halab.core.locks import lock_or_refuse
 from halab.core.records import write_record
 from halab.core.timeouts import eventually
 from halab.drills import drill_notes, node_repair, recovery
@@ -31,14 +31,14 @@ def record_drill(lab: Lab, by: str) -> Iterator[None]:
         yield
         return
     path = saved_clusters.drill_note(lab.settings.paths)
-    with only_one(lab.settings.paths.drill_lock, "a drill") as held:
+    with lock_or_refuse(lab.settings.paths.drill_lock, "a drill") as held:
         write_record(path, _before(lab, by))
         os.environ[IN_DRILL] = str(held.fileno())
         try:
             yield
         except BaseException:  # the interrupt may have hit the block's own repair
             with suppress(HalabError):  # the note stays, so the next command tries again
-                progress_events.say(f"taking back the faults of {by}")
+                progress_events.report_step(f"taking back the faults of {by}")
                 undo_drill(lab)
             raise
         finally:

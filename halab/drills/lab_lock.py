@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import read_text, write_text
-from halab.core.locks import held, only_one
+from halab.core.locks import is_held, lock_or_refuse
 from halab.core.paths import LabPaths
 from halab.core.timeouts import eventually, seconds
 from halab.drills import drill_notes
@@ -42,7 +42,7 @@ def lock_lab(
     with ExitStack() as stack:
         is_part = reentrant and os.environ.get(TURN) == str(name)
         if not is_part and paths.locks.is_dir():  # without a lab, the block says what is wrong
-            if command != BRANCH and held(saved_clusters.branches_lock(paths)):
+            if command != BRANCH and is_held(saved_clusters.branches_lock(paths)):
                 raise refusal("`halab run`")
             _wait_for_lock(stack, paths, shared)
             with suppress(OSError):  # on a full disk, the others wait instead
@@ -69,7 +69,7 @@ def take_back_leftover(lab: Lab) -> None:
     by = leftover(paths)
     if not by or saved_clusters.stopped(paths).exists():
         return
-    with only_one(paths.drill_lock, "a repair"):
+    with lock_or_refuse(paths.drill_lock, "a repair"):
         _say(f"{by} did not end in order, so halab is taking back its faults")
         try:
             undo_drill(lab)
@@ -83,7 +83,7 @@ def take_back_leftover(lab: Lab) -> None:
 def leftover(paths: LabPaths) -> str:
     """What has left its note and no longer runs, as in "a check"; empty if nothing has."""
     note = drill_notes.read(paths)
-    return note.by if note and not held(paths.drill_lock) else ""
+    return note.by if note and not is_held(paths.drill_lock) else ""
 
 
 def holder(paths: LabPaths) -> str:
@@ -107,10 +107,10 @@ def _wait_for_lock(stack: ExitStack, paths: LabPaths, shared: bool) -> None:
     begun, said = time.monotonic(), False
     while True:
         with suppress(UsageError):
-            stack.enter_context(only_one(paths.run_lock, "", shared=shared))
+            stack.enter_context(lock_or_refuse(paths.run_lock, "", shared=shared))
             return
         waited = time.monotonic() - begun
-        if waited > 0.5:  # `held` takes the lock for a moment, too
+        if waited > 0.5:  # `is_held` takes the lock for a moment, too
             if holder(paths) or waited > seconds(REPAIRS):
                 raise refusal(holder(paths) or "another command")
             if not said:
@@ -122,10 +122,10 @@ def _wait_for_lock(stack: ExitStack, paths: LabPaths, shared: bool) -> None:
 def _wait_for_checker(paths: LabPaths) -> None:
     """The checker outlives a command that is killed, and repairs what it has broken."""
     locks = (paths.drill_lock, incident_record.at_work(paths))
-    if any(map(held, locks)):
+    if any(map(is_held, locks)):
         _say("waiting until the interrupted check has taken back its faults")
         what = "the interrupted check has ended"
-        eventually(lambda: not any(map(held, locks)), within=REPAIRS, what=what)
+        eventually(lambda: not any(map(is_held, locks)), within=REPAIRS, what=what)
 
 
 def refusal(who: str) -> UsageError:

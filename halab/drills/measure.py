@@ -21,7 +21,7 @@ from halab.core.errors import UsageError
 from halab.drills.history import History, Outage
 
 #: The resources that the course's page needs, in the order of their start.
-SERVICE = manifests.with_service().service
+SERVICE = manifests.find_first_with_service().service
 
 
 @dataclass(frozen=True)

@@ -70,7 +70,7 @@ class Rehearsal:
         reader = SideEffectReader(lab, service)
         with record_drill(lab, "a drill"):
             if home is not node:
-                progress_events.say(f"moving the service to {node.name}")
+                progress_events.report_step(f"moving the service to {node.name}")
             result = None
             with placement.service_on(node, service):
                 problems = self._list_problems_of_move(node, reader) if home is not node else []

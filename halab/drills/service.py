@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 
 from halab.cluster import effective, pacemaker, resource_tree, scheduler
 from halab.cluster.pacemaker import Element
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 from halab.drills.client import Client, ClientOptions
 from halab.drills.target import Target
 lazy from halab.lab.lab import Lab
@@ -95,7 +95,7 @@ def _list_primitives(cib: Element, names: Sequence[str]) -> list[str]:
                 if other.lower() == name.lower():
                     fix = "write the name with the same capitals"
                     raise UsageError(f'unknown resource "{name}"; did you mean "{other}"?', fix=fix)
-            raise unknown("resource", name, known)
+            raise make_unknown_name_error("resource", name, known)
         primitives += resource_tree.members(cib, name)
     return primitives
 

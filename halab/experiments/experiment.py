@@ -56,7 +56,7 @@ def find(chapter: str, label: str) -> Experiment | None:
     manifest = manifests.read_all().get(chapter)
     if not manifest or not manifest.code.exists():
         return None
-    return getattr(manifests.code(manifest.code), "EXPERIMENTS", {}).get(label)
+    return getattr(manifests.import_course_module(manifest.code), "EXPERIMENTS", {}).get(label)
 
 
 def find_undo(chapter: str, label: str) -> Callable[[Lab], str] | None:
@@ -65,9 +65,9 @@ def find_undo(chapter: str, label: str) -> Callable[[Lab], str] | None:
     A stored note may name an experiment of an earlier release, which the chapter's `migration.py`
     knows.
     """
-    migration = our_checks.folder_of(chapter) / "migration.py"
-    if migration.exists() and label in manifests.code(migration).UNDO:
-        return manifests.code(migration).UNDO[label]
+    migration = our_checks.get_chapter_folder(chapter) / "migration.py"
+    if migration.exists() and label in manifests.import_course_module(migration).UNDO:
+        return manifests.import_course_module(migration).UNDO[label]
     experiment = find(chapter, label)
     return experiment.undo if experiment else None
 

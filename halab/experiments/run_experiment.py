@@ -68,7 +68,7 @@ def choose_experiment(chapter: str, label: str, **client: str) -> Experiment:
     if any(client.values()):
         options: dict[str, Any] = {name: value for name, value in client.items() if value}
         return Experiment(client=partial(Probe, **options), continues=True, noted=False)
-    has_page = not chapter or chapter >= manifests.with_service().name
+    has_page = not chapter or chapter >= manifests.find_first_with_service().name
     measure_only = Experiment(
         client=Probe if has_page else AddressProbe, continues=True, noted=False
     )

@@ -2,7 +2,7 @@
 
 import re
 
-from halab.core.plain_values import NODE, listed, once
+from halab.core.plain_values import NODE_NAME, listed, merge_equal_rows
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
 #: Text in backticks or in quotation marks: a machine's output, or what the student wrote.
@@ -13,8 +13,8 @@ APACHE_START = r"(?:\(\d+\)[A-Za-z ]+: )?(AH\d{5}): "
 APACHE_ERROR = re.compile(rf' ?{APACHE_START}.*?(?= {APACHE_START}| no listening|[`"”;]|$)')
 #: The same result on several nodes, such as `A on node01: failed, A on node02: failed`.
 SAME_RESULTS = re.compile(
-    rf"\b(?P<subject>\w+) on {NODE.pattern}: (?P<result>[^,;()]+)"
-    rf"(?:(?:, |; |\) \()(?P=subject) on {NODE.pattern}: (?P=result)(?![^,;)]))+"
+    rf"\b(?P<subject>\w+) on {NODE_NAME.pattern}: (?P<result>[^,;()]+)"
+    rf"(?:(?:, |; |\) \()(?P=subject) on {NODE_NAME.pattern}: (?P=result)(?![^,;)]))+"
 )
 #: A quote of this length, with blanks in it, is a message rather than a name or a value.
 MIN_MESSAGE_LENGTH = 25
@@ -54,7 +54,7 @@ def _list_quoted_messages(text: str) -> list[str]:
 def _condense_rows(rows: list[Row], sentence: str, quotes: list[str]) -> list[Row]:
     """Merge the rows of nodes that say the same, and leave out what the sentence has said."""
     new_rows = []
-    for subject, text in once((row.of, _condense_text(row.text)) for row in rows):
+    for subject, text in merge_equal_rows((row.of, _condense_text(row.text)) for row in rows):
         bare_text = text.strip(" .")
         adds_nothing = bare_text in BLANK or _has_phrase(sentence, bare_text)
         if sentence and not subject and adds_nothing:
@@ -93,7 +93,7 @@ def _condense_text(text: str) -> str:
 
 def _merge_results(results: re.Match[str]) -> str:
     """Turn `A on node01: failed, A on node02: failed` into `A on node01 and node02: failed`."""
-    node_names = dict.fromkeys(re.findall(rf" on ({NODE.pattern}): ", results[0]))
+    node_names = dict.fromkeys(re.findall(rf" on ({NODE_NAME.pattern}): ", results[0]))
     return f"{results['subject']} on {listed(node_names)}: {results['result']}"
 
 

@@ -22,10 +22,10 @@ def list_chapters(folder: Path | None = None) -> list[str]:
     Without `folder`, these are ours and the teacher's. A teacher's chapter replaces ours of the
     same number.
     """
-    folders = [folder] if folder else [CHECKS, *manifests.own_folders()]
+    folders = [folder] if folder else [CHECKS, *manifests.list_teacher_folders()]
     modules = [path for place in folders for path in place.glob("test_*.py")]
     if CHECKS in folders:
-        teachers_numbers = manifests.numbers_of_teachers(folders[1:])
+        teachers_numbers = manifests.find_teacher_numbers(folders[1:])
         for path in CHECKS.glob("*/test_*.py"):
             number = path.stem.split("_")[1]
             if _is_in_its_chapters_folder(path) and number not in teachers_numbers:
@@ -40,4 +40,4 @@ def list_chapters(folder: Path | None = None) -> list[str]:
 
 def _is_in_its_chapters_folder(module: Path) -> bool:
     """Tell whether a module of checks lies in the folder of its own chapter."""
-    return module.parent == our_checks.folder_of(module.stem.removeprefix("test_"))
+    return module.parent == our_checks.get_chapter_folder(module.stem.removeprefix("test_"))

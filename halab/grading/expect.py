@@ -29,9 +29,9 @@ from contextlib import contextmanager
 from halab.access.addresses import Sight
 from halab.cluster.errors import Unobserved
 from halab.core.command import Result
-from halab.core.conditions import accepts, is_true
+from halab.core.conditions import is_accepted, is_true
 from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
-from halab.core.plain_values import NODE, in_words
+from halab.core.plain_values import NODE_NAME, in_words
 from halab.core.plain_values import listed as listed
 from halab.core.timeouts import eventually, stays
 from halab.grading import finding, settled
@@ -198,7 +198,7 @@ def require_steady[T](
 ) -> None:
     """Ask `samples` times; raise Mismatch with the first answer for which `holds` is false."""
     answer = stays(ask, holds, samples=samples)
-    if not accepts(holds, answer):
+    if not is_accepted(holds, answer):
         raise Mismatch.about_value(expected, answer, command).explain(says, answer)
 
 
@@ -340,6 +340,6 @@ def _describe_answer(answer: object) -> str:
         return describe(answer)
     rows = []
     for key, value in answer.items():
-        separator = " → " if NODE.fullmatch(str(key)) else ": "
+        separator = " → " if NODE_NAME.fullmatch(str(key)) else ": "
         rows.append(f"{in_words(key)}{separator}{_describe_answer(value)}")
     return "; ".join(rows)

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from html import escape
 
-from halab.core.notebook_wording import WORD
+from halab.core.notebook_wording import ORDINARY_WORD
 from halab.core.plain_values import listed
 from halab.core.template import render
 from halab.grading._repetitions import condense
@@ -18,7 +18,7 @@ NODES = re.compile(rf"(?:{NODE.pattern})(?:(?:, | and )(?:{NODE.pattern}))*")
 PLACE = re.compile(r",(?= (?:on|in) [\w ]+$)")
 #: A command or a value in backticks.
 CODE = re.compile(r"`([^`\n]+)`")
-#: Names that a capital letter would change, besides those that `WORD` knows.
+#: Names that a capital letter would change, besides those that `ORDINARY_WORD` knows.
 LOWER_CASE_NAME = re.compile(
     r"(systemd|sshd|crmsh|knet|sbd|nft|ip|ifup|dnsmasq|qnetd|keepalived|curl|psql) "
 )
@@ -112,7 +112,7 @@ def _make_default_sentence(expected: str, observed: list[Row]) -> str:
 
 def _as_sentence(text: str) -> str:
     """Give a hint a capital letter and a full stop, unless that changes a name or a command."""
-    if WORD.match(text) and not LOWER_CASE_NAME.match(text):
+    if ORDINARY_WORD.match(text) and not LOWER_CASE_NAME.match(text):
         text = text[0].upper() + text[1:]
     # A full stop behind a command or a path would be copied with it.
     ends_with_plain_word = re.search(r"(\s[a-zA-Z][\w'-]*|\s\d+|[)”])\Z", text)

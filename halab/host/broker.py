@@ -123,8 +123,8 @@ def read_answer(answers: IO[bytes] | socket.SocketIO, verb: str) -> Any:
     A program may send steps before its answer (`halab.core.progress_events`); they are told here.
     """
     try:
-        while (line := answers.readline()).startswith(progress_events.BEGINNING.encode()):
-            progress_events.hear(line.decode())
+        while (line := answers.readline()).startswith(progress_events.LINE_PREFIX.encode()):
+            progress_events.publish_line(line.decode())
     except TimeoutError:
         raise DeadlinePassed(f"the lab's broker did not answer `{verb}` in time") from None
     except ConnectionError:

@@ -10,7 +10,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, ValidationError
 from halab.core.capabilities import ENGINES, Capabilities
 from halab.core.errors import LabError
 from halab.core.settings import Settings
-from halab.core.validation import first_problem
+from halab.core.validation import describe_first_problem
 from halab.host.user_ids import STUDENTS
 
 #: A lab host runs the code that it started with. Raise this number for each release, and whenever
@@ -72,6 +72,6 @@ class HostRecord(BaseModel):
             return Settings(**self.settings)
         except ValidationError as error:
             raise LabError(
-                f"the lab was started by another version of halab: {first_problem(error)}",
+                f"the lab was started by another version of halab: {describe_first_problem(error)}",
                 fix="halab down, then halab up",
             ) from None

@@ -19,8 +19,8 @@ from pathlib import Path
 from halab.core import answers
 from halab.core.command import Result, quote, run_here
 from halab.core.errors import DeadlinePassed, HostDown, LabError
-from halab.core.locks import lock
-from halab.core.paths import MARK
+from halab.core.locks import lock_or_wait
+from halab.core.paths import LAB_HOST_MARKER
 from halab.core.process import Process
 from halab.core.records import read_record
 from halab.core.settings import PREFIX, Settings
@@ -168,7 +168,7 @@ class Host:
         if os.environ.get(INSIDE) != self.settings.name:
             return False
         # The lab host of existing machines shares the machine's /run.
-        return MARK.exists() or bool(self.record.settings.get("machines"))
+        return LAB_HOST_MARKER.exists() or bool(self.record.settings.get("machines"))
 
     @property
     def survives(self) -> bool:
@@ -293,7 +293,7 @@ class Host:
         """
         with readable():
             self.settings.state.mkdir(parents=True, exist_ok=True)
-        with lock(self.paths.change_lock, waiting) as file:
+        with lock_or_wait(self.paths.change_lock, waiting) as file:
             self.lock = (file.fileno(),)
             try:
                 yield
@@ -322,7 +322,7 @@ class Host:
             with suppress(OSError):
                 arguments = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
                 if os.fsencode(self.folder) in arguments:
-                    members.append(Process.of(pid))
+                    members.append(Process.from_pid(pid))
         living = [process for process in members if process.alive]
         return min(living, key=lambda process: process.ticks, default=None)
 
@@ -343,7 +343,7 @@ class Host:
         children = process.children if process else []
         if not children:
             raise HostDown(f"lab {self.settings.name} is not running", fix="halab up")
-        return Process.of(children[0])
+        return Process.from_pid(children[0])
 
     def command_inside(self, *argv: str, as_root: bool = False) -> list[str]:
         """The command line that runs `argv` in the lab host. Needs root.
@@ -391,7 +391,7 @@ class Host:
             environment |= {"HOME": student_side.HOME, "USER": "root", "LOGNAME": "root"}
         if not as_root and (uri := virsh_address.uri(self.settings)):
             environment["LIBVIRT_DEFAULT_URI"] = uri
-        given = self.settings.slowed(record.slowness)
+        given = self.settings.scale_timeouts(record.slowness)
         for key in ("name", "state", "timeout_scale"):
             environment[f"{PREFIX}{key.upper()}"] = str(getattr(given, key))
         if course := record.settings.get("course"):

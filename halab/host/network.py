@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
 from halab.access.addresses import Place, parse_addresses
-from halab.core.capabilities import refused
+from halab.core.capabilities import make_unsupported_error
 from halab.core.errors import LabError, MachineLacks, UsageError
 from halab.host.bridge import Link, Way, bridge
 lazy from halab.host.lab_host import Host
@@ -124,7 +124,7 @@ class LabNetwork(ABC):
         raise self._refused()
 
     def _refused(self) -> UsageError:
-        return refused(self.settings.engine, "change the network of its nodes")
+        return make_unsupported_error(self.settings.engine, "change the network of its nodes")
 
 
 class Network(LabNetwork):

@@ -25,7 +25,7 @@ from pydantic import BaseModel
 
 from halab.core.command import run_here
 from halab.core.errors import LabError
-from halab.core.locks import held
+from halab.core.locks import is_held
 from halab.core.paths import LabPaths
 from halab.core.records import read_record
 
@@ -146,7 +146,7 @@ def branches_lock(paths: LabPaths) -> Path:
 
 def in_a_run(paths: LabPaths) -> bool:
     """True while a command that changes the cluster is in progress."""
-    return held(paths.run_lock) or held(branches_lock(paths))
+    return is_held(paths.run_lock) or is_held(branches_lock(paths))
 
 
 def replaced_folder(paths: LabPaths) -> Path:

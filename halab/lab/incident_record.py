@@ -11,7 +11,7 @@ from pydantic import BaseModel
 
 from halab.access.http import ask
 from halab.core.errors import HalabError
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halab.core.paths import LabPaths
 from halab.core.records import read_record, write_record
 from halab.core.settings import Settings
@@ -82,7 +82,7 @@ def at_work(paths: LabPaths) -> Path:
 @contextmanager
 def changing(paths: LabPaths) -> Iterator[list[Attempt]]:
     """Give the attempts, and write them after the block. Needs root."""
-    with lock(paths.records / "incidents.lock", lambda: None):
+    with lock_or_wait(paths.records / "incidents.lock", lambda: None):
         found = attempts(paths)
         yield found
         write_record(paths.records / "incidents.json", found)

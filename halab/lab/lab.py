@@ -17,7 +17,7 @@ from halab.access.hypervisor import Hypervisor
 from halab.access.keys import Keys
 from halab.cluster import pacemaker
 from halab.core.capabilities import NodeState
-from halab.core.errors import HalabError, UsageError, unknown
+from halab.core.errors import HalabError, UsageError, make_unknown_name_error
 from halab.core.settings import Settings, load
 from halab.host import saved_clusters
 from halab.host.broker import Client
@@ -80,7 +80,7 @@ class Lab:
         for node in self.nodes:
             if which in (node.number, node.name):
                 return node
-        raise unknown("node", which, [node.name for node in self.nodes])
+        raise make_unknown_name_error("node", which, [node.name for node in self.nodes])
 
     def each[T](
         self, do: Callable[[Node], T], nodes: tuple[Node, ...] | None = None

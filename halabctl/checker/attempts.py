@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from halab.core.errors import LabError
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halab.core.records import read_record, write_record
 from halab.core.settings import load
 
@@ -18,7 +18,9 @@ def count(check: str, verdict: str) -> tuple[int, int]:
     is_counted = verdict in ("passed", "failed", "warning")
     has_failed = verdict in ("failed", "warning")
     try:
-        with lock(paths.attempts_lock, lambda: None):  # so that two graders at once both count
+        with lock_or_wait(
+            paths.attempts_lock, lambda: None
+        ):  # so that two graders at once both count
             attempts = _read_attempts(paths.attempts)
             tries, failures = attempts.get(check, (0, 0))
             if is_counted:

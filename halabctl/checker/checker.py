@@ -41,7 +41,7 @@ def main() -> int:
         import_module(name)
     gc.freeze()
     gc.enable()
-    our_checks.offer_bare_names(*(Path(os.path.abspath(folder)) for folder in folders))
+    our_checks.add_import_folders(*(Path(os.path.abspath(folder)) for folder in folders))
     # From here on Python compiles each module itself: a .pyc file may not match its source.
     sys.pycache_prefix = os.devnull
     return run_pytest(arguments, plugins=plugins)

@@ -13,7 +13,7 @@ class OurModule(pytest.Module):
     """A module of our checks. pytest would name it after its path, and so outside its package."""
 
     def _getobj(self) -> ModuleType:
-        return import_module(our_checks.name_of(self.path))
+        return import_module(our_checks.get_module_name(self.path))
 
 
 def pytest_pycollect_makemodule(module_path: Path, parent: pytest.Collector) -> OurModule | None:

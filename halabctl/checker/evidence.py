@@ -91,7 +91,7 @@ def _has_changed(item: pytest.Item) -> bool:
 def _digest_code(item: pytest.Item) -> str:
     """Return a digest of a check's source, the arguments of its marker, and `halab.cluster`."""
     assert isinstance(item, pytest.Function)
-    folders = (item.path.parent, item.config.rootpath, *manifests.own_folders())
+    folders = (item.path.parent, item.config.rootpath, *manifests.list_teacher_folders())
     parts = [json.dumps(plugin.get_marker(item), sort_keys=True, default=str), _read_cluster_code()]
     parts += sources.collect_sources(item.module, item.originalname, folders)
     return hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]

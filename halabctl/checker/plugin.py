@@ -120,7 +120,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the marker of a check."""
-    config.stash[_PARENT] = progress_events.to_parent()
+    config.stash[_PARENT] = progress_events.connect_to_parent()
     config.stash[_GUARDS] = {}  # a refused slip ends the collection before we see its checks
     config.addinivalue_line(
         "markers",
@@ -539,13 +539,13 @@ def get_marker(item: pytest.Item) -> dict:
 
 def _is_held_back(item: pytest.Item) -> bool:
     """Tell whether a check comes from an instructor's folder, which students do not have."""
-    return our_checks.top_of(item.path) not in _list_public_folders(item.config.rootpath)
+    return our_checks.get_import_root(item.path) not in _list_public_folders(item.config.rootpath)
 
 
 @cache
 def _list_public_folders(checks: Path) -> list[Path]:
     """Return the folders of the checks that students have, too."""
-    return [checks, *manifests.own_folders()]
+    return [checks, *manifests.list_teacher_folders()]
 
 
 def _get_chapter(item: pytest.Item) -> str:

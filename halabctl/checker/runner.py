@@ -30,8 +30,14 @@ from pathlib import Path
 from halab import our_checks
 from halab.core import manifests, progress_events, toml_files
 from halab.core.command import PATH
-from halab.core.errors import HalabError, LabError, StudentError, UsageError, unknown
-from halab.core.paths import CHECKS, MARK
+from halab.core.errors import (
+    HalabError,
+    LabError,
+    StudentError,
+    UsageError,
+    make_unknown_name_error,
+)
+from halab.core.paths import CHECKS, LAB_HOST_MARKER
 from halab.core.settings import PREFIX, load
 from halab.core.timeouts import CHECK_WAITS, seconds
 from halab.drills import lab_lock
@@ -63,7 +69,7 @@ def temporary_folder() -> Iterator[Path]:
     `halab down` may kill this process before it has removed the folder. So the folder is in the lab
     host's own /run, which ends with the lab host, if this process may write there.
     """
-    private = MARK.parent if os.access(MARK.parent, os.W_OK) else None
+    private = LAB_HOST_MARKER.parent if os.access(LAB_HOST_MARKER.parent, os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="halab-", dir=private) as name:
         yield Path(name)
 
@@ -90,7 +96,11 @@ def run(
     another drill uses the lab. Raises StudentError when the lab's network redirects packets.
     Raises LabError when the checker broke; the verdicts reached so far stay in `path`.
     """
-    for folder in (CHECKS, *map(our_checks.folder_of, names), *manifests.own_folders()):
+    for folder in (
+        CHECKS,
+        *map(our_checks.get_chapter_folder, names),
+        *manifests.list_teacher_folders(),
+    ):
         refuse_package(folder)
     argv = pytest_command(_list_modules(names, more), path, more, only)
     argv += [f"--halab-keep={keep}"] if keep else []
@@ -179,7 +189,7 @@ def pytest_command(
 ) -> list[str]:
     """Return the command that runs pytest on these files."""
     helpers = [] if more is None else [more.resolve()]
-    helpers += [*manifests.own_folders(), CHECKS]
+    helpers += [*manifests.list_teacher_folders(), CHECKS]
     words: list[object] = [
         sys.executable,
         "-I",
@@ -217,7 +227,7 @@ def run_pytest(argv: list[str], limit: float, *, verbose: bool) -> tuple[int, st
     output = None if verbose else subprocess.PIPE
     lock_descriptors = [int(os.environ[IN_DRILL])] if IN_DRILL in os.environ else []
     with (
-        progress_events.from_child(_build_environment(), *lock_descriptors) as inherited,
+        progress_events.relay_from_child(_build_environment(), *lock_descriptors) as inherited,
         subprocess.Popen(
             ["setpriv", "--pdeathsig", "INT", *argv],
             cwd="/",
@@ -285,7 +295,10 @@ def find_held_back_modules(chapter: str, more: Path) -> list[Path]:
 def find_module(chapter: str) -> Path:
     """Return the file with the checks of a chapter: a teacher's if there is one, else ours."""
     file = f"test_{chapter.replace('-', '_')}.py"
-    folders = [*manifests.own_folders(), CHECKS / our_checks.folder_of(chapter).name]
+    folders = [
+        *manifests.list_teacher_folders(),
+        CHECKS / our_checks.get_chapter_folder(chapter).name,
+    ]
     existing = [folder / file for folder in folders if (folder / file).exists()]
     return existing[0] if existing else CHECKS / file
 
@@ -311,7 +324,7 @@ def _read_held_back_counts(path: Path) -> dict[str, int]:
         raise UsageError(f"{path} is not TOML: {error}", fix=example) from None
     for name, number in numbers.items():
         if name not in list_chapters():
-            wrong = unknown("chapter", name, list_chapters())
+            wrong = make_unknown_name_error("chapter", name, list_chapters())
             raise UsageError(f"{path}: {wrong.expected}", fix=wrong.fix)
         if type(number) is not int or number < 0:
             raise UsageError(f"{path}: {name} is not a number of checks: {number!r}", fix=example)

@@ -46,11 +46,11 @@ def make_answer(work: Callable[[], object]) -> Answer:
     try:
         return Answer(result=work())
     except HalabError as error:
-        return Answer(problem=ErrorData.of(error))
+        return Answer(problem=ErrorData.from_error(error))
     except Exception:
         traceback.print_exc()
         failure = LabError("the checker failed", fix="read logs/broker.log in the lab's folder")
-        return Answer(problem=ErrorData.of(failure))
+        return Answer(problem=ErrorData.from_error(failure))
 
 
 def _interrupt_without_client() -> None:
@@ -70,7 +70,7 @@ def serve(answer: Callable[[], Answer], *, of_checks: bool = False) -> None:
 
     With `of_checks`, the progress includes the steps of each check.
     """
-    write = progress_events.writer(sys.stdout)
+    write = progress_events.make_line_writer(sys.stdout)
 
     def relay(step: progress_events.Step) -> None:
         if of_checks or not step.of_check:

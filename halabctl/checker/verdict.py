@@ -105,7 +105,7 @@ def _describe_crash(item: pytest.Item, error: pytest.ExceptionInfo[BaseException
     place, is_in_halab = "", False
     for entry in error.traceback:
         path = Path(entry.path)
-        if our_checks.top_of(path) in (item.path.parent, item.config.rootpath):
+        if our_checks.get_import_root(path) in (item.path.parent, item.config.rootpath):
             place, is_in_halab = f"{path.name}, line {entry.lineno + 1}", False
         elif any(map(path.is_relative_to, PACKAGES)):
             is_in_halab = True
@@ -162,7 +162,7 @@ def _is_raised_by_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
     """Tell whether the failed assertion is the check's or its helpers', and not a library's."""
     if call.excinfo is None:
         return False
-    folder = our_checks.top_of(Path(call.excinfo.traceback[-1].path))
+    folder = our_checks.get_import_root(Path(call.excinfo.traceback[-1].path))
     return folder in (item.path.parent, item.config.rootpath)
 
 

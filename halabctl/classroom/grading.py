@@ -11,7 +11,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halab.core.errors import LabError, StudentError, UsageError
-from halab.core.locks import only_one
+from halab.core.locks import lock_or_refuse
 from halab.core.settings import load
 from halab.course import chapters
 from halabctl.classroom import job, planning, summary
@@ -57,7 +57,7 @@ def grade(request: Request, terminal: Terminal) -> int:
     terminal.as_root()
     assert request.out
     results = grading.earlier_results or Results(request.out)
-    with only_one(request.out / "lock", "grading"):
+    with lock_or_refuse(request.out / "lock", "grading"):
         grading.save_downloads(results)
         jobs = (
             grading.regrade_from_evidence(results)

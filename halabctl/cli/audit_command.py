@@ -14,7 +14,7 @@ from halabctl.checker.image_shell import ImageShell
 from halabctl.cli.lab_host_entry import as_owner, as_root
 from halabctl.root_side.images.root_file_system import Image
 
-FOLDER = our_checks.folder_of("16-placement")
+FOLDER = our_checks.get_chapter_folder("16-placement")
 
 
 @click.command()
@@ -31,13 +31,15 @@ def audit(file: Path, quorum_device: bool, as_json: bool) -> int:
     Example: halab audit cib.xml
     """
     with as_owner():
-        cib = manifests.code(FOLDER / "saved_cib.py").read(file)
+        cib = manifests.import_course_module(FOLDER / "saved_cib.py").read(file)
     image = Image(load())
     as_root()
     if not image.built:
         message = "the audit runs pacemaker's tools from the nodes' image, which is not built"
         raise ImageError(message, fix="halab image")
     with closing(ImageShell(image.folder)) as shell:
-        found = manifests.code(FOLDER / "audit.py").audit(shell, cib, quorum_device=quorum_device)
+        found = manifests.import_course_module(FOLDER / "audit.py").audit(
+            shell, cib, quorum_device=quorum_device
+        )
     click.echo(json.dumps(found.json, indent=1) if as_json else repr(found))
     return int(bool(found.fatal or found.flaws))

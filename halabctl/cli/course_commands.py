@@ -13,7 +13,7 @@ import click
 from click.core import ParameterSource
 
 from halab.core import manifests
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import write_text
 from halab.course import clusters, text_layout
@@ -96,7 +96,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
     folder = lent_folders.resolved(folder)
     if click.get_current_context().get_parameter_source("folder") is ParameterSource.DEFAULT:
         own_folders.refuse_foreign(folder, "name this one: halab lab work")
-    up = python("halab", "up", "--empty", "--work", str(folder))
+    up = build_python_command("halab", "up", "--empty", "--work", str(folder))
     screen.print("starting the lab …")
     started = subprocess.run(up, check=False)
     if started.returncode:
@@ -260,7 +260,7 @@ def check(
         [name for name in chapter_choice.pick(None, None) if name in known], lab.settings
     )
     if not lab.host.inside:
-        if more or manifests.own_folders():
+        if more or manifests.list_teacher_folders():
             examination.examine_teachers_checks(names, more)
         return rerun_inside(machine=lab.settings.capabilities.private_host)
     clusters.refuse_tour(lab)

@@ -129,7 +129,7 @@ def drill(
 def _require_the_page(lab: Lab) -> None:
     """Raise UsageError if the cluster lacks the course's web site, which is drilled by default."""
     reached = prerequisites.reached(lab)
-    if reached < len(chapter_choice.up_to(manifests.with_service().name)):
+    if reached < len(chapter_choice.up_to(manifests.find_first_with_service().name)):
         raise UsageError(
             f"a drill needs {prerequisites.PREREQUISITES[reached].what}",
             fix="name your own service with `--resource`, or take the course's with `halab tour`",

@@ -128,7 +128,7 @@ class _Message:
         if self.next_step:
             blocks.append(("prose", f"What to do: {self.next_step}"))
         return text_layout.Text(
-            [(kind, notebook_wording.with_functions(text)) for kind, text in blocks if text]
+            [(kind, notebook_wording.reword_commands(text)) for kind, text in blocks if text]
         )
 
 
@@ -220,7 +220,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
                 "the incident has not begun; `halab incident leave` brings your own cluster back"
             )
             raise
-    advice = notebook_wording.with_functions(ADVICE) if _is_for_cell() else ADVICE
+    advice = notebook_wording.reword_commands(ADVICE) if _is_for_cell() else ADVICE
     _show(text_layout.lay_out_titled(f"{ticket_text}\n\n{advice}"))
     return 0
 
@@ -263,11 +263,13 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
         attempt = record.current(lab.settings.paths)
         if attempt and attempt.result and explain:
             _repeat_last_result(attempt.result)
-            progress_events.say(
+            progress_events.report_step(
                 "getting the details; nodes crash only if halab sees a change since then"
             )
         elif attempt:
-            progress_events.say("checking; if all looks right, nodes crash, which takes minutes")
+            progress_events.report_step(
+                "checking; if all looks right, nodes crash, which takes minutes"
+            )
         attempts = record.attempts(lab.settings.paths)
         if attempts and attempts[-1].state == "solved" and clusters.in_practice(lab):
             name = attempts[-1].name
@@ -309,7 +311,7 @@ def _show_result(result: CheckResult) -> None:
         )
     if not _is_for_cell():
         raise StudentError(str(message), fix=message.next_step)
-    message.opening = notebook_wording.sentence(message.opening)
+    message.opening = notebook_wording.reword_as_sentence(message.opening)
     _tell(message)
     raise click.exceptions.Exit(StudentError.exit_code)
 

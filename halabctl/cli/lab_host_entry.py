@@ -19,9 +19,9 @@ import psutil
 from rich.console import Console as Screen
 
 from halab.access import terminal
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HostDown, ImageError, LabError, MachineLacks, UsageError
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.paths import IN_CHECKOUT, RUNS, WRITABLE, LabPaths
 from halab.core.settings import PREFIX, Settings, load, require_course
 from halab.course import clusters
@@ -113,7 +113,9 @@ def as_root() -> None:
     keep = mirror_access.sudo_options()
     if keep and subprocess.run(["sudo", *keep, "env", "true"], check=False).returncode:
         keep = []  # sudo has said why; most commands download nothing
-    os.execvp("sudo", ["sudo", *keep, "env", *settings, *python("halab", *sys.argv[1:])])
+    os.execvp(
+        "sudo", ["sudo", *keep, "env", *settings, *build_python_command("halab", *sys.argv[1:])]
+    )
 
 
 @contextmanager
@@ -122,7 +124,7 @@ def as_owner() -> Iterator[None]:
     if os.geteuid() or student_side.here():
         yield
         return
-    user = caller()
+    user = get_calling_user()
     os.setegid(user.pw_gid)
     os.seteuid(user.pw_uid)
     try:
@@ -245,7 +247,7 @@ def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str])
     If a stream is redirected, the command `apart` starts it in a session without a terminal.
     """
     inherited.set_limits()
-    command = host.command_inside(*python("halab", *argv), as_root=machine)
+    command = host.command_inside(*build_python_command("halab", *argv), as_root=machine)
     if machine or not host.record.two_sides:
         return command
     if all(os.isatty(stream) for stream in range(3)):
@@ -303,7 +305,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
         facts = _prepare(host, golden)
     else:
         facts = ssh_admission.admit(settings, printer(), agreed=agreed)
-    start(host, golden, caller(), facts)
+    start(host, golden, get_calling_user(), facts)
 
 
 def _require_inotify(host: Host) -> None:
@@ -384,7 +386,7 @@ def _remove_survivors(host: Host) -> None:
         settings = record.load_settings().model_copy(update=here)
     lab = Lab(settings)
     system_host.admit_again(lab.settings, port=False)
-    start(lab.host, None, caller(), {})
+    start(lab.host, None, get_calling_user(), {})
     lab.down(printer())
     ending.end(lab.host)
     with suppress(OSError):  # Other labs may use this folder.

@@ -10,11 +10,18 @@ from pathlib import Path
 import click
 from rich.table import Table
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import ImageError, LabError, UsageError
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.paths import IN_CHECKOUT, ROOT
-from halab.core.settings import LIST, PREFIX, Settings, config_file, load, require_course
+from halab.core.settings import (
+    LIST_COMMAND,
+    PREFIX,
+    Settings,
+    find_config_file,
+    load,
+    require_course,
+)
 from halab.core.timeouts import seconds
 from halab.course import chapters
 from halab.host.lab_host import Host, readable
@@ -72,11 +79,11 @@ def doctor(as_json: bool, show: bool) -> int:
     try:
         settings = load()
     except UsageError as error:
-        if not show or LIST not in error.fix:
+        if not show or LIST_COMMAND not in error.fix:
             raise
         if not as_json:
             _print_defaults()
-        fix = f"correct or remove it, in the variables {PREFIX}… or in {config_file()}"
+        fix = f"correct or remove it, in the variables {PREFIX}… or in {find_config_file()}"
         raise UsageError(error.expected, fix=fix) from None
     if settings.course:
         require_course(settings.course)
@@ -179,7 +186,9 @@ def _offer_own_packages(settings: Settings) -> None:
     source = f"deb [trusted=yes] http://{settings.host_address}/{OWN} ./"
     command = f"echo '{source}' > /etc/apt/sources.list.d/{OWN}.list && apt-get -qq update"
     for node in settings.identities:
-        done = run_here(*python("halab", "ssh", node.name, command), timeout=seconds(120))
+        done = run_here(
+            *build_python_command("halab", "ssh", node.name, command), timeout=seconds(120)
+        )
         if not done.ok:
             message = f"the packages are downloaded, but {node.name} could not learn of them"
             fix = "start the lab and all its nodes, then repeat this command"
@@ -198,7 +207,7 @@ def _export(golden: Image, target: Path) -> None:
                 raise ImageError("could not download the packages", fix="repair the network")
         screen.print(f"writing {target}", markup=False)
         archive.write(golden, target, downloads)
-    user = caller()
+    user = get_calling_user()
     os.chown(target, user.pw_uid, user.pw_gid)
 
 

@@ -13,7 +13,13 @@ from typing import Any, NoReturn
 
 import click
 
-from halab.core.errors import HalabError, LabError, UsageError, from_os_error, unknown
+from halab.core.errors import (
+    HalabError,
+    LabError,
+    UsageError,
+    convert_os_error,
+    make_unknown_name_error,
+)
 from halabctl.cli import (
     audit_command,
     class_commands,
@@ -50,7 +56,7 @@ class Commands(click.Group):
             click.echo("halab: interrupted; `halab status` shows the lab's state", err=True)
             code = INTERRUPTED
         except OSError as error:
-            code = _report(from_os_error(error))
+            code = _report(convert_os_error(error))
         except Exception:  # A bug in halab is never the student's fault.
             traceback.print_exc()
             code = LabError.exit_code
@@ -69,7 +75,7 @@ class Commands(click.Group):
                 f'unknown command "{name}"', fix="`halab up` starts or resumes the lab"
             )
         if name not in known and not name.startswith("-"):
-            raise unknown("command", name, known, see="halab --help")
+            raise make_unknown_name_error("command", name, known, see="halab --help")
         # `run` does this itself, when it has made the folder that records its errors.
         if name != "run" and not {"-h", "--help"} & set(args):
             require_settings_file()

@@ -4,8 +4,8 @@ import os
 
 import click
 
-from halab.core.errors import UsageError, unknown
-from halab.core.settings import CONFIG
+from halab.core.errors import UsageError, make_unknown_name_error
+from halab.core.settings import CONFIG_VARIABLE
 from halab.host.lab_host import INSIDE
 
 #: A JupyterHub always names this file of settings, but need not have it.
@@ -46,10 +46,10 @@ def refuse_wrong_use() -> None:
 
 def require_settings_file() -> None:
     """Raise UsageError if HALAB_CONFIG names no file. A lab host may hide it, and needs none."""
-    named = os.environ.get(CONFIG)
+    named = os.environ.get(CONFIG_VARIABLE)
     if named and named != _OF_A_HUB and INSIDE not in os.environ and not os.path.isfile(named):
-        message = f"{CONFIG} names {named}, which is not a file"
-        raise UsageError(message, fix=f"correct the path, or unset {CONFIG}")
+        message = f"{CONFIG_VARIABLE} names {named}, which is not a file"
+        raise UsageError(message, fix=f"correct the path, or unset {CONFIG_VARIABLE}")
 
 
 def explain_unknown_option(error: click.NoSuchOption) -> UsageError:
@@ -61,4 +61,4 @@ def explain_unknown_option(error: click.NoSuchOption) -> UsageError:
         if isinstance(parameter, click.Option) and not parameter.hidden:
             known += [*parameter.opts, *parameter.secondary_opts]
     command = f"halab {error.ctx.info_name}" if error.ctx.parent else "halab"
-    return unknown("option", error.option_name, known, see=f"{command} --help")
+    return make_unknown_name_error("option", error.option_name, known, see=f"{command} --help")

@@ -17,9 +17,9 @@ from pathlib import Path
 
 from halab.core.errors import UsageError
 from halab.core.files import write_text
-from halab.core.locks import lock
-from halab.core.progress_events import say
-from halab.core.settings import CONFIG, PREFIX, load
+from halab.core.locks import lock_or_wait
+from halab.core.progress_events import report_step
+from halab.core.settings import CONFIG_VARIABLE, PREFIX, load
 from halab.course import chapters
 from halabctl.checker import service
 from halabctl.classroom import planning
@@ -40,10 +40,12 @@ class _Steps:
     """Tells the student what the lab does."""
 
     def expect(self, students: int, chapters: int) -> None:
-        say("starting a second lab" if students else "nothing has changed since the last replay")
+        report_step(
+            "starting a second lab" if students else "nothing has changed since the last replay"
+        )
 
     def began(self, student: str, chapter: str) -> None:
-        say(f"replaying {chapter}")
+        report_step(f"replaying {chapter}")
 
     def graded(self, outcome: Outcome) -> None: ...
 
@@ -57,7 +59,9 @@ def replay(line: bytes, folder: Path) -> Outcome:
     request = Request((path,), folder, listed=",".join(chapters.names()), labs=1, again=True)
     request.refuse_wrong_use()
     (earlier := settings.cache / replays.FOLDER).mkdir(mode=0o700, parents=True, exist_ok=True)
-    with lock(earlier / ".lock", lambda: say("waiting for another replay on this machine")):
+    with lock_or_wait(
+        earlier / ".lock", lambda: report_step("waiting for another replay on this machine")
+    ):
         grading = Grading(request, _TERMINAL)
         if len(grading.planned) != 1:
             raise UsageError("a replay takes one student's hand-in", fix="use halab submit")
@@ -97,7 +101,7 @@ def _outcome(line: bytes) -> dict:
         for variable in [one for one in os.environ if one.startswith(PREFIX)]:
             del os.environ[variable]
         os.environ |= {PREFIX + key.upper(): str(v) for key, v in json.loads(sys.argv[1]).items()}
-        os.environ[CONFIG] = f"{name}/halab.toml"
+        os.environ[CONFIG_VARIABLE] = f"{name}/halab.toml"
         Path("halab.toml").touch()
         return replay(line, Path(name)).model_dump(mode="json", by_alias=True)
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import click
 from rich.table import Table
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError, UsageError
-from halab.core.files import caller, read_text, refuse_untrusted
-from halab.core.locks import only_one
+from halab.core.files import get_calling_user, read_text, refuse_untrusted
+from halab.core.locks import lock_or_refuse
 from halab.core.paths import RUNS
 from halab.core.timeouts import seconds
 from halab.course import chapters, clusters
@@ -74,7 +74,7 @@ def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
     notebooks = request.notebooks
     if notebooks and taken_folders.is_taken(notebooks):
         as_root()
-        taken_folders.give_back(notebooks, caller().pw_uid, caller().pw_gid)
+        taken_folders.give_back(notebooks, get_calling_user().pw_uid, get_calling_user().pw_gid)
     chapter_choice.refuse_strangers_folder()
     if notebooks:
         _require_notebooks(notebooks, names)
@@ -148,7 +148,7 @@ def _outside(lab: Lab, request: Request, names: list[str]) -> int:
         return _run_and_publish(host, *options)
     _refuse_run(host.paths)
     _name_left_out(lab, request.asked, names)
-    with only_one(saved_clusters.branches_lock(host.paths), "a run"):
+    with lock_or_refuse(saved_clusters.branches_lock(host.paths), "a run"):
         folder = lent_folders.resolved(request.folder or _new_folder())
         run = SideBySide(host, schedule, folder, request.notebooks)
         return _execute_and_report(run, host, as_json=request.as_json)
@@ -280,7 +280,7 @@ def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> Non
             page.write(folder, names, line, failure)
             return
         try:
-            writer = python("halabctl.run.page", str(folder), failure, *names)
+            writer = build_python_command("halabctl.run.page", str(folder), failure, *names)
             command = host.command_inside(*writer)
             with other_labs.run_in_background(command, line) as process:
                 process.wait(seconds(PAGE_DEADLINE))

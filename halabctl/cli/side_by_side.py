@@ -15,7 +15,7 @@ from pathlib import Path
 
 from pydantic import BaseModel, ValidationError
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import LabError, StudentError, UsageError
 from halab.core.timeouts import eventually
 from halab.course import chapters, clusters
@@ -158,7 +158,7 @@ class SideBySide:
         options = ["--from", branch.names[0], "--to", branch.names[-1], "--results", str(folder)]
         if self._notebooks:
             options += ["--notebooks", str(self._notebooks)]
-        return python("halab", "run", *options, "--part", part.model_dump_json())
+        return build_python_command("halab", "run", *options, "--part", part.model_dump_json())
 
     def _reader(self, branch: Branch, line: Callable[[str], None]) -> Callable[[str], None]:
         """A function that shows a line of a part. Each line names its chapter or its branch."""

@@ -2,7 +2,7 @@
 
 import hashlib
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.course import chapters
 from halab.host import saved_clusters
 from halab.host.lab_host import Host
@@ -59,7 +59,10 @@ def _second(host: Host) -> Host:
 
 def _reset(second: Host, chapter: str) -> bool:
     """Run `halab reset` there, and show its lines. True if it succeeded."""
-    command, env = python("halab", "reset", chapter), {"HALAB_NAME": second.settings.name}
+    command, env = (
+        build_python_command("halab", "reset", chapter),
+        {"HALAB_NAME": second.settings.name},
+    )
     with other_labs.run_in_background(
         command, lambda text: printer()(f"  {text}"), env=env
     ) as process:

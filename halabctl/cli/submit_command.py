@@ -8,8 +8,8 @@ from pathlib import Path, PurePosixPath
 import click
 
 from halab.core import student_files
-from halab.core.command import python
-from halab.core.errors import FULL, LabError, StudentError, UsageError
+from halab.core.command import build_python_command
+from halab.core.errors import DISK_FULL_ERRNOS, LabError, StudentError, UsageError
 from halab.core.files import write_bytes
 from halab.lab.lab import current
 from halabctl import chapter_choice
@@ -82,7 +82,7 @@ def submit(
     try:
         write(out, packed := submission.packed(manifest, notebooks))
     except OSError as error:
-        fix = "free some disk space, or name" if error.errno in FULL else "name"
+        fix = "free some disk space, or name" if error.errno in DISK_FULL_ERRNOS else "name"
         message = f"cannot write {out}: {error.strerror}"
         raise UsageError(message, fix=f"{fix} another --out") from None
     click.echo(f"hand in this file: {out.absolute()}")
@@ -146,7 +146,7 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
         copy.write_bytes(path.read_bytes())
         click.echo("a new lab runs your notebooks now; each chapter takes a few minutes")
         options = ("--chapters", ",".join(packed), "--out", str(out), "--json")
-        command = python("halab", "grade", str(copy), *options)
+        command = build_python_command("halab", "grade", str(copy), *options)
         pipe, merged = subprocess.PIPE, subprocess.STDOUT
         with subprocess.Popen(command, stdout=pipe, stderr=merged, text=True) as process:
             for line in process.stdout or ():
@@ -157,7 +157,7 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
                     click.echo(line, nl=False, err=True)
         outcomes = list(Results(out).outcomes.values()) if out.exists() else []
         page = path.with_name(f"{path.stem}-feedback.html")
-        if page.is_file() and student_files.is_noted(page, page.read_bytes()):
+        if page.is_file() and student_files.is_written_by_halab(page, page.read_bytes()):
             page.unlink()  # it is about an earlier file, also if this one gets no grade
         for written in out.glob("students/*/feedback.html"):
             _write_beside_notebooks(page, written.read_bytes())

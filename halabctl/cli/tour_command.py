@@ -24,7 +24,7 @@ def tour(end: bool) -> int:
 
     Example: halab tour && halab drill power-cut
     """
-    lab, last = current(), manifests.with_service().name
+    lab, last = current(), manifests.find_first_with_service().name
     if not lab.settings.capabilities.makes_nodes:
         raise UsageError("the tour needs nodes that halab makes", fix="begin with chapter 02")
     chapter_choice.require_nodes([last], lab.settings.nodes)
@@ -39,14 +39,14 @@ def tour(end: bool) -> int:
         return 0
     with _lock_lab(lab, "`halab tour`"):
         if end:
-            exchange.end_practice(lab, progress_events.say)
+            exchange.end_practice(lab, progress_events.report_step)
             click.echo("The tour is over. If you had nodes of your own, they are back.")
             return 0
         if attempt := incident_record.current(lab.settings.paths):
             fix = "solve it first, or run `halab incident leave`"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
-        clusters.begin_tour(lab, progress_events.say)
-        reset.build_to_end_of(lab, chapter_choice.up_to(last), progress_events.say)
+        clusters.begin_tour(lab, progress_events.report_step)
+        reset.build_to_end_of(lab, chapter_choice.up_to(last), progress_events.report_step)
         clusters.open_tour(lab)
     click.echo("The cluster is ready.")
     return 0

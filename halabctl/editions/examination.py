@@ -53,7 +53,7 @@ def examine(names: list[str]) -> None:
 
 def examine_teachers_checks(names: list[str], more: Path | None) -> None:
     """Like `examine_checks`, but save the time for chapters that have only our own checks."""
-    own = manifests.own_folders()
+    own = manifests.list_teacher_folders()
     if own or more:
         added = [name for name in names if more and runner.find_held_back_modules(name, more)]
         examine_checks(
@@ -74,7 +74,7 @@ def examine_checks(names: list[str], more: Path | None = None) -> None:
         return [*map(runner.find_module, chosen), *held_back]
 
     slips = list(maximum_points.listed(modules(names)).slips)
-    for folder in [*manifests.own_folders(), *([more.resolve()] if more else [])]:
+    for folder in [*manifests.list_teacher_folders(), *([more.resolve()] if more else [])]:
         used = [path for path in modules([*chapters.names(), *names]) if path.parent == folder]
         slips += source_slips.find_in_other_files(folder, used)
     if slips:

@@ -62,7 +62,10 @@ def listed(modules: list[Path]) -> Listing:
 
 def is_held_back(module: Path) -> bool:
     """Whether a module of checks lies outside the course and the teacher's chapters."""
-    return our_checks.top_of(module) not in (runner.CHECKS, *manifests.own_folders())
+    return our_checks.get_import_root(module) not in (
+        runner.CHECKS,
+        *manifests.list_teacher_folders(),
+    )
 
 
 @cache

@@ -193,7 +193,11 @@ def read_solved(name: str, settings: Settings) -> nbformat.NotebookNode:
 def draw_solutions(name: str, settings: Settings) -> dict[str, str]:
     """Return exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
     manifest = chapters.all_manifests().get(name)
-    code = manifests.code(manifest.code) if manifest and manifest.code.exists() else None
+    code = (
+        manifests.import_course_module(manifest.code)
+        if manifest and manifest.code.exists()
+        else None
+    )
     return code.solutions(settings) if code and hasattr(code, "solutions") else {}
 
 

@@ -156,7 +156,7 @@ class Overview:
         text = self.text()
         old = self.page.read_text()
         found = PART.search(old)
-        is_ours = student_files.is_noted(self.page, old.encode())
+        is_ours = student_files.is_written_by_halab(self.page, old.encode())
         if found and text != found[0] and (is_ours or text != self._shown):
             if not is_ours and found[0] != self._shown:  # the student has written into the overview
                 student_files.keep_copy(self.page)
@@ -164,7 +164,7 @@ class Overview:
             new = old.replace(found[0], text)
             write_text(self.page, new)
             if is_ours:
-                student_files.note(self.page, new.encode())
+                student_files.record_digest(self.page, new.encode())
         self._shown = text
 
 

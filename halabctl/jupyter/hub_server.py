@@ -19,9 +19,9 @@ from tempfile import TemporaryDirectory
 from threading import Thread
 from urllib.parse import urlsplit
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError
-from halab.core.locks import only_one
+from halab.core.locks import lock_or_refuse
 from halab.core.paths import IN_CHECKOUT, WRITABLE
 from halab.lab.lab import current
 from halabctl.jupyter import hub_account
@@ -48,7 +48,10 @@ def main() -> int:
     os.environ |= {"SUDO_GID": str(user.pw_gid), "HALAB_NAME": f"hub-{user.pw_uid}"}
     os.environ.setdefault("HALAB_CONFIG", CONFIG)
 
-    with only_one(Path(f"/run/{os.environ['HALAB_NAME']}.lock"), "a server"), _port(hub) as port:
+    with (
+        lock_or_refuse(Path(f"/run/{os.environ['HALAB_NAME']}.lock"), "a server"),
+        _port(hub) as port,
+    ):
         for shared in WRITABLE if IN_CHECKOUT else ():
             shared.mkdir(exist_ok=True)  # while it is root's, each lab gets its own
         try:
@@ -58,7 +61,9 @@ def main() -> int:
             for number in (signal.SIGINT, signal.SIGTERM):
                 signal.signal(number, signal.SIG_IGN)
             end = "stop" if current().settings.capabilities.private_host else "down"
-            subprocess.run(python("halab", end), stdin=subprocess.DEVNULL, check=False)
+            subprocess.run(
+                build_python_command("halab", end), stdin=subprocess.DEVNULL, check=False
+            )
 
 
 def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.socket) -> int:
@@ -69,7 +74,7 @@ def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.
         name = hub_account.set_lab_aside(host)
         print(f"halab: the lab of an earlier account with this user id is now {name}", flush=True)
     subprocess.run([*hub_account.as_user(user), "mkdir", "--parents", str(folder)], check=True)
-    up = python("halab", "up", "--empty", "--work", str(folder))
+    up = build_python_command("halab", "up", "--empty", "--work", str(folder))
     if code := subprocess.run(up, check=False).returncode:
         return code
     hub_account.record_token(host, token)
@@ -102,7 +107,10 @@ def _proxy(user: pwd.struct_passwd, hub: dict[str, str], path: Path) -> Iterator
 
     If the proxy ends, this program ends too.
     """
-    command = [*hub_account.as_user(user), *python("halabctl.jupyter.hub_proxy", str(path))]
+    command = [
+        *hub_account.as_user(user),
+        *build_python_command("halabctl.jupyter.hub_proxy", str(path)),
+    ]
     env = {**os.environ, **hub, "HOME": user.pw_dir}
     with subprocess.Popen(command, env=env, cwd=user.pw_dir) as process:
 

@@ -25,8 +25,8 @@ from typing import NoReturn
 from urllib.parse import urlsplit
 
 from halab.core import student_files
-from halab.core.command import python
-from halab.core.errors import HalabError, UsageError, from_os_error
+from halab.core.command import build_python_command
+from halab.core.errors import HalabError, UsageError, convert_os_error
 from halab.core.files import refuse_untrusted, write_text
 from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
@@ -67,7 +67,7 @@ def main() -> NoReturn:
     log = os.open(own / LOG, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     os.dup2(log, 1)
     os.dup2(log, 2)
-    command = python("jupyterlab", f"--ServerApp.sock={sockets / SOCKET}")
+    command = build_python_command("jupyterlab", f"--ServerApp.sock={sockets / SOCKET}")
     os.execve(sys.executable, command, _environment(own, sockets, token))
 
 
@@ -153,7 +153,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
 def _provide_page(path: Path, text: str) -> str:
     """Write a page, unless we have nothing new for it. Returns a sentence about a copy, if any."""
     content = text.encode()
-    if path.is_file() and path.stat().st_size and student_files.is_noted(path, content):
+    if path.is_file() and path.stat().st_size and student_files.is_written_by_halab(path, content):
         return ""  # the student's notes stay where they are
     kept = student_files.write(path, content)
     return f"`{path.name}` was updated. Your old copy is `{kept.name}`." if kept else ""
@@ -268,7 +268,7 @@ def _live_picture() -> dict:
     return {
         "command": [
             *("setpriv", "--pdeathsig", "TERM"),
-            *python("halabctl.jupyter.live.live_picture", "{unix_socket}"),
+            *build_python_command("halabctl.jupyter.live.live_picture", "{unix_socket}"),
         ],
         "unix_socket": True,
         "timeout": seconds(30),
@@ -314,6 +314,6 @@ if __name__ == "__main__":
     try:
         main()
     except (HalabError, OSError) as failure:
-        error = from_os_error(failure) if isinstance(failure, OSError) else failure
+        error = convert_os_error(failure) if isinstance(failure, OSError) else failure
         print(f"halab: {error}", file=sys.stderr)
         sys.exit(error.exit_code)

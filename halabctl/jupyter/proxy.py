@@ -22,10 +22,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HostDown, LabError, UsageError
 from halab.core.files import read_text
-from halab.core.locks import held
+from halab.core.locks import is_held
 from halab.core.timeouts import eventually
 from halab.lab.lab import current
 from halabctl.jupyter import closed_page
@@ -189,7 +189,7 @@ class _Server:
         browser until the user presses Ctrl-C or opens JupyterLab again. JupyterHub has a page of
         its own for that.
         """
-        inner = python(
+        inner = build_python_command(
             "halabctl.jupyter.jupyterlab",
             str(self.folder),
             str(self.sockets),
@@ -202,7 +202,7 @@ class _Server:
         # SIGINT from it, because it shuts its kernels down only on the SIGTERM that we send.
         process = await asyncio.create_subprocess_exec(
             *("setpriv", "--pdeathsig", "TERM"),
-            *python("halab", "exec", "--", "setsid", *inner),
+            *build_python_command("halab", "exec", "--", "setsid", *inner),
             stdin=asyncio.subprocess.DEVNULL,
             preexec_fn=self.before,
         )
@@ -246,7 +246,7 @@ class _Server:
         Jupyter holds its lock until it has ended.
         """
         eventually(
-            lambda: not held(self.folder / OWN / "lock"),
+            lambda: not is_held(self.folder / OWN / "lock"),
             within="daemon",
             what="JupyterLab ends when asked",
         )

@@ -11,7 +11,7 @@ from typing import get_args
 
 from halab.core.command import run_here
 from halab.core.errors import UsageError
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halab.core.paths import LabPaths
 from halab.core.settings import Settings, load
 from halab.host.lab_host import Host
@@ -33,7 +33,7 @@ def labs(settings: Settings) -> list[Host]:
     """The labs in the folder `state`, running or not, in the order of their names."""
     found = []
     for folder in _children(settings.state):
-        if not LabPaths(folder).are_a_labs:
+        if not LabPaths(folder).holds_a_lab:
             continue
         with suppress(UsageError):  # No lab can have such a name, or the folder is a stranger's.
             found.append(Host(load(name=folder.name)))
@@ -61,7 +61,7 @@ def remove(settings: Settings) -> list[Path]:
     stays mounted below an image: files behind a mount are never removed.
     """
     if settings.cache.is_dir():
-        with lock(settings.cache / BUILDING, lambda: None):
+        with lock_or_wait(settings.cache / BUILDING, lambda: None):
             for path in files(settings):
                 if path.name != BUILDING:
                     remove_tree(path)

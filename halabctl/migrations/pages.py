@@ -30,7 +30,7 @@ def record_untouched(folder: Path, node_name: str) -> None:
         with suppress(OSError, ValueError):  # then the update keeps a copy, if there is a page
             content = (folder / name).read_bytes()
             if digest_page(undo_renamed(content.decode(), node_name)) in digests:
-                student_files.note(folder / name, content)
+                student_files.record_digest(folder / name, content)
 
 
 def digest_page(text: str) -> str:

@@ -11,7 +11,7 @@ import subprocess
 import sysconfig
 from pathlib import Path
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import DeadlinePassed, LabError
 from halab.core.paths import LabPaths
 from halab.core.settings import Settings
@@ -136,7 +136,10 @@ class Daemons:
         """Start the lab's broker. Notebooks reach it when `open_to_notebooks` returns."""
         # An interrupted repair may have left one. A second broker would take its socket away.
         if not Client(paths.starting_broker).answers:
-            self.spawn("broker", *python("halabctl.root_side.broker.verbs", str(paths.folder)))
+            self.spawn(
+                "broker",
+                *build_python_command("halabctl.root_side.broker.verbs", str(paths.folder)),
+            )
 
     def open_to_notebooks(self, paths: LabPaths) -> None:
         """Wait until the broker answers, and give its socket the name that notebooks know.
@@ -154,7 +157,9 @@ class Daemons:
         options = [str(self.settings.outside_address)]
         if self.settings.uplink:
             options.append(RESOLVER)
-        self.spawn("outside", *OUTSIDE, *python("halabctl.root_side.outside_world", *options))
+        self.spawn(
+            "outside", *OUTSIDE, *build_python_command("halabctl.root_side.outside_world", *options)
+        )
         for port in (80, 53):
             self._until_listening("outside", f"{options[0]}:{port}", *OUTSIDE)
 
@@ -168,7 +173,7 @@ class Daemons:
             f"{image}/repo",
             str(saved_clusters.grading_lab_mark(self.settings.paths)),
         )
-        self.spawn("packages", *python("halabctl.root_side.package_server", *options))
+        self.spawn("packages", *build_python_command("halabctl.root_side.package_server", *options))
         self._until_listening("packages", f"{address}:80")
 
     def uplink(self, machine: int) -> None:

@@ -30,7 +30,7 @@ def remove(host: Host) -> None:
 
     Raises UsageError when the folder has something else in it.
     """
-    if host.folder.is_dir() and any(host.folder.iterdir()) and not host.paths.are_a_labs:
+    if host.folder.is_dir() and any(host.folder.iterdir()) and not host.paths.holds_a_lab:
         raise UsageError(
             f"{host.folder} is not the folder of a lab, so it is not removed",
             fix="choose another `state` or another `name`",

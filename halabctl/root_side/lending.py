@@ -4,9 +4,9 @@ import os
 import sys
 from pathlib import Path
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import LabError, UsageError
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.paths import CHECKS, PACKAGE
 from halab.core.timeouts import seconds
 from halab.host.host_record import HostRecord
@@ -28,7 +28,7 @@ def share(host: Host, *folders: Path) -> None:
             _refuse_to_lend(folder)
             _refuse_course(folder, host.record)
         lent_folders.note(host.paths, folders)
-        command = python(
+        command = build_python_command(
             "halabctl.root_side.isolation.student_mounts", str(host.folder), host.student_mounts
         )
         done = run_here(*command, *map(str, folders), timeout=seconds("daemon"), where="host")
@@ -50,7 +50,7 @@ def _refuse_to_lend(folder: Path) -> None:
 
     Also for a link, which `student_mounts` would not follow.
     """
-    home = Path(caller().pw_dir)
+    home = Path(get_calling_user().pw_dir)
     for kept, what in (
         *((code, "halab") for code in CODE),
         (Path(sys.prefix), "halab's Python"),

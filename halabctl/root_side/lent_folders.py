@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from halab.core.errors import LabError, UsageError
-from halab.core.paths import MARK, WRITABLE, LabPaths
+from halab.core.paths import LAB_HOST_MARKER, WRITABLE, LabPaths
 from halab.core.process import Process
 from halab.core.records import read_record, write_record
 from halab.core.settings import load
@@ -37,7 +37,7 @@ def recorded() -> list[Path]:
         with suppress(LabError):
             process = read_record(paths.process_record, Process, fix="")
             # A lab host cannot see the processes of the machine.
-            if MARK.exists() or (process and process.alive):
+            if LAB_HOST_MARKER.exists() or (process and process.alive):
                 found += _lent_to(paths)
     return found
 

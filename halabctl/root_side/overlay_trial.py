@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halabctl.root_side.isolation import idmap
 
 #: Seconds for the trial, which takes a fraction of a second.
@@ -33,7 +33,7 @@ def refused(cache: Path, state: Path) -> str:
             TemporaryDirectory(prefix=".halab-", dir=_existing(cache)) as lower,
             TemporaryDirectory(prefix=".halab-", dir=_existing(state)) as folder,
         ):
-            mounts = python("halabctl.root_side.overlay_trial", lower, folder)
+            mounts = build_python_command("halabctl.root_side.overlay_trial", lower, folder)
             done = run_here("unshare", "--mount", *mounts, timeout=LIMIT)
     except OSError as error:
         return str(error)

@@ -15,7 +15,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.process import pidfd_open
 lazy from halab.core.settings import Settings
 
@@ -28,7 +28,7 @@ _KEPT = {"name", "state", "cache", "mirror", "course", "release", "accel", "time
 def command(settings: Settings) -> list[str]:
     """The command line that replays a hand-in for the student of this lab. It needs root."""
     kept = settings.model_dump_json(include=_KEPT, exclude_none=True)
-    return python("halabctl.cli.replay_service", kept)
+    return build_python_command("halabctl.cli.replay_service", kept)
 
 
 def offer(settings: Settings) -> None:
@@ -36,7 +36,9 @@ def offer(settings: Settings) -> None:
     env, paths, holder = dict(os.environ), settings.paths, pidfd_open(os.getpid())
     if "SUDO_COMMAND" not in env:  # a hub's user has no sudo, and must own no file that root obeys
         env = {name: value for name, value in env.items() if not name.startswith("SUDO_")}
-    waits = python(__name__, str(paths.folder / SOCKET), str(holder), *command(settings))
+    waits = build_python_command(
+        __name__, str(paths.folder / SOCKET), str(holder), *command(settings)
+    )
     with (paths.logs / "broker.log").open("ab") as log:
         orphan = ["setsid", "--fork", *waits]
         subprocess.run(orphan, env=env, stderr=log, pass_fds=[holder], check=True)

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any, Protocol
 lazy from collections.abc import Callable
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import DeadlinePassed, ImageError, LabError, UsageError
-from halab.core.files import private_group
+from halab.core.files import is_private_group
 from halab.core.records import write_record
 from halab.core.timeouts import eventually, seconds
 from halab.host import saved_clusters
@@ -176,7 +176,7 @@ def _new_record(
     owner: pwd.struct_passwd,
     facts: dict[str, Any],
 ) -> HostRecord:
-    settings = host.settings.slowed(float(facts.get("slowness", 1)))
+    settings = host.settings.scale_timeouts(float(facts.get("slowness", 1)))
     versions = {"halab": metadata.version("halab"), "kernel": platform.release()}
     about: dict[str, Any] = {
         "revision": REVISION,
@@ -203,7 +203,7 @@ def _save(host: Host, record: HostRecord, owner: pwd.struct_passwd) -> None:
     path, (uid, gid) = host.paths.host_record, notebook_user(host, owner)
     if host.settings.capabilities.private_host:
         write_record(path, record, owner=(0, 0))  # the owner and notebooks read it, too
-    elif uid != os.geteuid() and private_group(uid, gid):
+    elif uid != os.geteuid() and is_private_group(uid, gid):
         write_record(path, record, mode=0o640, owner=(0, gid))
     else:
         write_record(path, record, mode=0o600, owner=(uid, gid))
@@ -215,7 +215,9 @@ def _launch(host: Host) -> None:
     # The holder has the lock until it has recorded itself: nobody can kill us in between.
     with _log(host).open("wb") as output:
         holder = subprocess.Popen(
-            python("halabctl.root_side.supervisor", str(host.folder), "hold", *map(str, host.lock)),
+            build_python_command(
+                "halabctl.root_side.supervisor", str(host.folder), "hold", *map(str, host.lock)
+            ),
             cwd="/",
             env={name: value for name, value in os.environ.items() if not PROXY.fullmatch(name)},
             stdin=subprocess.DEVNULL,
@@ -245,7 +247,7 @@ def _repair(host: Host, owner: pwd.struct_passwd) -> None:
     """Start the daemons that are gone again: nodes survive them. Make missing folders anew."""
     _require_keys_and_image(host)
     _make_folders(host, owner)
-    command = python("halabctl.root_side.supervisor", str(host.folder), "repair")
+    command = build_python_command("halabctl.root_side.supervisor", str(host.folder), "repair")
     run_here(*command, timeout=seconds("boot"), where="host").check(LabError)
 
 

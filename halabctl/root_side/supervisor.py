@@ -25,9 +25,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from halab.access import http
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import DeadlinePassed, HalabError, LabError
-from halab.core.paths import MARK, LabPaths
+from halab.core.paths import LAB_HOST_MARKER, LabPaths
 from halab.core.process import Process
 from halab.core.records import read_record, write_record
 from halab.core.settings import Settings
@@ -85,7 +85,7 @@ def hold(paths: LabPaths, *lock: int) -> None:
 
     `lock` is the descriptor of the lab's lock. It is released when this process can be found.
     """
-    write_record(paths.process_record, Process.of(os.getpid()))
+    write_record(paths.process_record, Process.from_pid(os.getpid()))
     leave_keyring()
     name, (_, settings) = paths.folder.name, recorded(paths)
     if settings.capabilities.private_host:
@@ -106,7 +106,10 @@ def hold(paths: LabPaths, *lock: int) -> None:
         student_namespaces.enter_network()
     if not settings.capabilities.owns_network:  # nobody in there may change this machine's network
         command[:0] = ["setpriv", "--bounding-set=-net_admin"]
-    os.execvp(command[0], [*command, *python("halabctl.root_side.supervisor", str(paths.folder))])
+    os.execvp(
+        command[0],
+        [*command, *build_python_command("halabctl.root_side.supervisor", str(paths.folder))],
+    )
 
 
 def reap(paths: LabPaths) -> None:
@@ -226,7 +229,7 @@ def repair(paths: LabPaths) -> None:
     record, settings = recorded(paths)
     if os.environ.get(INSIDE) != settings.name:
         cgroups.enter(settings.name)
-        again = python("halabctl.root_side.supervisor", str(paths.folder), "repair")
+        again = build_python_command("halabctl.root_side.supervisor", str(paths.folder), "repair")
         command = Host(settings).command_inside(*again, as_root=True)
         os.execvp(command[0], command)
     daemons = Daemons(paths.logs, settings)
@@ -316,8 +319,8 @@ def _mount_private_folders(paths: LabPaths, settings: Settings) -> None:
         Path(path).mkdir(parents=True, exist_ok=True)
     if settings.bridge_type == "openvswitch":
         _give_switch()
-    MARK.write_text(paths.folder.name)
-    cgroups.separate(MARK.parent)
+    LAB_HOST_MARKER.write_text(paths.folder.name)
+    cgroups.separate(LAB_HOST_MARKER.parent)
     _run("ip", "link", "set", "lo", "up")
 
 
@@ -346,9 +349,9 @@ def _give_switch() -> None:
 
 def _mount_own_run_folder(paths: LabPaths) -> None:
     """Give a lab on this machine itself a folder in /run that goes with the lab host."""
-    MARK.parent.mkdir(exist_ok=True)
-    _run("mount", "-t", "tmpfs", "-o", "mode=755", "halab", str(MARK.parent))
-    MARK.write_text(paths.folder.name)
+    LAB_HOST_MARKER.parent.mkdir(exist_ok=True)
+    _run("mount", "-t", "tmpfs", "-o", "mode=755", "halab", str(LAB_HOST_MARKER.parent))
+    LAB_HOST_MARKER.write_text(paths.folder.name)
 
 
 def _make_outside_world(settings: Settings, daemons: Daemons) -> None:

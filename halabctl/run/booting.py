@@ -54,7 +54,7 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
         with suppress(FileNotFoundError):
             FenceDevice(lab).start(lab.nodes[0].get(fencing.KEY))
     lab_lock.catch_up(lab)
-    progress_events.tell(
+    progress_events.publish(
         progress_events.Step("now", "waiting for pacemaker to start the resources")
     )
     try:

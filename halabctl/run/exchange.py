@@ -22,7 +22,7 @@ def end_practice(lab: Lab, line: Line) -> None:
     if not in_practice(lab):
         line("the lab has your own cluster")
     elif own_number := saved_clusters.before_practice(lab.settings.paths):
-        progress_events.tell(progress_events.Step("now", "booting your own cluster"))
+        progress_events.publish(progress_events.Step("now", "booting your own cluster"))
         _exchange(lab, own_number, by, line)
         booting.resume(lab, lambda text: None)
         line("your own cluster is back")

@@ -34,7 +34,7 @@ lazy from halab.lab.node import Node
 #: The name of an exception, which is all that a kernel sends -> the class that it counts as.
 #: Any other exception, such as a KeyError, comes from the cell's own code, and is the student's.
 ERROR_CLASSES: dict[str, type[HalabError]] = {
-    **error_data.KINDS,
+    **error_data.ERROR_CLASSES,
     "NotThere": NotThere,
     "ClockStepped": ClockStepped,
     "KeyboardInterrupt": DeadlinePassed,  # a run interrupts a cell that takes too long

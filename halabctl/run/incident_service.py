@@ -15,7 +15,7 @@ from types import ModuleType
 
 from halab.core import manifests, progress_events
 from halab.core.errors import LabError, UsageError, as_lab_errors
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from halab.course import clusters, text_layout
@@ -40,7 +40,7 @@ from halabctl.checker import service
 
 def load_outcome() -> ModuleType:
     """Load `checks/incidents/outcome.py`, which knows what counts as solved."""
-    return manifests.code(CHECKS / "incidents/outcome.py")
+    return manifests.import_course_module(CHECKS / "incidents/outcome.py")
 
 
 def make_script(text: str, values: dict[str, str]) -> bytes:
@@ -60,9 +60,9 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
     values = incident.drawn(seed, lab.settings)
     third_node = lab.node(values["THIRD"])
-    progress_events.say("the cluster is healthy")
+    progress_events.report_step("the cluster is healthy")
     load_outcome().prepare(lab, incident.after, lab.node(values["ACTIVE"]))
-    progress_events.say("something goes wrong")
+    progress_events.report_step("something goes wrong")
     started = time.time()
     result = third_node.run(
         "bash", input=make_script(f"{incident.fault}\n{incident.trigger}", values)
@@ -77,11 +77,11 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
             and third_node.run("bash", input=make_script(incident.symptom, values)).ok
         )
 
-    progress_events.say("waiting until somebody notices")
+    progress_events.report_step("waiting until somebody notices")
     eventually(
         shows_symptom, within="resource", every=0.3, what=f"the symptom of {incident.name} shows"
     )
-    progress_events.say("your ticket is on its way")
+    progress_events.report_step("your ticket is on its way")
     settled.let_transition_end(third_node)
     setup_digest = load_outcome().digest_setup(lab)
     with record.changing(lab.settings.paths) as attempts:
@@ -283,7 +283,7 @@ def answer(action: str, name: str, seed: str) -> str | dict:
     if action == "after":
         return find(name).after
     if action in ("start", "check", "explain"):
-        with lock(record.at_work(lab.settings.paths), lambda: None):
+        with lock_or_wait(record.at_work(lab.settings.paths), lambda: None):
             if action == "start":
                 return start(lab, find(name), int(seed))
             attempt = _require_open_attempt(lab)

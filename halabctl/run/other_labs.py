@@ -16,7 +16,7 @@ from typing import IO
 
 import psutil
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.settings import Settings, load
 from halab.core.timeouts import seconds
 from halabctl.root_side import inotify
@@ -97,7 +97,11 @@ def _forward_lines(lines: IO[str], line: Callable[[str], None]) -> None:
 
 def remove(name: str) -> None:
     """Remove a lab, even if a signal ends this process meanwhile."""
-    command = ["timeout", f"{seconds(DOWN_SECONDS):g}", *python("halab", "down", "--yes")]
+    command = [
+        "timeout",
+        f"{seconds(DOWN_SECONDS):g}",
+        *build_python_command("halab", "down", "--yes"),
+    ]
     env = os.environ | {"HALAB_NAME": name}
     subprocess.Popen(command, env=env, stdout=subprocess.DEVNULL).wait()
 

@@ -18,7 +18,7 @@ from nbformat.v4 import new_output
 from papermill.engines import NBClientEngine, NotebookExecutionManager, papermill_engines
 lazy from nbformat import NotebookNode
 
-from halab.core.long_texts import shortened
+from halab.core.long_texts import shorten
 from halabctl.run.outcomes import OUT_OF_TIME
 
 #: The name under which papermill knows this engine.
@@ -54,7 +54,7 @@ class ExecutionManager(NotebookExecutionManager):
         """Note the end of a cell, shorten a very long output, and say if it ran out of time."""
         for output in cell.get("outputs", []):
             if output.output_type == "stream":
-                output.text = shortened(output.text, "run the cell in JupyterLab to see them")
+                output.text = shorten(output.text, "run the cell in JupyterLab to see them")
         limit = self.deadline(cell) if self.deadline and cell.cell_type == "code" else 0
         if limit and time.monotonic() - self._began >= limit:  # `!sleep 999` then shows no error
             text = f"\n{OUT_OF_TIME} after {limit} s\n"

@@ -87,11 +87,11 @@ def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
         )
     if run.names:
         # Replace the last cell's step, because the start of an incident goes on from here.
-        progress_events.tell(progress_events.Step("now", "working"))
+        progress_events.publish(progress_events.Step("now", "working"))
 
 
 def _report_cell(chapter: str, done: int, cells: int) -> None:
-    progress_events.tell(
+    progress_events.publish(
         progress_events.Step("now", f"running {chapter}: cell {done + 1} of {cells}")
     )
 
@@ -107,7 +107,7 @@ def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
         except HalabError as error:
             reason = error.one_line
             # This is a step and no line, because the start of an incident shows only steps.
-            progress_events.say(f"this boot failed: {reason}")
+            progress_events.report_step(f"this boot failed: {reason}")
             lab.down()
     line(f"the snapshot failed twice, so the chapters run again: {reason}")
     return False

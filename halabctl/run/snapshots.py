@@ -97,27 +97,27 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     chapters back.
     """
     name = make_name(done)
-    progress_events.say("copying the nodes' disks")
+    progress_events.report_step("copying the nodes' disks")
     if name in lab.engine.kept_disks():
         lab.engine.restore_disks(name)
     else:
         _take_from_cache(lab, name)
     lab.each(lambda node: node.define())
-    progress_events.say("booting the nodes")
+    progress_events.report_step("booting the nodes")
     lab.up(line)
     chapter_manifests = chapters.way_to(done[-1].stem)
     # The chapter's own code may have the hooks `booted` and `restored`.
     code_file = chapter_manifests[-1].code
-    code = manifests.code(code_file) if code_file.exists() else None
+    code = manifests.import_course_module(code_file) if code_file.exists() else None
     if fence_key := _renew_key(lab, fencing.KEY):
-        progress_events.say("starting the fence device and the cluster")
+        progress_events.report_step("starting the fence device and the cluster")
         FenceDevice(lab).start(fence_key)
         # A new key can split a running cluster for a moment, and this one would then fence a node.
         # Its nodes wait after a boot, so corosync has seldom started yet.
         _renew_key(lab, _AUTHKEY)
         lab.each(lambda node: node.check_output(_RESTART_IF_RUNNING))
         getattr(code, "booted", _start_at_once)(lab)
-    progress_events.say(f"waiting until all is as at the end of {done[-1].stem}")
+    progress_events.report_step(f"waiting until all is as at the end of {done[-1].stem}")
     eventually(
         lambda: not health.list_missing_results(lab, done[-1].stem),
         within="election",

@@ -19,7 +19,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.host import cgroup_tree
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records.results import Results
@@ -58,7 +58,9 @@ def measure(folder: Path, students: int, labs: int, dask: bool) -> Run:
     for number in range(students):
         (folder / "in" / f"student-{number:02d}").mkdir(parents=True)
         SAMPLES["everything-right"].write(folder / "in" / f"student-{number:02d}")
-    argv = python("halab", "grade", str(folder / "in"), f"--out={folder / 'out'}", "--json")
+    argv = build_python_command(
+        "halab", "grade", str(folder / "in"), f"--out={folder / 'out'}", "--json"
+    )
     env, watch = dict(os.environ), Watch()
     with ExitStack() as stack:
         if dask:

@@ -12,7 +12,7 @@ from datetime import date
 
 import psutil
 
-from halab.core.command import python, run_here
+from halab.core.command import build_python_command, run_here
 from halab.core.errors import LabError
 from tools import inputs
 
@@ -48,7 +48,7 @@ def halab(*argv: str, lab: str = LAB, deadline: float = DEADLINE, **settings: ob
     `settings` are those of `halab.core.settings`: `nodes=5`.
     """
     given = [f"HALAB_{key.upper()}={value}" for key, value in settings.items()]
-    command = ["env", f"HALAB_NAME={lab}", *given, *python("halab", *argv)]
+    command = ["env", f"HALAB_NAME={lab}", *given, *build_python_command("halab", *argv)]
     done = run_here(*command, timeout=deadline)
     if not done.ok:
         said = (done.stderr.strip() or done.stdout.strip())[-300:]

@@ -17,7 +17,7 @@ import psutil
 import pytest
 from playwright.sync_api import Browser
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.settings import load
 from halab.core.timeouts import eventually
 from halabctl.jupyter import jupyterlab
@@ -133,7 +133,7 @@ def served(browser, tmp_path_factory) -> Iterator[tuple[Desk, Overview]]:
         with socket.socket() as link:
             return link.connect_ex(address) == 0
 
-    command = python("jupyterlab", "--ip=127.0.0.1", f"--port={address[1]}")
+    command = build_python_command("jupyterlab", "--ip=127.0.0.1", f"--port={address[1]}")
     with subprocess.Popen(command, env=env, cwd=folder, stdin=subprocess.DEVNULL) as server:
         try:
             eventually(listens, within="boot")
@@ -144,5 +144,9 @@ def served(browser, tmp_path_factory) -> Iterator[tuple[Desk, Overview]]:
             server.terminate()
             server.wait()
             own_lab = {"HALAB_NAME": settings.name, "HALAB_STATE": str(top / "state")}
-            subprocess.run(python("halab", "down", "--yes"), env=os.environ | own_lab, check=False)
+            subprocess.run(
+                build_python_command("halab", "down", "--yes"),
+                env=os.environ | own_lab,
+                check=False,
+            )
             shutil.rmtree(overview.grades, ignore_errors=True)

@@ -17,7 +17,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.settings import load
 from halab.course.incident_files import catalogue, filled, find
 from tests.sampling import ON_CONTAINERS, sample
@@ -30,7 +30,7 @@ RESULTS = Sweep("incident")
 def halab(lab, *words, timeout=7200):
     """Run a command on a lab. Both streams of its output are in `stdout`."""
     return subprocess.run(
-        python("halab", *words),
+        build_python_command("halab", *words),
         env=os.environ | {"HALAB_NAME": lab},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,

@@ -31,7 +31,7 @@ from pathlib import Path
 
 from halab.cluster import fencing
 from halab.core import manifests
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
 from halab.course import bookmarks, clusters, exercises, outlines
@@ -283,7 +283,7 @@ def lead(journey: str, asked: argparse.Namespace) -> list[str]:
     while place:
         options = ["--led", COMMAND, *place, "--to", asked.last, "--interrupt", *asked.interrupt]
         inner = [sys.executable, "-m", "tests.journeys", journey, *options]
-        command, place = python("halab", "exec", "--", *inner), []
+        command, place = build_python_command("halab", "exec", "--", *inner), []
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
             for line in process.stdout or ():
                 if line.startswith(GO_ON):
@@ -295,8 +295,8 @@ def lead(journey: str, asked: argparse.Namespace) -> list[str]:
         if process.returncode:
             return [*faults, f"it has ended with exit status {process.returncode}"]
         if place:
-            subprocess.run(python("halab", "stop"), check=True)
-            subprocess.run(python("halab", "up", "--empty"), check=True)
+            subprocess.run(build_python_command("halab", "stop"), check=True)
+            subprocess.run(build_python_command("halab", "up", "--empty"), check=True)
     return faults
 
 

@@ -16,7 +16,7 @@ import nbformat
 import psutil
 import pytest
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.timeouts import eventually
 from halabctl.classroom.records.results import Results
 from tests.live import dask_programs
@@ -41,7 +41,7 @@ def grade(folder: Path, *options: str, env: dict[str, str] | None = None, status
     download = [] if "--regrade" in options else [str(folder / "in")]
     argv = ["grade", *download, "--out", str(folder / "out"), *options]
     done = subprocess.run(
-        python("halab", *argv),
+        build_python_command("halab", *argv),
         env=os.environ | (env or {}),
         capture_output=True,
         text=True,
@@ -55,7 +55,9 @@ def grade(folder: Path, *options: str, env: dict[str, str] | None = None, status
 def start(folder: Path, *options: str, state: Path) -> subprocess.Popen[str]:
     """Start to grade the hand-ins in a folder, with labs that keep their state in `state`."""
     return subprocess.Popen(
-        python("halab", "grade", str(folder / "in"), f"--out={folder / 'out'}", *options),
+        build_python_command(
+            "halab", "grade", str(folder / "in"), f"--out={folder / 'out'}", *options
+        ),
         env=os.environ | {"HALAB_STATE": str(state)},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -15,7 +15,7 @@ from tests.incidents.__main__ import expect, halab
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("image")]
 LAB, NAME = f"exam-{os.getpid()}", "09-exam"
-exam = manifests.code(CHECKS / "ch09_exam/chapter_09.py")
+exam = manifests.import_course_module(CHECKS / "ch09_exam/chapter_09.py")
 STUDENTS = ("s5", "s2", "s1")
 
 

@@ -12,7 +12,7 @@ import httpx
 import pytest
 from websocket import create_connection
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.timeouts import eventually
 from halabctl.jupyter import proxy
 from tests.live import hubs
@@ -41,7 +41,9 @@ def jupyterlab() -> Iterator[Path]:
     # pytest's folders can be too long for a socket. A terminal's shell writes its history late.
     with TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         url = f"/user/{OWNER}"
-        command = python("halabctl.jupyter.jupyterlab", f"{folder}/work", folder, url, "student")
+        command = build_python_command(
+            "halabctl.jupyter.jupyterlab", f"{folder}/work", folder, url, "student"
+        )
         env = {**os.environ, "HALAB_STATE": folder, "HOME": folder}
         path = Path(folder, proxy.SOCKET)
         with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL) as process:
@@ -55,7 +57,7 @@ def jupyterlab() -> Iterator[Path]:
 @pytest.fixture(scope="module")
 def hub(jupyterlab: Path) -> Iterator[httpx.Client]:
     """A hub on which the owner's server runs."""
-    command = python("halabctl.jupyter.hub_proxy", str(jupyterlab))
+    command = build_python_command("halabctl.jupyter.hub_proxy", str(jupyterlab))
     folder = jupyterlab.parent
     with hubs.running(folder, CONFIG.format(folder=folder, command=command)) as client:
         hubs.start(client, OWNER)

@@ -10,7 +10,7 @@ import nbformat
 import pytest
 
 from halab.core import manifests
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.paths import CHECKS
 from halab.core.settings import Settings
 from halabctl.editions import student_edition
@@ -75,7 +75,10 @@ def test_no_shortcut_passes_and_the_own_cluster_returns_after_a_reboot(own):
 
 
 def test_an_interrupted_start_loses_nothing(own):
-    command, env = python("halab", "incident", "start"), os.environ | {"HALAB_NAME": LAB}
+    command, env = (
+        build_python_command("halab", "incident", "start"),
+        os.environ | {"HALAB_NAME": LAB},
+    )
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, env=env, **pipes) as start:
         assert any("building a healthy cluster" in line for line in start.stdout)
@@ -90,7 +93,9 @@ def test_a_teacher_replays_the_repairs_and_a_hand_in_cannot_read_ours(image, tmp
     halab(LAB, "down", "--yes")
     name = "08-incidents"
     notebook = student_edition.student_chapter(student_edition.read(name), name)
-    repairs = manifests.code(CHECKS / "ch08_incidents/chapter_08.py").solutions(Settings())
+    repairs = manifests.import_course_module(CHECKS / "ch08_incidents/chapter_08.py").solutions(
+        Settings()
+    )
     for cell in notebook.cells:
         if cell.id == "08-15":
             cell.source = "guess = halab.predict(helps=True)"

@@ -18,7 +18,9 @@ AFTER_PAGE = (
 
 
 def spec(lab):
-    return manifests.code(CHECKS / "ch09_exam/chapter_09.py").specification(lab.settings)
+    return manifests.import_course_module(CHECKS / "ch09_exam/chapter_09.py").specification(
+        lab.settings
+    )
 
 
 def spares(lab):

@@ -28,7 +28,7 @@ def fault_of(lab, name, victim=None):
 @contextmanager
 def started_again(lab, exercise, other_seed=False):
     """Start the incident of an exercise. Afterwards the record has the solved attempt again."""
-    name, seed = manifests.code(CHECKS / "ch08_incidents/chapter_08.py").drawn(
+    name, seed = manifests.import_course_module(CHECKS / "ch08_incidents/chapter_08.py").drawn(
         lab.settings, exercise
     )
     before = record.attempts(lab.settings.paths)

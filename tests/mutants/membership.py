@@ -14,7 +14,7 @@ RESTART = "systemctl reset-failed corosync-qdevice; systemctl restart corosync-q
 
 
 def chapter():
-    return manifests.code(CHECKS / "ch13_membership/chapter_13.py")
+    return manifests.import_course_module(CHECKS / "ch13_membership/chapter_13.py")
 
 
 @contextmanager

@@ -21,7 +21,7 @@ NO_WAIT = r"s/two_node: 1/&\n    wait_for_all: 0/"
 
 
 def pair():
-    return manifests.code(CHECKS / "common/pair.py")
+    return manifests.import_course_module(CHECKS / "common/pair.py")
 
 
 @contextmanager

@@ -76,7 +76,9 @@ def once_for_ours(read: Callable) -> Callable:
 def the_checkout_is_read_once() -> Iterator[None]:
     """No test changes the checkout. Files in other places are read anew, as usual."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(manifests, "_contents", once_for_ours(manifests._contents))
+        patch.setattr(
+            manifests, "_read_raw_manifests", once_for_ours(manifests._read_raw_manifests)
+        )
         patch.setattr(notebook_file, "load", once_for_ours(notebook_file.load))
         patch.setattr(course_digest, "_of_file", once_for_ours(course_digest._of_file))
         files = course_digest.files
@@ -87,7 +89,7 @@ def the_checkout_is_read_once() -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def past_the_guard(monkeypatch):
     """Let halab try to connect, as in a lab host. `no_network` refuses real connections."""
-    monkeypatch.setattr(network_guard, "MARK", Path("/"))
+    monkeypatch.setattr(network_guard, "LAB_HOST_MARKER", Path("/"))
 
 
 @pytest.fixture(autouse=True)

@@ -11,7 +11,7 @@ from halab.cluster.pacemaker import Status
 from halab.core import manifests
 from halab.core.paths import CHECKS
 
-boot_delay = manifests.code(CHECKS / "common/boot_delay.py")
+boot_delay = manifests.import_course_module(CHECKS / "common/boot_delay.py")
 CAPTURED = Path(__file__).parent / "captured" / "trixie"
 JOBS, COMMANDS = ((CAPTURED / f"boot-{name}.txt").read_text() for name in ("jobs", "delay"))
 FENCED = Status("two", True, ("three", "two"), (), (), {}, (), (), ())
@@ -101,7 +101,7 @@ def test_damaged_output_raises_nothing_and_names_no_other_unit():
     ids=["equal", "a head start", "one is ahead", "no delay"],
 )
 def test_the_exam_releases_all_nodes_only_from_equal_sleeps(monkeypatch, polls, queued, release):
-    drills = manifests.code(CHECKS / "ch09_exam/exam_drills.py")
+    drills = manifests.import_course_module(CHECKS / "ch09_exam/exam_drills.py")
     monkeypatch.setattr(drills.boot_delay, "is_queued", lambda node: queued)
     answers = iter(polls)
     lab = SimpleNamespace(each=lambda do, nodes: dict(zip(nodes, next(answers), strict=True)))

@@ -8,7 +8,7 @@ import pytest
 from halab.core import manifests
 from halab.core.paths import CHECKS
 
-proxies = manifests.code(CHECKS / "ch11_load_balancing/proxies.py")
+proxies = manifests.import_course_module(CHECKS / "ch11_load_balancing/proxies.py")
 
 
 class Cluster:

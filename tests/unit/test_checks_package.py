@@ -33,7 +33,7 @@ def graded(names, path, **options):
 
 
 def test_the_top_has_a_folder_for_each_chapter_and_two_more():
-    chapters = [our_checks.folder_of(name) for name in manifests.read(NOTEBOOKS)]
+    chapters = [our_checks.get_chapter_folder(name) for name in manifests.read(NOTEBOOKS)]
     assert sorted({file.parent for file in FILES}) == [
         CHECKS,
         *chapters,
@@ -44,8 +44,8 @@ def test_the_top_has_a_folder_for_each_chapter_and_two_more():
 
 @pytest.mark.parametrize("file", sorted(CHECKS.glob("*/*.py")), ids=lambda file: file.stem)
 def test_a_file_imports_under_its_qualified_name_and_uses_no_bare_one(file):
-    module = manifests.code(file)
-    assert our_checks.file_of(module.__name__) == Path(module.__file__) == file
+    module = manifests.import_course_module(file)
+    assert our_checks.get_module_file(module.__name__) == Path(module.__file__) == file
     imported = set()
     for node in ast.walk(ast.parse(file.read_text())):
         if isinstance(node, ast.Import):
@@ -81,7 +81,7 @@ def test_an_added_folder_or_package_replaces_none_of_our_modules(tmp_path, monke
     for name in ("__init__.py", "facts.py", "facts/__init__.py"):
         (tmp_path / "common" / name).touch()
     monkeypatch.setattr(our_checks, "CHECKS", tmp_path)
-    find = our_checks.Package().find_spec
+    find = our_checks.PackageFinder().find_spec
     assert find("halab.our_checks.common", []).origin is None
     assert find("halab.our_checks.common.facts", []).origin == str(tmp_path / "common/facts.py")
 

@@ -15,7 +15,10 @@ from halab.lab.lab import Lab
 from tests import listing
 
 checks = listing.modules()["12-database"]
-writer, standbys = manifests.code(CHECKS / "ch12_database/writer.py"), checks.standbys
+writer, standbys = (
+    manifests.import_course_module(CHECKS / "ch12_database/writer.py"),
+    checks.standbys,
+)
 hba, logins = standbys.hba, standbys.logins
 
 
@@ -32,7 +35,7 @@ def test_a_server_that_asks_for_a_password_is_a_finding(method, data, monkeypatc
 
 
 def test_a_primary_with_another_name_is_the_students_mistake(settings, monkeypatch):
-    database = manifests.code(CHECKS / "ch12_database/database.py")
+    database = manifests.import_course_module(CHECKS / "ch12_database/database.py")
     monkeypatch.setattr(database, "query", lambda *_: [["17/main"]])
     with pytest.raises(StudentError, match="its cluster_name is '17/main'"):
         checks.chapter_12.primary(Lab(settings))

@@ -16,9 +16,9 @@ from halab.core.timeouts import eventually
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-chapter = manifests.code(CHECKS / "ch12_database/chapter_12.py")
+chapter = manifests.import_course_module(CHECKS / "ch12_database/chapter_12.py")
 database, failover, power_failure = (
-    manifests.code(CHECKS / f"ch12_database/{name}.py")
+    manifests.import_course_module(CHECKS / f"ch12_database/{name}.py")
     for name in ("database", "failover", "power_failure")
 )
 

@@ -12,7 +12,7 @@ from halab.our_checks.common import stonith
 from tests import listing
 
 checks = listing.modules()["07-fencing"]
-tools = manifests.code(CHECKS / "ch07_fencing/chapter_07.py")
+tools = manifests.import_course_module(CHECKS / "ch07_fencing/chapter_07.py")
 DEVICE = {"pcmk_reboot_action": "off"}
 
 

@@ -14,7 +14,7 @@ from halab.core.settings import Settings
 from halab.course import chapters
 
 lanes, writer, database, failover = (
-    manifests.code(CHECKS / f"{name}.py")
+    manifests.import_course_module(CHECKS / f"{name}.py")
     for name in (
         "common/lanes",
         "ch12_database/writer",

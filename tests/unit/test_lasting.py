@@ -14,7 +14,7 @@ from halab.core.timeouts import WAITS
 from halab.grading.expect import Mismatch, require
 from tests import listing
 
-lasting = manifests.code(CHECKS / "incidents/lasting_mistakes.py")
+lasting = manifests.import_course_module(CHECKS / "incidents/lasting_mistakes.py")
 CIB = etree.parse(Path(__file__).parent / "captured/trixie/cib.xml").getroot()
 WAY = list(manifests.read_all())[:7]
 

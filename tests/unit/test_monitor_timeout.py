@@ -11,7 +11,7 @@ from halab.core.paths import CHECKS, NOTEBOOKS
 from halab.core.settings import Settings
 from halabctl.editions import student_edition
 
-checks = manifests.code(CHECKS / "ch06_drills/test_06_drills.py")
+checks = manifests.import_course_module(CHECKS / "ch06_drills/test_06_drills.py")
 #: The timeout that a monitor without its own has after chapter 05, in ms.
 INHERITED = 240_000
 

@@ -34,7 +34,7 @@ def rows(page, heading):
 def imported(module, name):
     if module == "halab":
         return getattr(halab, name)
-    our_checks.offer_bare_names(CHECKS)  # as for a teacher's code
+    our_checks.add_import_folders(CHECKS)  # as for a teacher's code
     return getattr(__import__(module, fromlist=[name]), name)
 
 

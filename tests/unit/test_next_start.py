@@ -11,7 +11,7 @@ from halab.core import manifests
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 
-next_start = manifests.code(CHECKS / "ch11_load_balancing/next_start.py")
+next_start = manifests.import_course_module(CHECKS / "ch11_load_balancing/next_start.py")
 CAPTURED = Path(__file__).parent / "captured" / "trixie"
 DUMP = (CAPTURED / "keepalived.data").read_text()
 SOCKETS = (CAPTURED / "ss-balancer.txt").read_text()

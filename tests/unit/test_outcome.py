@@ -19,7 +19,7 @@ from halabctl.checker import runner
 from tests import listing
 from tests.unit.halabctl.classroom.facts import FACTS
 
-outcome = manifests.code(CHECKS / "incidents/outcome.py")
+outcome = manifests.import_course_module(CHECKS / "incidents/outcome.py")
 BASIC, FURTHER = "07-fencing", "12-database"
 NAMES = ("one", "two", "three")
 HEALTHY = Status("one", True, NAMES, (), (), {"WebSite": ("one",)}, (), (), ())
@@ -458,7 +458,7 @@ def test_a_cleanup_changes_the_state_but_not_the_setup(lab):
 def own_chapter(folder, monkeypatch, record):
     (folder / "50-mail.ipynb").touch()
     (folder / "50-mail.toml").write_text(record)
-    monkeypatch.setattr(manifests, "own_folders", lambda: [folder])
+    monkeypatch.setattr(manifests, "list_teacher_folders", lambda: [folder])
     return "50-mail"
 
 
@@ -549,7 +549,7 @@ def test_a_long_line_keeps_its_start_and_the_match(lab):
 
 def test_the_quiet_checks_are_counted_but_not_named(monkeypatch):
     def run(names, only=()):
-        progress_events.tell(progress_events.Step("verdict", "failed: the cause", of_check=True))
+        progress_events.publish(progress_events.Step("verdict", "failed: the cause", of_check=True))
         return []
 
     monkeypatch.setattr(outcome, "_run_checks", run)

@@ -16,8 +16,8 @@ from halab.desk.drill_timeline import describe
 from halab.drills.history import History, Sample
 from halab.lab.observations import Observation
 
-story = manifests.code(CHECKS / "common/drill_progress.py")
-Writer = manifests.code(CHECKS / "ch12_database/writer.py").Writer
+story = manifests.import_course_module(CHECKS / "common/drill_progress.py")
+Writer = manifests.import_course_module(CHECKS / "ch12_database/writer.py").Writer
 LAB = SimpleNamespace(virtual_ip="127.0.0.1")
 
 
@@ -60,8 +60,8 @@ def test_onlooker_marks_actions_and_never_fails_a_drill(broken, offered, monkeyp
         story.http, "fetch_once", lambda *_: asked.append(1) or ("pacemaker01", True)
     )
     with story.record_timeline(LAB):
-        progress_events.say("crashing pacemaker01")
-        progress_events.say("pacemaker01 is fenced after 4 s")
+        progress_events.report_step("crashing pacemaker01")
+        progress_events.report_step("pacemaker01 is fenced after 4 s")
         before = len(asked)
         eventually(lambda: broken == "start" or len(asked) > before + 1, within=10)
     marks = [text for history in offered for _, text in history.marks]

@@ -14,7 +14,7 @@ from html import escape
 from nbformat import NotebookNode
 from nbformat.v4 import new_markdown_cell
 
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 
 from . import DIAGRAMS
 
@@ -28,7 +28,7 @@ CELL = """\
 def source(name: str) -> str:
     """Return the text of the cell that shows a diagram. Raises UsageError for an unknown name."""
     if name not in DIAGRAMS:
-        raise unknown("diagram", name, DIAGRAMS)
+        raise make_unknown_name_error("diagram", name, DIAGRAMS)
     canvas = DIAGRAMS[name]()
     return CELL.format(words=escape(canvas.words), data=b64encode(canvas.svg().encode()).decode())
 

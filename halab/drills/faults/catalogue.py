@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Literal
 
-from halab.core.errors import unknown
+from halab.core.errors import make_unknown_name_error
 from halab.drills import faults
 from halab.drills.faults import Fault, processes
 from halab.drills.node_repair import PACEMAKER
@@ -274,7 +274,7 @@ NEED_PROCESSES = ("service-killed", "service-frozen")
 def find(name: str) -> Entry:
     """Return the fault of that name. Raises UsageError for an unknown name."""
     if name not in FAULTS:
-        raise unknown("fault", name, [*FAULTS, GO_LIVE], see="halab drill")
+        raise make_unknown_name_error("fault", name, [*FAULTS, GO_LIVE], see="halab drill")
     return FAULTS[name]
 
 

@@ -12,7 +12,7 @@ The node is also repaired if the block raises, or if you interrupt it.
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from halab.core.errors import LabError, unknown
+from halab.core.errors import LabError, make_unknown_name_error
 from halab.drills.node_repair import DAEMONS, repair_after
 lazy from halab.lab.node import Node
 
@@ -60,7 +60,7 @@ def _pids(node: Node, daemon: str) -> str:
     Raises UsageError for an unknown daemon, LabError if the daemon does not run."""
     known = (*DAEMONS, "apache2")
     if daemon not in known:
-        raise unknown("daemon", daemon, known)
+        raise make_unknown_name_error("daemon", daemon, known)
     found = node.run("pidof %s", daemon).stdout.split()
     if not found:
         raise LabError(f"{daemon} does not run on {node.name}", fix="halab status")

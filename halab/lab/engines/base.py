@@ -15,7 +15,7 @@ from typing import Any
 
 from halab.access import console
 from halab.access.hypervisor import Hypervisor
-from halab.core.capabilities import Capabilities, NodeState, refused
+from halab.core.capabilities import Capabilities, NodeState, make_unsupported_error
 from halab.core.errors import LabError, UsageError
 from halab.lab.disk_files import disk_files
 lazy from halab.access.addresses import Place
@@ -239,4 +239,4 @@ class Engine(ABC):
         )
 
     def _refused(self, what: str) -> UsageError:
-        return refused(self.host.settings.engine, what)
+        return make_unsupported_error(self.host.settings.engine, what)

@@ -15,7 +15,7 @@ from halab.access.addresses import Place
 from halab.access.hypervisor import Hypervisor
 from halab.core.capabilities import NodeState
 from halab.core.errors import UsageError
-from halab.core.locks import only_one
+from halab.core.locks import lock_or_refuse
 from halab.host import student_side
 from halab.host.broker import Client
 from halab.host.lab_host import LIBVIRT_READ_ONLY
@@ -90,7 +90,9 @@ class Brokered(Engine):
         """Open the machine's console, while the block runs. Raises UsageError if it is in use."""
         with ExitStack() as stack:
             try:  # libvirt would give a container's console to both, and each half of its output
-                stack.enter_context(only_one(self.host.paths.locks / f"{node.name}.console", ""))
+                stack.enter_context(
+                    lock_or_refuse(self.host.paths.locks / f"{node.name}.console", "")
+                )
             except UsageError:
                 raise UsageError(
                     f"the console of {node.name} is in use",

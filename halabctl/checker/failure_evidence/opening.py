@@ -5,7 +5,7 @@ The cause may be an invisible character, a dead daemon, a failed operation or an
 
 import re
 
-from halab.core.plain_values import NODE, listed
+from halab.core.plain_values import NODE_NAME, listed
 from halab.grading import invisible
 from halab.grading.verdict_parts import Evidence, Parts, Row
 from halabctl.checker.failure_evidence.daemon_errors import Failure
@@ -77,7 +77,7 @@ def _concerns_resource(parts: Parts, failure: Failure) -> bool:
     A resource's failure may be old, so it explains no other verdict.
     """
     text = " ".join([parts.sentence, parts.expected, *map(str, parts.observed)])
-    node_names = set(NODE.findall(text) or failure.nodes)
+    node_names = set(NODE_NAME.findall(text) or failure.nodes)
     return _has_name(text, failure.subject) and not node_names.isdisjoint(failure.nodes)
 
 
@@ -94,7 +94,7 @@ def _open_with_failure(parts: Parts, failure: Failure) -> Parts:
 
 def _is_about(sentence: str, failure: Failure) -> bool:
     """Tell whether a sentence's first node has this failure, or else it names what has failed."""
-    node_names = NODE.findall(sentence)
+    node_names = NODE_NAME.findall(sentence)
     return node_names[0] in failure.nodes if node_names else failure.subject in sentence
 
 

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 lazy import nbgrader.api
 
-from halab.core.errors import UsageError, unknown
+from halab.core.errors import UsageError, make_unknown_name_error
 from halab.grading.export import into_gradebook
 from halab.grading.report import CREDIT
 from halabctl.checker.export import as_sheet, escape_formulas, format_csv_line
@@ -175,7 +175,7 @@ def _choose_canvas_column(
             columns[match[1]] = column
     if assignment is not None:
         if assignment not in columns:
-            raise unknown("assignment", assignment, columns)
+            raise make_unknown_name_error("assignment", assignment, columns)
         return columns[assignment]
     if default in columns:
         return columns[default]

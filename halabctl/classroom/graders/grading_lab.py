@@ -7,9 +7,9 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import LabError, StudentError
-from halab.core.files import caller, open_file
+from halab.core.files import get_calling_user, open_file
 from halab.core.settings import load
 from halab.core.timeouts import seconds
 from halab.course import chapters
@@ -151,7 +151,11 @@ class GradingLab:
         `confined`: the limits of the lab are also those of the command. `inside`: start it on the
         machine's side, which saves the start of a second Python. Raises HostDown.
         """
-        command = self._build_inside_command("halab", *argv) if inside else python("halab", *argv)
+        command = (
+            self._build_inside_command("halab", *argv)
+            if inside
+            else build_python_command("halab", *argv)
+        )
         with (self.folder / "log").open("a") as log:
             log.write(f"$ halab {' '.join(argv)}\n")
             log.flush()
@@ -179,7 +183,7 @@ class GradingLab:
 
     def _build_inside_command(self, module: str, *argv: str) -> list[str]:
         """Return the command line that runs a module on the machine's side. Raises HostDown."""
-        return self.host.command_inside(*python(module, *argv), as_root=True)
+        return self.host.command_inside(*build_python_command(module, *argv), as_root=True)
 
     def join_limits(self) -> None:
         """Give this process the lab's limits, and one for files: notebooks can write to the log."""
@@ -237,7 +241,7 @@ class GradingLab:
             path[1:] for manifest in chapters.all_manifests().values() for path in manifest.evidence
         ]
         for node in nodes:
-            ssh = python("halab", "ssh", node, " ".join([PACK_NODE_FILES, *paths]))
+            ssh = build_python_command("halab", "ssh", node, " ".join([PACK_NODE_FILES, *paths]))
             packed = self._capture_output(self.host.command_inside(*ssh, as_root=False))
             (self.folder / f"{node}.tar.gz").write_bytes(packed)
 
@@ -280,7 +284,7 @@ def _has_begun(executed: Path) -> bool:
 
 def write_folder(folder: Path, files: dict[str, str]) -> None:
     """Make a folder with these files. It belongs to the user who called halab, as the lab does."""
-    user = caller()
+    user = get_calling_user()
     folder.mkdir(exist_ok=True)
     os.chown(folder, user.pw_uid, user.pw_gid)
     for name, text in files.items():

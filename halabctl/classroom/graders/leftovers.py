@@ -6,7 +6,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halabctl.run import other_labs
 
 #: A lab of `grade_one` has a job's digest in its name, and the trial lab of `dask_worker` has
@@ -39,4 +39,4 @@ def remove_labs() -> list[str]:
 
 def _list_possible_owners() -> tuple[int, int]:
     """Return who may own a temporary folder: root makes it, and gives it to the caller."""
-    return os.geteuid(), caller().pw_uid
+    return os.geteuid(), get_calling_user().pw_uid

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import IO, NamedTuple
 
 from halab.core import manifests
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import DiskFull, LabError
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.settings import load
 from halab.core.timeouts import seconds
 from halabctl.classroom.graders import disk_space, leftovers
@@ -100,13 +100,13 @@ def grade(job: Job, began: Began) -> Graded:
     require_space()
     with tempfile.TemporaryDirectory(prefix=f"halab-grade-{os.getpid()}-") as name:
         folder = Path(name)
-        user = caller()  # halab writes reports as this user
+        user = get_calling_user()  # halab writes reports as this user
         os.chown(folder, user.pw_uid, user.pw_gid)
         (folder / "job.json").write_text(job.model_dump_json())
         # Twice the time, because each chapter may get a second pass.
         deadline = 2 * _compute_deadline([*job.notebooks, *job.passed])
         try:
-            command = python("halabctl.classroom.graders.grade_one", str(folder))
+            command = build_python_command("halabctl.classroom.graders.grade_one", str(folder))
             with (folder / "log").open("a") as log:
                 _run(command, deadline, on_chapter, log)
             outcome = Outcome.model_validate_json((folder / "outcome.json").read_text())

@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import StudentError
 from halabctl.classroom.graders.grading_lab import GradingLab, end_process
 from halabctl.run.outcomes import CELL_SUCCEEDED
@@ -43,7 +43,7 @@ class RemoteKernel:
 def start_kernel(lab: GradingLab, seconds: float) -> Iterator[RemoteKernel]:
     """Give a kernel in a confined lab, which ends with the block. Raises HostDown."""
     process = subprocess.Popen(
-        lab.host.command_inside(*python("halabctl.run.cell_runner")),
+        lab.host.command_inside(*build_python_command("halabctl.run.cell_runner")),
         env=lab.env,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,

@@ -19,9 +19,9 @@ from pathlib import Path
 import nbformat
 
 from halab.core import manifests
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.paths import CHECKS, IN_CHECKOUT, NOTEBOOKS, ROOT, WRITABLE
-from halab.core.settings import config_file
+from halab.core.settings import find_config_file
 from halab.host import saved_clusters
 from halab.host.lab_host import Host
 from halabctl.code_folders import PACKAGES
@@ -55,7 +55,7 @@ def confine(host: Host) -> None:
     for folder in (host.paths.keys, host.paths.progress, host.paths.locks):
         _move_to_memory(host, folder)
     if IN_CHECKOUT:
-        needed = [*_list_code_paths(), config_file(), *WRITABLE, host.folder]
+        needed = [*_list_code_paths(), find_config_file(), *WRITABLE, host.folder]
         _call_in_namespace(mounts, partial(_show_only, ROOT, needed))
     _call_in_namespace(mounts, partial(_hide, [host.paths.desk]))
     _call_in_namespace(mounts, _protect_system)
@@ -95,7 +95,7 @@ def _call_in_namespace[T](namespace: str, work: Callable[[], T]) -> T:
 
 def _mount_for_caller(folder: Path) -> None:
     """Mount an empty tmpfs that belongs to the user who called halab."""
-    user = caller()
+    user = get_calling_user()
     make_folder(folder, (user.pw_uid, user.pw_gid))
     libc.mount_tmpfs(folder, f"{LIMITS},mode=755,uid={user.pw_uid},gid={user.pw_gid}")
 
@@ -158,7 +158,7 @@ def build_edition() -> dict[Path, bytes]:
 
 def _replace_notebooks(files: dict[Path, bytes]) -> None:
     """Cover the folders of the chapters with ones that have only these files."""
-    _hide([NOTEBOOKS, *manifests.own_folders()])
+    _hide([NOTEBOOKS, *manifests.list_teacher_folders()])
     for path, content in files.items():
         make_folder(path.parent)
         path.write_bytes(content)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.records import read_record, write_record
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.hand_ins.roster_file import Student
@@ -53,7 +53,7 @@ class ClassRecord(BaseModel):
 
     def write(self, folder: Path) -> None:
         """Write the record into a folder of results. Raises LabError."""
-        user = caller()
+        user = get_calling_user()
         write_record(folder / "class.json", self, owner=(user.pw_uid, user.pw_gid))
 
     @property

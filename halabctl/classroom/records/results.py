@@ -24,7 +24,7 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.records import read_record, write_record
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records import term_results
@@ -80,7 +80,7 @@ class Results:
 
     def save_held_back_checks(self, checks: dict[str, str]) -> None:
         """Save the teacher's own checks for later commands. Raises LabError."""
-        user = caller()
+        user = get_calling_user()
         write_record(self.held_back_path, checks, owner=(user.pw_uid, user.pw_gid))
         self.held_back_checks = checks
 
@@ -136,7 +136,7 @@ class Results:
 
         Becoming that user for a moment would also concern the threads that start labs (seteuid(2)).
         """
-        user = caller()
+        user = get_calling_user()
         for path in paths:
             os.chown(path, user.pw_uid, user.pw_gid, follow_symlinks=False)
 

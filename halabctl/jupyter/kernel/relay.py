@@ -26,7 +26,7 @@ lazy from ipykernel.ipkernel import IPythonKernel
 lazy from ipykernel.kernelapp import IPKernelApp
 
 from halab.access import network_guard
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.errors import HalabError, HostDown
 from halab.core.settings import PREFIX, load
 from halab.course import clusters
@@ -84,8 +84,8 @@ def _command(*options: str) -> list[str]:
     """The kernel's command, for root. As a command of halab, it takes no cluster over."""
     variables = os.environ | {clusters.COMMAND: clusters.new_command()}
     settings = [f"{name}={value}" for name, value in variables.items() if name.startswith(PREFIX)]
-    inside = python("halabctl.jupyter.kernel.lab_kernel")
-    return ["env", *settings, *python("halab", "exec", *options, "--", *inside)]
+    inside = build_python_command("halabctl.jupyter.kernel.lab_kernel")
+    return ["env", *settings, *build_python_command("halab", "exec", *options, "--", *inside)]
 
 
 def _sudo() -> list[str] | None:

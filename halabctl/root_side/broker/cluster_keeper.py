@@ -16,7 +16,7 @@ from pydantic import BaseModel
 
 from halab.core.capabilities import NodeState
 from halab.core.command import run_here
-from halab.core.errors import HalabError, LabError, UsageError, unknown
+from halab.core.errors import HalabError, LabError, UsageError, make_unknown_name_error
 from halab.core.files import write_text
 from halab.core.records import write_record
 from halab.core.timeouts import seconds
@@ -185,7 +185,7 @@ class Keeper:
         with self.lock:
             known = {one.number: one for one in saved_clusters.replaced(self._paths)}
             if number not in known:
-                raise unknown("cluster", str(number), [str(one) for one in known])
+                raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
             kept = self._move_out(by, chapters, spare=number)
             folder = saved_clusters.replaced_folder(self._paths) / str(number)
             self._move_in(folder)
@@ -204,7 +204,7 @@ class Keeper:
                 raise UsageError("halab copies no cluster while it grades a hand-in")
             known = [one.number for one in saved_clusters.replaced(self._paths)]
             if number not in known and (number or not saved_clusters.has_disks(self._paths)):
-                raise unknown("cluster", str(number), [str(one) for one in known])
+                raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
             self._require_agreement("halab restore", spare=number)
             kept = self._move_out("halab restore", chapters, spare=number)
             number = number or (kept.number if kept else 0)
@@ -229,7 +229,7 @@ class Keeper:
         with self.lock:
             known = [one.number for one in saved_clusters.replaced(self._paths)]
             if number not in known:
-                raise unknown("cluster", str(number), [str(one) for one in known])
+                raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
             saved_clusters.given_up(self._paths, number).touch()
 
     def _require_agreement(self, by: str, spare: int = 0) -> None:

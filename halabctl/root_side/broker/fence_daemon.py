@@ -9,7 +9,7 @@ that user may ask of libvirt. Notebooks reach the daemon through `halab.lab.fenc
 import shlex
 
 from halab.access.hypervisor import Hypervisor
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.timeouts import eventually
 from halab.host.user_ids import BASE
 from halab.lab.fence_config import FOLDER, KEY, SOCKET, STRANGER, fence_virt_conf
@@ -121,7 +121,10 @@ class FenceDaemon:
         uri = self.settings.capabilities.libvirt_uri
         uuids = [identity.uuid for identity in self.settings.identities]
         self._spawn(
-            PROXY, *python("halabctl.root_side.broker.power_proxy", SOCKET, str(USER), uri, *uuids)
+            PROXY,
+            *build_python_command(
+                "halabctl.root_side.broker.power_proxy", SOCKET, str(USER), uri, *uuids
+            ),
         )
         eventually(
             lambda: self.host.run("test -S %s", SOCKET).ok,

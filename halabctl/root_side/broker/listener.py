@@ -17,8 +17,8 @@ from typing import Any
 from pydantic import ValidationError, validate_call
 
 from halab.core.error_data import ErrorData
-from halab.core.errors import HalabError, LabError, UsageError, unknown
-from halab.core.validation import first_problem
+from halab.core.errors import HalabError, LabError, UsageError, make_unknown_name_error
+from halab.core.validation import describe_first_problem
 from halab.host.broker import Answer, Request
 from halab.host.user_ids import STUDENTS
 
@@ -95,10 +95,12 @@ class Broker(socketserver.ThreadingUnixStreamServer):
         try:
             request = Request.model_validate_json(line)
             if request.verb not in self.verbs:
-                raise unknown("verb", request.verb, self.verbs)
+                raise make_unknown_name_error("verb", request.verb, self.verbs)
             return self.verbs[request.verb](**request.arguments)
         except ValidationError as error:
-            raise UsageError(f"the broker refused a request: {first_problem(error)}") from None
+            raise UsageError(
+                f"the broker refused a request: {describe_first_problem(error)}"
+            ) from None
 
 
 class _Connection(socketserver.BaseRequestHandler):
@@ -116,11 +118,11 @@ class _Connection(socketserver.BaseRequestHandler):
             if not isinstance(result, Program):
                 answer = Answer(result=result)
         except HalabError as error:
-            answer = Answer(problem=ErrorData.of(error))
+            answer = Answer(problem=ErrorData.from_error(error))
         except Exception:
             traceback.print_exc()
             failed = LabError("the broker failed", fix="read logs/broker.log in the lab's folder")
-            answer = Answer(problem=ErrorData.of(failed))
+            answer = Answer(problem=ErrorData.from_error(failed))
         with suppress(OSError):
             self.request.settimeout(PATIENCE)
             self.request.sendall(answer.model_dump_json().encode() + b"\n")

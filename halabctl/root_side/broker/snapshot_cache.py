@@ -16,7 +16,7 @@ from pathlib import Path
 from halab.core import manifests
 from halab.core.command import run_here
 from halab.core.errors import LabError
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halab.core.paths import NOTEBOOKS
 from halab.host import saved_clusters
 from halab.host.lab_host import Host
@@ -148,4 +148,4 @@ def _folder(host: Host) -> Path:
 
 def _locked(host: Host) -> AbstractContextManager[object]:
     _folder(host).mkdir(mode=0o700, exist_ok=True)
-    return lock(_folder(host) / ".lock", lambda: None)
+    return lock_or_wait(_folder(host) / ".lock", lambda: None)

@@ -22,12 +22,12 @@ from pydantic import Base64Bytes, Field
 
 from halab.access.addresses import Place
 from halab.core import manifests
-from halab.core.capabilities import NodeState, refused
-from halab.core.command import python
-from halab.core.errors import LabError, UsageError, unknown
+from halab.core.capabilities import NodeState, make_unsupported_error
+from halab.core.command import build_python_command
+from halab.core.errors import LabError, UsageError, make_unknown_name_error
 from halab.core.paths import LabPaths
 from halab.core.settings import PREFIX, Identity
-from halab.core.timeouts import SCALE
+from halab.core.timeouts import SCALE_VARIABLE
 from halab.host import saved_clusters, virsh_address
 from halab.host.lab_host import INSIDE, LIBVIRT_READ_ONLY, Host
 from halab.lab import incident_record, predictions
@@ -98,7 +98,7 @@ class Verbs:
     def _node(self, name: str) -> Identity:
         """The node of that name. Raises UsageError for any other text."""
         if name not in self._nodes:
-            raise unknown("node", name, self._nodes)
+            raise make_unknown_name_error("node", name, self._nodes)
         return self._nodes[name]
 
     @contextmanager
@@ -108,7 +108,7 @@ class Verbs:
         The fence device starts nodes without that lock, but none that libvirt does not know.
         """
         if not self._settings.capabilities.makes_nodes:
-            raise refused(self._settings.engine, "change disks")
+            raise make_unsupported_error(self._settings.engine, "change disks")
         known = [node for node in nodes if self._engine.state(node) is not NodeState.ABSENT]
         try:
             for node in known:
@@ -321,7 +321,7 @@ class Verbs:
     ) -> Program:
         """Run the checks of these chapters, and print the verdicts."""
         some = [f"--only={check}" for check in only]
-        return Program(python("halabctl.checker.service", *chapters, *some))
+        return Program(build_python_command("halabctl.checker.service", *chapters, *some))
 
     def replay(self) -> Program:
         """Read a hand-in, grade it in a second lab, and print the outcome."""
@@ -329,7 +329,7 @@ class Verbs:
         if saved_clusters.is_grading_lab(self._host.paths) or not path.exists():
             fix = "run `halab submit` in a terminal of your machine"
             raise UsageError("this lab cannot start a second one", fix=fix)
-        return Program(python(replays.__name__, str(path)))
+        return Program(build_python_command(replays.__name__, str(path)))
 
     def incident(
         self,
@@ -338,7 +338,9 @@ class Verbs:
         seed: Annotated[int, Field(ge=0, le=10**9)],
     ) -> Program:
         """Cause, judge or explain an incident, and print a text."""
-        return Program(python("halabctl.run.incident_service", action, name, str(seed)))
+        return Program(
+            build_python_command("halabctl.run.incident_service", action, name, str(seed))
+        )
 
     # -- the fence device (`FenceDaemon`) -------------------------------------------------------
 
@@ -401,7 +403,7 @@ def main() -> None:
     record, settings = recorded(paths)
     os.environ |= {
         INSIDE: settings.name,
-        SCALE: str(settings.timeout_scale),
+        SCALE_VARIABLE: str(settings.timeout_scale),
         f"{PREFIX}NAME": settings.name,
         f"{PREFIX}STATE": str(settings.state),
     }

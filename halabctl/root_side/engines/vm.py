@@ -15,7 +15,7 @@ lazy import PIL.Image
 
 from halab.access.addresses import Place, parse_addresses
 from halab.core.capabilities import NodeState
-from halab.core.command import Result, python
+from halab.core.command import Result, build_python_command
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
 from halab.lab.engines.base import Engine
@@ -232,7 +232,7 @@ class Vm(MachineDomains, Engine):
         """Return the command that runs `vm_observer`."""
         timeout = str(seconds(POLL_TIMEOUT))
         module = "halabctl.root_side.engines.vm_observer"
-        return python(module, str(every), timeout, str(address), *names)
+        return build_python_command(module, str(every), timeout, str(address), *names)
 
     def runs(self, node: Identity, program: str) -> bool | None:
         """Ask the machine's guest agent. None: the agent does not answer."""

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO
 
 from halab.core.errors import ImageError
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halabctl.file_trees import remove_tree
 from halabctl.root_side.images import mirror_access
 
@@ -38,7 +38,7 @@ def build_once(
     try:
         cache.mkdir(parents=True, exist_ok=True)
         wait = "I: another build is in progress; waiting for it"
-        with lock(cache / ".lock", lambda: line(wait)) as held:
+        with lock_or_wait(cache / ".lock", lambda: line(wait)) as held:
             if built():
                 return
             for left in cache.glob(f"{PREFIX}*"):  # only the holder of the lock builds

@@ -23,7 +23,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from halab.core.errors import HalabError
-from halab.core.paths import IN_CHECKOUT, MARK, ROOT, WRITABLE, LabPaths
+from halab.core.paths import IN_CHECKOUT, LAB_HOST_MARKER, ROOT, WRITABLE, LabPaths
 from halab.host.host_record import HostRecord
 from halab.host.student_side import HOME
 from halab.host.user_ids import STUDENTS
@@ -106,7 +106,7 @@ def arrange(paths: LabPaths, record: HostRecord) -> None:
     if SWITCH[0].exists():
         for path in SWITCH:
             kept[path] = idmap.clone(path)
-    mark = MARK.read_text()
+    mark = LAB_HOST_MARKER.read_text()
 
     for folder in sorted(hidden):
         if folder.is_dir():
@@ -124,9 +124,9 @@ def arrange(paths: LabPaths, record: HostRecord) -> None:
         _tunnel()
     for name, target in LINKS.items():
         Path("/dev", name).symlink_to(target)
-    MARK.parent.mkdir()
-    MARK.write_text(mark)
-    for folder in (MARK.parent.parent, Path(HOME)):
+    LAB_HOST_MARKER.parent.mkdir()
+    LAB_HOST_MARKER.write_text(mark)
+    for folder in (LAB_HOST_MARKER.parent.parent, Path(HOME)):
         folder.mkdir(exist_ok=True)
         os.chown(folder, STUDENTS.outside, STUDENTS.outside)
 

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.process import Process
 from halab.core.timeouts import eventually
 from halab.host.student_side import IPC, MOUNTS, USER, entrance
@@ -38,7 +38,7 @@ def prepare(lab: Path) -> None:
     _keep(fcntl.ioctl(network, _NS_GET_USERNS), USER)
     os.close(network)
     command = ["unshare", "--mount", "--ipc", "--propagation=private"]
-    command += python("halabctl.root_side.isolation.student_mounts", str(lab))
+    command += build_python_command("halabctl.root_side.isolation.student_mounts", str(lab))
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as mounts:
         assert mounts.stdout
         if not mounts.stdout.readline():
@@ -49,7 +49,7 @@ def prepare(lab: Path) -> None:
 
 def command(*argv: str) -> list[str]:
     """The command line that runs `argv` on this side; for root on the machine's side."""
-    supervisor = Process.of(1).children[0]
+    supervisor = Process.from_pid(1).children[0]
     return [*entrance(supervisor), *argv]
 
 
@@ -72,9 +72,9 @@ def _killed(spared: set[str]) -> bool:
     Their children are the next ones.
     """
     found = False
-    for pid in Process.of(1).children:
+    for pid in Process.from_pid(1).children:
         with suppress(OSError):
-            process, folder = Process.of(pid), Path("/proc", str(pid))
+            process, folder = Process.from_pid(pid), Path("/proc", str(pid))
             theirs = folder.stat().st_uid - STUDENTS.outside in range(STUDENTS.count)
             if theirs and process.alive and os.readlink(folder / "exe") not in spared:
                 process.kill()

@@ -5,7 +5,7 @@ import pytest
 from halab.core import manifests
 from halab.core.paths import CHECKS
 
-findings = manifests.code(CHECKS / "ch11_load_balancing/_findings.py")
+findings = manifests.import_course_module(CHECKS / "ch11_load_balancing/_findings.py")
 GOOD = """listen web
   mode http
   bind :80

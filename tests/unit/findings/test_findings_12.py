@@ -6,7 +6,7 @@ from lxml import etree
 from halab.core import manifests
 from halab.core.paths import CHECKS
 
-findings = manifests.code(CHECKS / "ch12_database/_findings.py")
+findings = manifests.import_course_module(CHECKS / "ch12_database/_findings.py")
 GOOD = """<constraints>
 <rsc_colocation id="with" score="INFINITY" rsc="DbIP" with-rsc="DbClone" with-rsc-role="Promoted"/>
 <rsc_order id="up" first="DbClone" first-action="promote" then="DbIP" then-action="start"

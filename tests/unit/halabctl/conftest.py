@@ -28,10 +28,14 @@ def notebooks_are_read_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Many tests hand in the same bytes. Only a teacher's folder can change what these mean."""
 
     def see(file: HandInFile) -> choosing.NotebookSummary:
-        return SEE(file) if manifests.own_folders() else replace(see_once(file.read()), file=file)
+        return (
+            SEE(file)
+            if manifests.list_teacher_folders()
+            else replace(see_once(file.read()), file=file)
+        )
 
     def copy_of(data: bytes) -> copies.Copy:
-        return COPY_OF(data) if manifests.own_folders() else copy_once(data)
+        return COPY_OF(data) if manifests.list_teacher_folders() else copy_once(data)
 
     monkeypatch.setattr(choosing, "summarize", see)
     monkeypatch.setattr(copies, "make_copy", copy_of)

@@ -18,7 +18,7 @@ def each_edition_is_made_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every update of a student's folder makes all chapters anew."""
 
     def student_chapter(notebook, chapter):
-        if manifests.own_folders():
+        if manifests.list_teacher_folders():
             return STUDENT_CHAPTER(notebook, chapter)
         key = chapter, json.dumps(notebook)
         if key not in MADE:

@@ -309,8 +309,8 @@ def test_a_teachers_chapter_keeps_its_record_its_code_and_its_checks(course, tmp
         "50-banner",
     ]
     assert "50-banner" in runner.list_chapters(course)
-    assert manifests.code(record.code).trouble.name == "silent"
-    assert callable(manifests.code(course / "test_50_banner.py").test_mode)
+    assert manifests.import_course_module(record.code).trouble.name == "silent"
+    assert callable(manifests.import_course_module(course / "test_50_banner.py").test_mode)
     assert halab("student", "edition", "--chapters", "01,50").exit_code == 0
     text = "\n".join(sources(tmp_path / "edition" / "50-banner.ipynb"))
     assert chapters.MISSING in text and "> /etc/motd" not in text

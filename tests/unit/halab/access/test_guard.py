@@ -24,7 +24,7 @@ WAYS = {
 
 @pytest.fixture(autouse=True)
 def past_the_guard(tmp_path, monkeypatch):
-    monkeypatch.setattr(network_guard, "MARK", tmp_path / "no lab host")
+    monkeypatch.setattr(network_guard, "LAB_HOST_MARKER", tmp_path / "no lab host")
 
 
 @pytest.mark.parametrize("way", WAYS)

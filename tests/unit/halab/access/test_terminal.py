@@ -40,7 +40,7 @@ def test_the_program_ends_with_its_client(nohup) -> None:
     argv = [*nohup, sys.executable, "-I", terminal.__file__, "sh", "-c", "echo $$; exec sleep 60"]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as joined:
         assert joined.stdin and joined.stdout
-        program = Process.of(int(joined.stdout.readline()))
+        program = Process.from_pid(int(joined.stdout.readline()))
         joined.stdin.close()
         eventually(lambda: not program.alive, within=10)
 

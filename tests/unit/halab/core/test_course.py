@@ -88,13 +88,13 @@ def test_root_runs_no_checks_from_a_folder_that_others_can_change(tmp_path, monk
     for folder in (tmp_path / "open", RUNS, "relative", tmp_path / "missing"):
         monkeypatch.setenv("HALAB_COURSE", str(folder))
         with pytest.raises(UsageError, match="course"):
-            manifests.own_folders()
+            manifests.list_teacher_folders()
 
 
 def test_every_chapter_of_ours_has_its_record_and_knows_its_result():
     for record in manifests.read_all().values():
         assert record.notebook.with_suffix(".toml").exists()
-        assert record.optional or callable(manifests.code(record.code).missing)
+        assert record.optional or callable(manifests.import_course_module(record.code).missing)
 
 
 def test_halab_names_no_resource_of_the_course():

@@ -11,13 +11,13 @@ from tests.damage import CHARACTERS, PROPERTY
 
 
 def test_an_error_keeps_its_class_and_its_parts() -> None:
-    again = ErrorData.of(CommandFailed("a", "b", "c")).error
+    again = ErrorData.from_error(CommandFailed("a", "b", "c")).error
     assert (type(again), again.args) == (CommandFailed, ("a", "b", "c"))
 
 
 def test_an_error_of_another_module_becomes_the_one_that_it_is_based_on() -> None:
-    assert type(ErrorData.of(ClockStepped("x")).error) is LabError
-    assert ErrorData.of(NotThere("x")).error.exit_code == 1
+    assert type(ErrorData.from_error(ClockStepped("x")).error) is LabError
+    assert ErrorData.from_error(NotThere("x")).error.exit_code == 1
 
 
 @PROPERTY

@@ -41,7 +41,7 @@ def test_a_failure_is_not_shared(ask):
 
 
 def test_an_answer_gets_old(ask, monkeypatch):
-    monkeypatch.setattr(fact_cache, "FRESH", 0)
+    monkeypatch.setattr(fact_cache, "MAX_AGE", 0)
     assert [ask(), ask()] == [0, 1]
 
 

@@ -9,7 +9,7 @@ import pytest
 from halab.core import files
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import open_file, read_config, read_text, refuse_untrusted, write_text
-from halab.core.locks import held, lock, only_one
+from halab.core.locks import is_held, lock_or_refuse, lock_or_wait
 from halab.core.settings import Settings, load
 from halabctl import file_trees
 from halabctl.file_trees import mounts_below, remove_tree
@@ -26,22 +26,22 @@ def test_root_and_this_user_are_trusted(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(os, "getuid", lambda: 1000)
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setenv("SUDO_UID", "1001")  # anybody may set a variable: only root is told by sudo
-    assert files.trusted() == {0, 1000}
+    assert files.get_trusted_uids() == {0, 1000}
 
 
 def test_on_the_students_side_roots_files_are_nobodys(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert files.NOBODY not in files.trusted()
-    monkeypatch.setattr(files, "_maps", lambda uid: False)
-    assert files.NOBODY in files.trusted()
+    assert files.NOBODY not in files.get_trusted_uids()
+    monkeypatch.setattr(files, "_is_uid_mapped", lambda uid: False)
+    assert files.NOBODY in files.get_trusted_uids()
 
 
 def test_behind_sudo_its_user_is_trusted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "getuid", lambda: 0)
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setenv("SUDO_UID", "1001")
-    assert files.trusted() == {0, 1001}
+    assert files.get_trusted_uids() == {0, 1001}
     monkeypatch.setenv("SUDO_UID", "-1; x")
-    assert files.trusted() == {0}
+    assert files.get_trusted_uids() == {0}
 
 
 # -- configuration ---------------------------------------------------------------------------------
@@ -209,11 +209,14 @@ def test_a_lock_that_is_a_link_is_not_opened(tmp_path: Path) -> None:
     victim = tmp_path / "victim"
     victim.write_text("precious")
     (tmp_path / "lock").symlink_to(victim)
-    for use in (lock(tmp_path / "lock", lambda: None), only_one(tmp_path / "lock", "a run")):
+    for use in (
+        lock_or_wait(tmp_path / "lock", lambda: None),
+        lock_or_refuse(tmp_path / "lock", "a run"),
+    ):
         with pytest.raises(OSError, match="symbolic links"), use:
             raise AssertionError("locked")
     with pytest.raises(OSError, match="symbolic links"):
-        held(tmp_path / "lock")
+        is_held(tmp_path / "lock")
     assert victim.read_text() == "precious"
 
 
@@ -225,12 +228,15 @@ def test_a_user_takes_a_lock_whose_file_root_has_made(tmp_path, monkeypatch, uma
     monkeypatch.chdir(tmp_path)  # the folders above are root's alone
     path, before = Path("drill.lock"), os.umask(umask)
     try:
-        with only_one(path, "a drill"):
+        with lock_or_refuse(path, "a drill"):
             os.seteuid(STRANGER)
-            with pytest.raises(UsageError, match="already in progress"), only_one(path, "a drill"):
+            with (
+                pytest.raises(UsageError, match="already in progress"),
+                lock_or_refuse(path, "a drill"),
+            ):
                 raise AssertionError("locked twice")
-        with only_one(path, "a drill"):
-            assert held(path)
+        with lock_or_refuse(path, "a drill"):
+            assert is_held(path)
     finally:
         os.seteuid(0)
         os.umask(before)

@@ -7,7 +7,7 @@ import pytest
 
 import halab
 from halab.core.errors import LabError, UsageError
-from halab.core.notebook_wording import in_notebook, sentence
+from halab.core.notebook_wording import reword, reword_as_sentence
 from halab.core.paths import CHECKS
 from tests.source import MODULES
 
@@ -39,7 +39,9 @@ def test_an_error_reads_as_sentences(error, shown):
 
 
 def test_a_line_of_a_command_loses_its_prefix():
-    assert sentence("halab: there is no debriefing yet\n") == "There is no debriefing yet.\n"
+    assert (
+        reword_as_sentence("halab: there is no debriefing yet\n") == "There is no debriefing yet.\n"
+    )
 
 
 def test_each_command_of_incidents_that_a_message_names_becomes_a_function():
@@ -49,6 +51,6 @@ def test_each_command_of_incidents_that_a_message_names_becomes_a_function():
     commands.discard("`halab incident list`")
     assert len(commands) >= 7
     for command in commands:
-        call = ast.parse(in_notebook(command).strip("`"), mode="eval").body
+        call = ast.parse(reword(command).strip("`"), mode="eval").body
         assert ast.unparse(call.func.value) == "halab.incident"
         assert call.func.attr in halab.incident.__all__

@@ -23,11 +23,11 @@ def child() -> Iterator[subprocess.Popen]:
 
 
 def test_a_process_that_runs_is_alive(child: subprocess.Popen) -> None:
-    assert Process.of(child.pid).alive
+    assert Process.from_pid(child.pid).alive
 
 
 def test_a_zombie_has_ended(child: subprocess.Popen) -> None:
-    recorded = Process.of(child.pid)
+    recorded = Process.from_pid(child.pid)
     child.kill()
     os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
     assert psutil.Process(child.pid).status() == "zombie"
@@ -37,18 +37,18 @@ def test_a_zombie_has_ended(child: subprocess.Popen) -> None:
 def test_no_step_of_the_wall_clock_ends_a_process(
     child: subprocess.Popen, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    recorded, real = Process.of(child.pid), time.time
+    recorded, real = Process.from_pid(child.pid), time.time
     monkeypatch.setattr(time, "time", lambda: real() + 3600)
     monkeypatch.setattr(psutil._pslinux, "boot_time", lambda: psutil.boot_time() + 27)
     assert recorded.alive
-    assert Process.of(child.pid) == recorded
+    assert Process.from_pid(child.pid) == recorded
 
 
 @pytest.mark.parametrize("other", [{"ticks": 1}, {"boot": "another boot"}, {"pid": 2**22 + 1}])
 def test_another_run_or_another_boot_is_another_process(
     child: subprocess.Popen, other: dict
 ) -> None:
-    recorded = replace(Process.of(child.pid), **other)
+    recorded = replace(Process.from_pid(child.pid), **other)
     assert not recorded.alive
     recorded.kill()
     assert child.poll() is None
@@ -58,12 +58,12 @@ def test_a_name_with_blanks_and_parentheses_is_read(tmp_path: Path) -> None:
     program = tmp_path / "a) S 1 (b"
     program.symlink_to("/usr/bin/sleep")
     with subprocess.Popen([program, "60"]) as started:
-        assert Process.of(started.pid).alive
+        assert Process.from_pid(started.pid).alive
         started.kill()
 
 
 def test_a_killed_process_is_not_alive(child: subprocess.Popen) -> None:
-    recorded = Process.of(child.pid)
+    recorded = Process.from_pid(child.pid)
     recorded.kill()
     assert child.wait(5) == -signal.SIGKILL
     assert not recorded.alive
@@ -74,7 +74,7 @@ def test_children_are_listed_and_none_is_left_when_it_ends() -> None:
     with subprocess.Popen(["sh", "-c", "sleep 60 & echo; wait"], stdout=subprocess.PIPE) as parent:
         assert parent.stdout
         parent.stdout.readline()
-        recorded = Process.of(parent.pid)
+        recorded = Process.from_pid(parent.pid)
         (only,) = recorded.children
         assert psutil.Process(only).ppid() == parent.pid
         os.kill(only, signal.SIGKILL)
@@ -84,16 +84,16 @@ def test_children_are_listed_and_none_is_left_when_it_ends() -> None:
 
 def test_a_pid_that_nobody_has_is_an_error() -> None:
     with pytest.raises(ProcessLookupError):
-        Process.of(2**22 + 1)
+        Process.from_pid(2**22 + 1)
 
 
 def test_the_boot_is_the_kernels(child: subprocess.Popen) -> None:
-    assert Process.of(child.pid).boot == process.BOOT_ID.read_text().strip()
+    assert Process.from_pid(child.pid).boot == process.BOOT_ID.read_text().strip()
 
 
 def test_its_age_is_counted_since_it_started() -> None:
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as child:
-        young, old = Process.of(child.pid), Process.of(os.getpid())
+        young, old = Process.from_pid(child.pid), Process.from_pid(os.getpid())
         assert 0 <= young.age < old.age
         child.kill()
 
@@ -104,7 +104,7 @@ def test_condas_python_kills_a_process(
     """It is built for old kernels, and lacks these functions."""
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
-    Process.of(child.pid).kill()
+    Process.from_pid(child.pid).kill()
     assert child.wait(5) == -signal.SIGKILL
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from halab.core.errors import UsageError
-from halab.core.settings import INTERNAL, Settings, load
+from halab.core.settings import INTERNAL_VARIABLES, Settings, load
 
 
 def test_defaults_are_the_handbooks_numbers(settings: Settings) -> None:
@@ -100,7 +100,7 @@ def test_an_unknown_setting_in_the_environment_is_named(monkeypatch: pytest.Monk
         load()
 
 
-@pytest.mark.parametrize("name", sorted(INTERNAL))
+@pytest.mark.parametrize("name", sorted(INTERNAL_VARIABLES))
 def test_what_halab_sets_for_its_own_processes_is_no_unknown_setting(
     monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
@@ -214,8 +214,8 @@ def test_a_bridge_of_that_type_may_have_any_name() -> None:
 
 
 def test_waits_are_longer_by_a_factor_and_never_longer_than_a_scale_may_be() -> None:
-    assert load(timeout_scale=3).slowed(5).timeout_scale == 15
-    assert load(timeout_scale=50).slowed(5).timeout_scale == 100
+    assert load(timeout_scale=3).scale_timeouts(5).timeout_scale == 15
+    assert load(timeout_scale=50).scale_timeouts(5).timeout_scale == 100
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 import pytest
 from pydantic import TypeAdapter, ValidationError
 
-from halab.core.validation import first_problem
+from halab.core.validation import describe_first_problem
 
 
 @pytest.mark.parametrize(
@@ -11,4 +11,4 @@ from halab.core.validation import first_problem
 def test_a_problem_follows_the_place_where_it_is(text: str, problem: str) -> None:
     with pytest.raises(ValidationError) as caught:
         TypeAdapter(list[dict[str, int]]).validate_json(text)
-    assert first_problem(caught.value).startswith(problem)
+    assert describe_first_problem(caught.value).startswith(problem)

@@ -108,7 +108,9 @@ def test_chapter_14_refuses_the_nodes_of_another_cluster(disk, settings, conf, b
         disk("var/lib/halab-two-nodes")
     expectation = pytest.raises(StudentError, match="reset") if refused else nullcontext()
     with expectation:
-        manifests.code(manifests.read_all()["14-two-nodes"].code).require_empty_nodes(Lab(settings))
+        manifests.import_course_module(
+            manifests.read_all()["14-two-nodes"].code
+        ).require_empty_nodes(Lab(settings))
 
 
 def test_a_student_who_has_skipped_a_chapter_is_sent_back(disk, capsys):

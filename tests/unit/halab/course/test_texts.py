@@ -20,7 +20,7 @@ from halabctl.run import incident_service as service
 from tests.damage import PROPERTY, damaged
 from tests.debriefings import MARKUP, STORED, WITH_MARKUP
 
-TIMELINE = manifests.code(CHECKS / "incidents/incident_timeline.py")
+TIMELINE = manifests.import_course_module(CHECKS / "incidents/incident_timeline.py")
 
 
 @pytest.mark.parametrize("width", [40, 80])
@@ -88,7 +88,7 @@ def test_a_damaged_debriefing_can_be_read(text):
 
 
 def test_the_specification_is_a_list_of_eleven():
-    exam = manifests.code(CHECKS / "ch09_exam/chapter_09.py")
+    exam = manifests.import_course_module(CHECKS / "ch09_exam/chapter_09.py")
     spec = exam.specification(Settings())
     text = exam.formatted(spec)
     numbers = lxml.html.fromstring(text._repr_html_()).xpath("//ol/@start")

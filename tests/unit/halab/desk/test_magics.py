@@ -248,15 +248,15 @@ def test_the_shell_of_a_cell_passes_on_only_the_ends_of_a_flood(lab, flood, stre
     done = run_here("bash", "-s", input=wrap(lab, cell).encode(), timeout=30)
     assert done.status == 7 and len(done.stdout + done.stderr) < 5_000_000
     assert done.stdout.startswith("first") and done.stdout.endswith("last\n")
-    assert long_texts.CUT in done.stdout
+    assert long_texts.CUT_NOTICE in done.stdout
 
 
 def test_the_output_of_a_node_does_not_grow_without_bounds():
     output = bytearray(b"first")
     for chunk in [*[b"y" * 65_536] * 200, b"last"]:
-        long_texts.bounded(output, chunk)
+        long_texts.append_with_limit(output, chunk)
     assert output.startswith(b"first") and output.endswith(b"last") and len(output) < 5_000_000
-    assert output.count(long_texts.CUT.encode()) == 1
+    assert output.count(long_texts.CUT_NOTICE.encode()) == 1
 
 
 def test_a_daemon_does_not_hold_its_cell(lab):

@@ -22,11 +22,11 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_steps_go_to_stderr_and_end_with_the_worst_outage(capsys: pytest.CaptureFixture) -> None:
     with narrated():
-        progress_events.say("crashing pacemaker01")
+        progress_events.report_step("crashing pacemaker01")
         assert capsys.readouterr() == ("", "   0 s  crashing pacemaker01\n")
         for gap in (2, 6, 3):
             text = TypeAdapter(History).dump_json(failover(gap)).decode()
-            progress_events.tell(progress_events.Step("timeline", text))
+            progress_events.publish(progress_events.Step("timeline", text))
     out, err = capsys.readouterr()
     assert not out
     assert err.endswith("The longest time without a page was 7.0 s.\n")
@@ -46,7 +46,7 @@ def test_command_of_a_kernel_shows_steps_only_to_a_person(
     for name in ["JPY_PARENT_PID", *variables]:
         monkeypatch.setenv(name, "1")
     with narrated():
-        progress_events.say("booting the nodes")
+        progress_events.report_step("booting the nodes")
     assert ("booting" in capsys.readouterr().err) is shown
 
 

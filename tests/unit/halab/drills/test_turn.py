@@ -11,7 +11,7 @@ import pytest
 
 from halab.core.command import quote
 from halab.core.errors import LabError, UsageError
-from halab.core.locks import only_one
+from halab.core.locks import lock_or_refuse
 from halab.core.records import write_record
 from halab.drills import drill_notes, drill_undo, lab_lock, node_repair
 from halab.drills.drill_notes import DrillNote, undone_by
@@ -86,7 +86,7 @@ def test_checks_that_only_look_admit_each_other_but_no_drill(lab):
 
 
 def test_a_command_waits_for_one_that_was_told_to_end(lab, capsys):
-    first = only_one(lab.settings.paths.run_lock, "")  # as after `ending`, it has no name
+    first = lock_or_refuse(lab.settings.paths.run_lock, "")  # as after `ending`, it has no name
     first.__enter__()
     threading.Timer(1.5, first.__exit__, (None, None, None)).start()
     with lock_lab(lab, "a check"):
@@ -165,7 +165,7 @@ def test_root_acts_only_on_the_names_of_nodes_in_a_note(lab, done):
 
 
 def test_a_command_waits_for_an_incidents_check_and_keeps_stdout_clean(lab, capsys):
-    check = only_one(incident_record.at_work(lab.settings.paths), "")
+    check = lock_or_refuse(incident_record.at_work(lab.settings.paths), "")
     check.__enter__()
     threading.Timer(0.5, check.__exit__, (None, None, None)).start()
     with lock_lab(lab, "`halab drill`"):

@@ -46,7 +46,7 @@ class State:
 @pytest.mark.parametrize("value", [(), [None], {"a": {"b": (True,)}}, Pair(None, ()), State(False)])
 def test_no_error_and_no_check_shows_a_python_value(value):
     wait, error = DeadlinePassed("it runs within 3 s", value), StudentError("a", value)
-    texts = str(wait), *wait._render_traceback_(), error.one_line, ErrorData.of(error).seen
+    texts = str(wait), *wait._render_traceback_(), error.one_line, ErrorData.from_error(error).seen
     assert not PYTHON.search(" ".join([*texts, describe(value)]))
 
 

@@ -18,7 +18,7 @@ import psutil
 import pytest
 
 from halab.core.errors import DeadlinePassed, HostDown, LabError, UsageError
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.paths import ROOT
 from halab.core.process import Process
 from halab.core.records import write_record
@@ -62,7 +62,7 @@ def holder(
         eventually(lambda: all(_arguments(pid) for pid in pids[1:]), within=10)
         (group / "cgroup.procs").write_text("")
         (group / "daemon" / "cgroup.procs").write_text("".join(f"{pid}\n" for pid in pids))
-        yield Process.of(pids[2])
+        yield Process.from_pid(pids[2])
 
 
 def _arguments(pid: int) -> bool:
@@ -146,7 +146,7 @@ def test_a_socket_that_nobody_serves_is_not_running(settings: Settings) -> None:
     settings.folder.mkdir(parents=True)
     with socket.socket(socket.AF_UNIX) as left_over:
         left_over.bind(str(settings.paths.broker))
-    record(settings, Process.of(os.getpid()))
+    record(settings, Process.from_pid(os.getpid()))
     assert not Host(settings).running
     assert repr(Host(settings)) == "<lab host halab: not running>"
 
@@ -275,13 +275,13 @@ def test_the_oldest_process_with_the_labs_folder_is_the_holder(
 
 
 def test_the_recorded_process_is_found(settings: Settings) -> None:
-    me = Process.of(os.getpid())
+    me = Process.from_pid(os.getpid())
     record(settings, me)
     assert Host(settings).process == me
 
 
 def test_another_process_with_the_recorded_pid_is_not_taken_for_it(settings: Settings) -> None:
-    record(settings, replace(Process.of(os.getpid()), ticks=7))
+    record(settings, replace(Process.from_pid(os.getpid()), ticks=7))
     assert Host(settings).process is None
 
 
@@ -295,7 +295,7 @@ def test_a_damaged_record_of_a_process_that_is_gone_is_none(
 
 def test_a_record_that_is_a_link_is_not_followed(settings: Settings, tmp_path: Path) -> None:
     elsewhere = tmp_path / "elsewhere.json"
-    write_record(elsewhere, Process.of(os.getpid()))
+    write_record(elsewhere, Process.from_pid(os.getpid()))
     settings.paths.records.mkdir(parents=True)
     settings.paths.process_record.symlink_to(elsewhere)
     assert Host(settings).process is None
@@ -303,7 +303,7 @@ def test_a_record_that_is_a_link_is_not_followed(settings: Settings, tmp_path: P
 
 def test_a_process_that_is_gone_or_was_never_recorded_is_none(settings: Settings) -> None:
     assert Host(settings).process is None
-    record(settings, replace(Process.of(os.getpid()), pid=2**22 + 1))
+    record(settings, replace(Process.from_pid(os.getpid()), pid=2**22 + 1))
     assert Host(settings).process is None
 
 
@@ -376,7 +376,7 @@ def test_notebooks_get_no_folder_with_something_that_halab_runs(
         *((ROOT / name, "contains halab") for name in ("halab", "halabctl", "checks", "install")),
         (ROOT / "halabctl/root_side", "is a part of halab"),
         (Path(sys.prefix), "contains halab's Python"),
-        (Path(caller().pw_dir), "contains your home|contains halab"),
+        (Path(get_calling_user().pw_dir), "contains your home|contains halab"),
         (link, "is a link"),
     ):
         with pytest.raises(UsageError, match=why):
@@ -450,7 +450,7 @@ def test_a_first_process_that_nobody_reaps_has_ended_too(settings: Settings) -> 
     if not child:
         time.sleep(60)
         os._exit(0)
-    record(settings, Process.of(child))
+    record(settings, Process.from_pid(child))
     host = Host(settings)
     assert host.process
     ending.end(host)

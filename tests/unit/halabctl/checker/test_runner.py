@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from halab.core.errors import LabError, UsageError
-from halab.core.locks import held as held_by_anybody
-from halab.core.locks import only_one
+from halab.core.locks import is_held as held_by_anybody
+from halab.core.locks import lock_or_refuse
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually
 from halab.course import checking
@@ -611,7 +611,7 @@ def test_checks_repair_the_cluster_and_hold_the_lock_when_the_grader_is_killed(
     broken, lock = tmp_path / "broken", tmp_path / "lock"
     argv = [sys.executable, "-c", BREAKS.format(broken=str(broken))]
     if not (grader := os.fork()):
-        with only_one(lock, "a drill") as held:
+        with lock_or_refuse(lock, "a drill") as held:
             os.environ[runner.IN_DRILL] = str(held.fileno())
             runner.run_pytest(argv, 60, verbose=False)
         os._exit(0)
@@ -650,7 +650,7 @@ def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: 
     write("def test_it(): assert __name__\n", "test_06_drills")
     lab = current()
     with (
-        only_one(lab.settings.paths.drill_lock, "a drill"),
+        lock_or_refuse(lab.settings.paths.drill_lock, "a drill"),
         pytest.raises(UsageError, match="already in progress"),
     ):
         runner.run(["06-drills"], path)

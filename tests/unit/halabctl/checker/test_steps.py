@@ -93,8 +93,8 @@ def test_any_text_arrives_and_half_a_line_is_dropped(heard: list[Step]) -> None:
     texts = ["".join(chance.choices('a"\\\n\u2028✔{}\udcff', k=9)) for _ in range(200)]
     lines = io.StringIO()
     for text in texts:
-        progress_events.writer(lines)(Step("step", text))
+        progress_events.make_line_writer(lines)(Step("step", text))
     sent = lines.getvalue() + json.dumps({"result": 1}) + "\n"
     assert read_answer(io.BytesIO(sent.encode()), "check") == 1
-    progress_events.hear(sent[:15])
+    progress_events.publish_line(sent[:15])
     assert [step.text for step in heard] == texts

@@ -16,6 +16,8 @@ def our_digest_is_made_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each `halab grade` asks for it several times, and only a teacher's folder can change it."""
 
     def of_course(*, checks: bool = True) -> str:
-        return OF_COURSE(checks=checks) if manifests.own_folders() else OF_OURS(checks=checks)
+        return (
+            OF_COURSE(checks=checks) if manifests.list_teacher_folders() else OF_OURS(checks=checks)
+        )
 
     monkeypatch.setattr(course_digest, "of_course", of_course)

@@ -13,7 +13,7 @@ from pydantic import TypeAdapter
 from halab.core import manifests, progress_events
 from halab.core.command import Result
 from halab.core.errors import LabError, UsageError
-from halab.core.locks import only_one
+from halab.core.locks import lock_or_refuse
 from halab.core.paths import CHECKS
 from halab.course import begin, clusters, incident, incident_files, prerequisites, questions
 from halab.desk.magics import LabMagics
@@ -247,7 +247,7 @@ def test_a_cell_of_an_older_kernel_takes_the_cluster_over(engine, monkeypatch):
 
 def test_a_run_that_is_busy_in_other_labs_still_holds_this_one(engine):
     ok("reset", "06")
-    with only_one(saved_clusters.branches_lock(engine.host.paths), "a run"):
+    with lock_or_refuse(saved_clusters.branches_lock(engine.host.paths), "a run"):
         assert halab("reset", "02").exit_code == halab("run").exit_code == 2
         ok("exec", "true")
         build(engine, "visited")
@@ -294,7 +294,9 @@ def test_chapter_08_keeps_the_incident_that_it_ends(engine, monkeypatch):
         found.append(record.Attempt(name="aarhus", seed=1, started=0))
     build(engine, "half repaired")
     monkeypatch.setattr(incident, "_run", lambda *words: ok("incident", *words))
-    manifests.code(CHECKS / "ch08_incidents/chapter_08.py").begin(current(), "nantes", 3)
+    manifests.import_course_module(CHECKS / "ch08_incidents/chapter_08.py").begin(
+        current(), "nantes", 3
+    )
     assert kept(engine) == ["mine", "half repaired"]
     ok("incident", "leave")
     assert disks(engine) == ["mine"] * 3
@@ -362,7 +364,7 @@ def test_down_in_the_lab_host_keeps_the_cluster_unless_told(engine, options, lef
 def test_the_path_of_a_report_does_not_let_an_incident_into_a_run(engine, monkeypatch):
     monkeypatch.setenv("HALAB_REPORT", "report.json")
     (engine.host.paths.locks / "holder").write_text("a run")
-    with only_one(engine.host.paths.run_lock, "a run"):
+    with lock_or_refuse(engine.host.paths.run_lock, "a run"):
         assert halab("incident", "start", "aarhus").exit_code == 2
     assert disks(engine) == ["mine"] * 3
 

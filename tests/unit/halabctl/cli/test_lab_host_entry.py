@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from halab.core.errors import UsageError
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.settings import Settings
 from halab.host import saved_clusters
 from halab.host.lab_host import Host
@@ -107,9 +107,9 @@ def test_a_setting_that_is_not_recorded_had_its_default(about: dict, settings: S
 
 def test_the_caller_is_the_user_behind_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SUDO_UID", str(pwd.getpwnam("nobody").pw_uid))
-    assert caller().pw_name == "nobody"
+    assert get_calling_user().pw_name == "nobody"
     monkeypatch.delenv("SUDO_UID")
-    assert caller().pw_uid == os.getuid()
+    assert get_calling_user().pw_uid == os.getuid()
 
 
 def test_an_open_jupyterlab_is_found_by_its_socket(settings: Settings) -> None:

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 import pytest
 
-from halab.core.files import caller
+from halab.core.files import get_calling_user
 from halab.core.settings import Settings, load
 from halabctl.cli import machine_commands
 from tests.unit.halabctl.cli.invoke import halab
@@ -71,7 +71,7 @@ def test_an_export_belongs_to_the_user_and_names_what_it_downloads(
     monkeypatch.setattr(machine_commands.subprocess, "run", run)
     monkeypatch.setattr(machine_commands.archive, "write", lambda image, file, _: file.touch())
     machine_commands._export(golden, tmp_path / "class.tar.gz")
-    assert (tmp_path / "class.tar.gz").owner() == caller().pw_name
+    assert (tmp_path / "class.tar.gz").owner() == get_calling_user().pw_name
     assert {"libvirt-dev", "mmdebstrap", "curl"} <= set(downloaded)
     assert [path.name for path in tmp_path.iterdir()] == ["class.tar.gz"]
 

@@ -13,7 +13,7 @@ import pytest
 
 from halab.core import progress_events
 from halab.core.errors import MachineLacks, UsageError
-from halab.core.locks import lock
+from halab.core.locks import lock_or_wait
 from halab.core.settings import load
 from halab.course import exercises
 from halab.grading.report import Chapter, Check, Report
@@ -110,7 +110,7 @@ def test_a_replay_waits_for_that_of_another_lab(labs, points, settings):
     (folder := settings.cache / replays.FOLDER).mkdir(parents=True)
     waits, student = threading.Event(), threading.Thread(target=points, args=({ONE: "good"},))
     with progress_events.listening(lambda step: "waiting" in step.text and waits.set()):
-        with lock(folder / ".lock", lambda: None):
+        with lock_or_wait(folder / ".lock", lambda: None):
             student.start()
             assert waits.wait(60) and not labs
         student.join()

@@ -87,7 +87,7 @@ def short_lived(monkeypatch: pytest.MonkeyPatch) -> None:
     def command(module: str, *args: str) -> list[str]:
         return [sys.executable, "-c", SHORT_LIVED, *args]
 
-    monkeypatch.setattr(proxy, "python", command)
+    monkeypatch.setattr(proxy, "build_python_command", command)
 
 
 @pytest.mark.usefixtures("short_lived")
@@ -162,7 +162,7 @@ def test_the_next_command_takes_the_port_of_the_explanation(tmp_path, monkeypatc
             (sockets,) = tmp_path.glob("*/")
             assert proxy.answers(sockets / proxy.SOCKET)
         if "has ended" in text:
-            monkeypatch.setattr(proxy, "held", lambda lock: True)  # by the next JupyterLab
+            monkeypatch.setattr(proxy, "is_held", lambda lock: True)  # by the next JupyterLab
             ended.set()
 
     def first():

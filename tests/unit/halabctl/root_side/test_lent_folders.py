@@ -21,7 +21,7 @@ def work(tmp_path, settings, monkeypatch):
     (tmp_path / "work/latest").symlink_to("run")
     (tmp_path / "own-link").symlink_to("work")
     settings.paths.records.mkdir(parents=True)
-    write_record(settings.paths.process_record, Process.of(os.getpid()))
+    write_record(settings.paths.process_record, Process.from_pid(os.getpid()))
     lent_folders.note(settings.paths, [tmp_path / "work"])
     monkeypatch.setattr(lent_folders, "load", lambda: settings)
     return tmp_path / "work"

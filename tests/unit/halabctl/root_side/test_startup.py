@@ -143,7 +143,7 @@ def test_what_a_failed_start_left_is_removed(
 @pytest.fixture
 def running(about: dict, host: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
     """A lab host that runs and is ready; what repairs it is recorded."""
-    monkeypatch.setattr(Host, "process", Process.of(os.getpid()))
+    monkeypatch.setattr(Host, "process", Process.from_pid(os.getpid()))
     host.paths.broker.touch()
     host.commands = []
 

@@ -14,7 +14,7 @@ import pytest
 
 from halab.core import manifests
 from halab.core.errors import LabError, StudentError, UsageError
-from halab.core.locks import held
+from halab.core.locks import is_held
 from halab.core.paths import CHECKS, NOTEBOOKS, LabPaths
 from halab.core.settings import Settings
 from halab.course import exercises, incident, text_layout
@@ -38,7 +38,7 @@ CLASS = [Settings(**Variant.of(f"student{k}").model_dump()) for k in range(60)]
 
 
 def chapter(number):
-    return manifests.code(next(CHECKS.rglob(f"chapter_{number}.py")))
+    return manifests.import_course_module(next(CHECKS.rglob(f"chapter_{number}.py")))
 
 
 def test_there_are_enough_on_three_levels_in_all_areas():
@@ -86,7 +86,7 @@ def test_only_known_variables_are_filled_in():
 @pytest.fixture
 def own(tmp_path, monkeypatch):
     (tmp_path / "incidents").mkdir()
-    monkeypatch.setattr(manifests, "own_folders", lambda: [tmp_path])
+    monkeypatch.setattr(manifests, "list_teacher_folders", lambda: [tmp_path])
     return tmp_path / "incidents"
 
 
@@ -369,10 +369,10 @@ def test_the_next_command_can_see_that_a_check_is_at_work(course, settings):
     work = record.at_work(settings.paths)
     course.judge = lambda *_, **__: (
         False,
-        [Criterion(title="a", problem=f"held: {held(work)}")],
+        [Criterion(title="a", problem=f"held: {is_held(work)}")],
         "",
     )
-    assert "held: True" in refusal("check") and not held(work)
+    assert "held: True" in refusal("check") and not is_held(work)
 
 
 def test_a_quick_verdict_gets_its_details_once(course):

@@ -145,7 +145,9 @@ def test_the_feedback_and_the_check_name_a_failed_cell(term, tmp_path, monkeypat
 
     copy = f"import shutil, sys; shutil.copytree({str(term.out)!r}, sys.argv[1])"
     monkeypatch.setattr(
-        submit_command, "python", lambda *words: [sys.executable, "-c", copy, words[-2]]
+        submit_command,
+        "build_python_command",
+        lambda *words: [sys.executable, "-c", copy, words[-2]],
     )
     output, _ = submit(tmp_path, {ONE: answered(15)}, "--check")
     assert 'an error in the cell of the exercise "resolver"' in output and "\x1b" not in output

@@ -29,6 +29,8 @@ def test_a_worker_that_is_not_root_is_refused(monkeypatch: pytest.MonkeyPatch) -
 
 def test_a_lab_that_does_not_start_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     script = "import sys; sys.exit('halab: no /dev/fuse')"
-    monkeypatch.setattr(dask_worker, "python", lambda *argv: [sys.executable, "-c", script])
+    monkeypatch.setattr(
+        dask_worker, "build_python_command", lambda *argv: [sys.executable, "-c", script]
+    )
     with pytest.raises(LabError, match="no lab starts here: halab: no /dev/fuse"):
         dask_worker.prove_can_grade(2)

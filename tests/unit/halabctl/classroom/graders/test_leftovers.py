@@ -17,7 +17,9 @@ def test_only_labs_without_a_grader_are_ended(
     gone.wait()
     ended = tmp_path / "ended"
     script = f"import os; open({str(ended)!r}, 'a').write(os.environ['HALAB_NAME'] + '\\n')"
-    monkeypatch.setattr(other_labs, "python", lambda *argv: [sys.executable, "-c", script])
+    monkeypatch.setattr(
+        other_labs, "build_python_command", lambda *argv: [sys.executable, "-c", script]
+    )
     with subprocess.Popen(["sh", "-c", "read halab"], stdin=subprocess.PIPE) as grader:
         mine = f"{gone.pid}"  # a teacher's lab, named after a year
         for name in (f"aaaaaa-{gone.pid}", f"bbbbbb-{grader.pid}", mine, "without"):

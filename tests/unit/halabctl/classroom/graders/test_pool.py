@@ -34,7 +34,9 @@ def ignore(student: str, chapter: str) -> None:
 
 def use(monkeypatch: pytest.MonkeyPatch, script: str) -> None:
     """Let this script stand for the program that grades one student."""
-    monkeypatch.setattr(pool, "python", lambda module, *argv: [sys.executable, "-c", script, *argv])
+    monkeypatch.setattr(
+        pool, "build_python_command", lambda module, *argv: [sys.executable, "-c", script, *argv]
+    )
 
 
 def test_the_evidence_has_the_files_and_no_link(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,7 +111,7 @@ def test_the_lab_of_a_killed_process_is_removed_at_once(monkeypatch: pytest.Monk
 
 def alive(pid: int) -> bool:
     try:
-        return Process.of(pid).alive
+        return Process.from_pid(pid).alive
     except ProcessLookupError:
         return False
 

@@ -140,7 +140,9 @@ def test_submit_names_answers_that_only_jupyters_backup_has(tmp_path):
 
 def test_submit_packs_and_checks_the_chosen_chapters(tmp_path, monkeypatch):
     commands = []
-    monkeypatch.setattr(submit_command, "python", lambda *words: commands.append(words) or ["true"])
+    monkeypatch.setattr(
+        submit_command, "build_python_command", lambda *words: commands.append(words) or ["true"]
+    )
     files = {name: answered("x", name) for name in (ONE, TWO, "12-database")}
     assert submit(tmp_path, files, "--chapters", "02-03,12")[1] == ["02", "12"]
     submit(tmp_path, files, "--chapters", "02-03,12", "--check")

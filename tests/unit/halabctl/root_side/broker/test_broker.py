@@ -18,7 +18,7 @@ from pydantic import Field
 
 from halab.access.addresses import Place
 from halab.core.capabilities import NodeState
-from halab.core.errors import HalabError, HostDown, LabError, UsageError, unknown
+from halab.core.errors import HalabError, HostDown, LabError, UsageError, make_unknown_name_error
 from halab.core.timeouts import eventually
 from halab.host import broker
 from halab.host.broker import Client
@@ -39,7 +39,7 @@ class Lab:
     def start(self, node: str) -> None:
         """Start a node of this lab."""
         if node not in NODES:
-            raise unknown("node", node, NODES)
+            raise make_unknown_name_error("node", node, NODES)
         self.done.append(node)
 
     def state(self, node: str) -> NodeState:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.core.command import python
+from halab.core.command import build_python_command
 from halab.core.paths import ROOT
 from halab.host import restricted, student_side
 from halab.host.user_ids import STUDENTS
@@ -251,7 +251,7 @@ def test_it_shares_no_memory_with_the_machine(cell: Cell) -> None:
 def test_a_folder_is_shared_while_it_runs(cell: Cell, supervisor: int, folder: Path) -> None:
     mine = folder / "home" / "my work"
     mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
-    command = python(
+    command = build_python_command(
         "halabctl.root_side.isolation.student_mounts", str(folder / "state/mine"), mounts, str(mine)
     )
     for _ in range(2):  # another command may share it again
@@ -266,7 +266,7 @@ def test_another_disk_is_hidden_until_it_is_shared(
 ) -> None:
     assert cell("ls /mnt").stdout == ""
     mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
-    command = python(
+    command = build_python_command(
         "halabctl.root_side.isolation.student_mounts", str(folder / "state/mine"), mounts, "/mnt"
     )
     for _ in range(2):
@@ -282,7 +282,7 @@ def test_a_folder_inside_a_shared_one_leaves_no_mount_on_the_machine(
     top = folder / "course"
     top.mkdir()
     mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
-    command = python(
+    command = build_python_command(
         "halabctl.root_side.isolation.student_mounts", str(folder / "state/mine"), mounts
     )
     script = f"""
@@ -298,7 +298,7 @@ def test_a_folder_inside_a_shared_one_leaves_no_mount_on_the_machine(
 def test_no_folder_is_shared_through_a_link(supervisor: int, folder: Path) -> None:
     (folder / "swapped").symlink_to(folder / "cache")
     mounts = f"/proc/{supervisor}/fd/{student_side.MOUNTS}"
-    command = python(
+    command = build_python_command(
         "halabctl.root_side.isolation.student_mounts", str(folder / "state/mine"), mounts
     )
     done = subprocess.run([*command, str(folder / "swapped/image")], capture_output=True, text=True)
