@@ -28,7 +28,7 @@ def is_diagnosis_running(lab: Lab) -> bool:
     if first.state != "running":
         return False
     for mark in first.run(f"ls {_MARK}*").stdout.split():
-        exercise = exercises.known().get(mark.removeprefix(_MARK))
+        exercise = exercises.read_all().get(mark.removeprefix(_MARK))
         if exercise and exercise.chapter == _get_chapter_of_check():
             return True
     return False
@@ -84,4 +84,4 @@ class Trouble:
     @property
     def mark_path(self) -> str:
         """The file that marks this diagnosis as begun. It outlives the kernel, but no reset."""
-        return _MARK + exercises.key_of(self.name, _get_chapter_of_check())
+        return _MARK + exercises.make_key(self.name, _get_chapter_of_check())

@@ -6,12 +6,12 @@ from pathlib import Path
 from halab.core.errors import UsageError
 from halab.core.files import refuse_untrusted
 from halab.core.paths import IN_CHECKOUT, ROOT
-from halab.course.chapters import all_manifests, named, names, way_to
+from halab.course.chapters import all_manifests, list_manifests_up_to, names, resolve_name
 
 
 def up_to(name: str) -> list[Path]:
     """Return the notebooks of the chapters that this one builds on, and its own, in order."""
-    return [record.notebook for record in way_to(name)]
+    return [record.notebook for record in list_manifests_up_to(name)]
 
 
 def pick(first: str | None, last: str | None) -> list[str]:
@@ -23,9 +23,9 @@ def pick(first: str | None, last: str | None) -> list[str]:
     Raises UsageError for an unknown chapter, and for a range that holds no chapter.
     """
     known = names()
-    begin = known.index(named(first)) if first is not None else 0
+    begin = known.index(resolve_name(first)) if first is not None else 0
     required = [k for k, record in enumerate(all_manifests().values()) if not record.optional]
-    end = known.index(named(last)) if last is not None else max([begin, *required])
+    end = known.index(resolve_name(last)) if last is not None else max([begin, *required])
     if begin > end:
         raise UsageError(
             f"--from {first} is a later chapter than --to {last}",
@@ -44,7 +44,7 @@ def from_list(first: str | None, last: str | None, listed: str | None) -> list[s
     for word in listed.split(","):
         span = re.fullmatch(r"\s*(\d+)\s*[-–]\s*(\d+)\s*", word)
         ends = span.groups() if span else [word.strip()] * 2
-        begin, end = (known.index(named(one)) for one in ends)
+        begin, end = (known.index(resolve_name(one)) for one in ends)
         if begin > end:
             raise UsageError(f"the chapters {word} run backwards", fix="write it like 01-07,12")
         found.update(known[begin : end + 1])

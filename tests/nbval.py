@@ -62,7 +62,7 @@ class Chapters:
         name, previous = item.path.stem, self.last
         self.last = name
         is_branch = name in chapters.names() and chapters.all_manifests()[name].optional
-        if is_branch and name != previous and not chapters.goes_on(name, previous):
+        if is_branch and name != previous and not chapters.can_follow(name, previous):
             subprocess.run(build_python_command("halab", "reset", name), check=True)
 
     def kernel(self, **options: object) -> KernelManager:
@@ -76,7 +76,7 @@ def require_recorded_settings(notebooks: Sequence[str] = ()) -> None:
     """
     lab, demanded = current(), {}
     for name in {Path(one).stem for one in notebooks} & set(chapters.names()):
-        demanded |= chapters.demanded_settings(name)
+        demanded |= chapters.collect_demanded_settings(name)
     usual = Settings.model_construct(**demanded)
     if usual.capabilities.boots_kernel:
         usual = usual.scale_timeouts(SLOWNESS["tcg"])
@@ -106,7 +106,7 @@ def compare(notebooks: Sequence[str]) -> int:
         # This module imports nbval before pytest could rewrite its assertions.
         *("-W", "ignore::pytest.PytestAssertRewriteWarning"),
     ]
-    with clusters.one_command(), TemporaryDirectory() as folder:
+    with clusters.act_as_command(), TemporaryDirectory() as folder:
         os.environ["HALAB_REPORT"] = f"{folder}/report.json"
         return pytest.main([*options, *notebooks], plugins=[Chapters(folder)])
 

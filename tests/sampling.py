@@ -19,7 +19,7 @@ COMMIT = "TESTS_COMMIT"
 ROOT = Path(__file__).parents[1]
 TESTED = ("halab", "halabctl", "checks", "notebooks")
 #: The chapters that the live tests run. `tests/vm` has the others.
-ON_CONTAINERS = [name for name in chapters.names() if not chapters.on_machines(name)]
+ON_CONTAINERS = [name for name in chapters.names() if not chapters.needs_virtual_machines(name)]
 
 
 def commit() -> str:

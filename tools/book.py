@@ -115,7 +115,7 @@ def contents(app: Sphinx, optional: bool | None = None) -> str:
     for name, record in chapters.all_manifests().items():
         if optional not in (None, record.optional):
             continue
-        facts = chapters.facts(name, _chapter(app, name))
+        facts = chapters.read_overview(name, _chapter(app, name))
         number, _, title = facts.title.partition(". ")
         lines.append(f"{number}. **[{title}](../notebooks/{name}.ipynb)**: {facts.goal}")
     return "\n".join(lines)

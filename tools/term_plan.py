@@ -20,20 +20,22 @@ def table() -> str:
         "|---|---|---|---|---|",
     ]
     for record in records:
-        title = chapters.facts(record.name, nbformat.read(record.notebook, as_version=4)).title
+        title = chapters.read_overview(
+            record.name, nbformat.read(record.notebook, as_version=4)
+        ).title
         needs = [f"`{key} = {str(value).lower()}`" for key, value in record.settings.items()]
         if record.optional and record.packages:
             needs.append(f"a download of {', '.join(record.packages)}")
         cells = [f"[{title}](../notebooks/{record.name}.ipynb)", f"{record.hours:g}"]
         cells += [
-            f"{chapters.stated_points(record.name):g}",
+            f"{chapters.read_stated_points(record.name):g}",
             (record.after or "–")[:2],
             "; ".join(needs),
         ]
         lines.append(f"| {' | '.join(cells)} |")
     for some in ([record for record in records if not record.optional], records):
         hours = sum(record.hours for record in some)
-        points = sum(chapters.stated_points(record.name) for record in some)
+        points = sum(chapters.read_stated_points(record.name) for record in some)
         lines.append(f"| **01 to {some[-1].name[:2]}** | **{hours:g}** | **{points:g}** | | |")
     return "\n".join([*lines, ""])
 

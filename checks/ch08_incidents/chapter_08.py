@@ -5,7 +5,7 @@ import random
 from halab.core import notebook_wording
 from halab.core.settings import Settings
 from halab.course import clusters, incident
-from halab.course.incident_files import filled, find
+from halab.course.incident_files import fill_in, find
 from halab.course.variant import Variant
 from halab.drills.lab_lock import lock_lab
 from halab.lab import incident_record as record
@@ -22,7 +22,7 @@ POOLS = {
 
 def drawn(settings: Settings, exercise: str) -> tuple[str, int]:
     """The name and the seed of an exercise's incident, for the edition that has these settings."""
-    draw = random.Random(f"{exercise} {Variant.of_lab(settings).toml}")  # not for secrets
+    draw = random.Random(f"{exercise} {Variant.from_settings(settings).toml}")  # not for secrets
     return draw.choice(POOLS[exercise]), draw.randrange(10_000)
 
 
@@ -56,6 +56,8 @@ def solutions(settings: Settings) -> dict[str, str]:
     for exercise in POOLS:
         name, seed = drawn(settings, exercise)
         one = find(name)
-        nodes = {k: v for k, v in one.drawn(seed, settings).items() if k not in settings.names}
-        found[exercise] = filled(one.repair, nodes)
+        nodes = {
+            k: v for k, v in one.draw_values(seed, settings).items() if k not in settings.names
+        }
+        found[exercise] = fill_in(one.repair, nodes)
     return found

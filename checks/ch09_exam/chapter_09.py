@@ -12,7 +12,7 @@ from halab.core.errors import StudentError
 from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings
 from halab.course import text_layout
-from halab.course.incident_files import filled
+from halab.course.incident_files import fill_in
 from halab.course.variant import Variant
 from halab.lab.fence_device import FenceDevice
 from halab.lab.lab import Lab
@@ -73,7 +73,7 @@ class Specification:
 
 def specification(settings: Settings) -> Specification:
     """The specification of the edition that has these settings."""
-    draw = random.Random(f"exam {Variant.of_lab(settings).toml}")  # not for secrets
+    draw = random.Random(f"exam {Variant.from_settings(settings).toml}")  # not for secrets
     name = draw.choice(CUSTOMERS)
     taken = [settings.host_address, settings.virtual_ip]
     taken += [node.address for node in settings.identities]
@@ -134,7 +134,7 @@ def reference(spec: Specification, tool: str) -> str:
         "THRESHOLD": 1 if spec.moves_after_crash else 3,
     }
     text = "".join((NOTEBOOKS / "exam" / f"{name}.sh").read_text() for name in ("nodes", tool))
-    return filled(text, {name: str(value) for name, value in values.items()})
+    return fill_in(text, {name: str(value) for name, value in values.items()})
 
 
 def solutions(settings: Settings) -> dict[str, str]:

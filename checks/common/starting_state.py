@@ -26,17 +26,17 @@ def confirm_start_over(lab: Lab, has_work: str) -> None:
     Many students run all cells again after a restart of the kernel. Raises UsageError to keep the
     work.
     """
-    if not questions.is_interactive() and not batch_runs.on_own_cluster(lab):
+    if not questions.is_interactive() and not batch_runs.is_on_students_cluster(lab):
         return
     running = tuple(node for node in lab if node.answers)
     has_moved_on = bookmarks.read(lab.settings.paths).has_left(exercises.this_kernel.chapter)
     may_have_work = questions.is_interactive() and (has_moved_on or not running)
     # Ask the nodes only if the bookmark does not answer the question already.
     if may_have_work or any(lab.each(lambda node: node.run(has_work).ok, running).values()):
-        if batch_runs.running():
+        if batch_runs.is_running():
             batch_runs.refuse(batch_runs.WOULD_UNDO)
         loss = "This cell undoes work that you have done in this chapter and after it."
-        if not asking.agrees(f"{loss} To go on where you stopped, answer no.", "Start over?"):
+        if not asking.confirm(f"{loss} To go on where you stopped, answer no.", "Start over?"):
             raise asking.Declined("your work is kept", fix="go on with the cell where you stopped")
 
 

@@ -222,7 +222,7 @@ def _read_demands(after: str) -> AfterIncident:
     Of the chapters that lead to it, the last one that sets a field decides that field.
     """
     fields = {}
-    for manifest in chapters.way_to(after):
+    for manifest in chapters.list_manifests_up_to(after):
         fields.update(manifest.incident.model_dump(exclude_unset=True))
     return AfterIncident(**fields)
 
@@ -230,7 +230,7 @@ def _read_demands(after: str) -> AfterIncident:
 def _test_repair(lab: Lab, after: str, untouched: bool) -> RepairTest:
     """Test a repair, with the quickest steps first, up to the first one that fails."""
     # Our own checks say nothing about a chapter whose checks a teacher has replaced.
-    names = [manifest.name for manifest in chapters.way_to(after)]
+    names = [manifest.name for manifest in chapters.list_manifests_up_to(after)]
     our_chapters = [name for name in names if is_ours(runner.find_module(name))]
     progress_events.report_step("looking for mistakes that no reboot would mend")
     if lasting_mistakes.has_setup_mistake(lab, our_chapters):
@@ -355,7 +355,7 @@ def _find_sacrifices(lab: Lab, after: str) -> str:
     No incident's fault removes any of them.
     """
     demands = _read_demands(after)
-    resources = [*demands.resources, *_list_resources(chapters.way_to(after))]
+    resources = [*demands.resources, *_list_resources(chapters.list_manifests_up_to(after))]
     sacrifices: list[str] = []
     for node in lab:
         with suppress(HalabError):  # a node that does not answer fails the first verdict
@@ -420,7 +420,7 @@ def _run_quiet_checks(after: str) -> list[Check]:
     """Run the quiet checks, which change nothing, of all chapters that lead to `after`."""
     progress_events.report_step("running the earlier chapters' checks, without their drills")
     whole_chapters, single_checks = [], []
-    for manifest in chapters.way_to(after):
+    for manifest in chapters.list_manifests_up_to(after):
         if manifest.incident.checks == "all":
             whole_chapters.append(manifest.name)
         else:

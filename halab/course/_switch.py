@@ -1,7 +1,7 @@
-"""At the start of a chapter: if the lab's cluster does not fit, offer one that does, and switch.
+"""At the start of a chapter, offer another cluster if the lab's does not fit, and switch to it.
 
-`halab.course.whose_cluster` decides which. Only a person is asked, and the present cluster is
-always kept.
+`halab.begin` calls this module, and `halab.course.whose_cluster` decides which cluster to offer.
+Only a person is asked, never a batch run, and the present cluster is always kept.
 """
 
 from collections.abc import Callable
@@ -10,89 +10,114 @@ from contextlib import suppress
 from halab.core.errors import LabError
 from halab.course import asking, bookmarks, clusters, questions
 from halab.course.outlines import Outline
-from halab.course.whose_cluster import PRESENT, Fit, Offer, Standing
+from halab.course.whose_cluster import PRESENT, ClusterAssessment, Fit, Offer
 from halab.host import saved_clusters
 from halab.lab import incident_record
 from halab.lab.lab import Lab
 
 
-def ask(lab: Lab, chapter: Outline, run_halab: Callable[..., int]) -> None:
-    """Offer the right cluster, and switch to it after a yes. `run_halab` runs a command.
+def offer_fitting_cluster(lab: Lab, chapter: Outline, run_halab: Callable[..., int]) -> None:
+    """Offer the right cluster, and switch to it after a yes. `run_halab` runs a halab command.
 
     Raises Declined if the chapter cannot go on after a no, LabError if the switch fails.
     """
-    step = chapter.find(questions.running_cell())
+    step = chapter.find(questions.get_running_cell_id())
     if step and step not in chapter.first_cells:  # a later cell only reconnects
         return
     # An interrupt may have kept the cluster from booting.
     if saved_clusters.stopped(lab.settings.paths).exists():
         run_halab("up", "--empty", quiet=True)
-    now = Standing(lab, chapter)
-    while offer := now.offer:
-        present, stake = now.present, _stake(now, offer)
+    assessment = ClusterAssessment(lab, chapter)
+    while offer := assessment.offer:
+        present, consequences = assessment.present, _describe_consequences(assessment, offer)
         agreed = False
         with suppress(EOFError):
-            agreed = asking.agrees(stake, "Go ahead?")
-        now = Standing(lab, chapter)
-        if (now.present, now.offer) != (present, offer) or _stake(now, offer) != stake:
+            agreed = asking.confirm(consequences, "Go ahead?")
+        assessment = ClusterAssessment(lab, chapter)
+        if (assessment.present, assessment.offer) != (present, offer) or _describe_consequences(
+            assessment, offer
+        ) != consequences:
             continue  # another notebook has changed the lab meanwhile
         if agreed:
-            _switch(now, offer, run_halab)
-        elif not now.decline():
-            raise asking.Declined(f"nothing has changed, and this lab still has {now.whose}")
+            _switch_cluster(assessment, offer, run_halab)
+        elif not assessment.decline():
+            raise asking.Declined(f"nothing has changed, and this lab still has {assessment.whose}")
         return
 
 
-def _stake(now: Standing, offer: Offer) -> str:
-    """Whose cluster the lab has, and what a yes does."""
-    action = "set it aside, and give you" if clusters.has_cluster(now.lab) else "give you"
+def _describe_consequences(assessment: ClusterAssessment, offer: Offer) -> str:
+    """Return the text of the question: whose cluster the lab has, and what each answer does."""
+    action = "set it aside, and give you" if clusters.has_cluster(assessment.lab) else "give you"
     lines = [
-        f"This lab has {now.whose}.",
-        f"For this chapter, halab can {action} {_in_words(offer, now.chapter)}.",
+        f"This lab has {assessment.whose}.",
+        f"For this chapter, halab can {action} {_describe_offer(offer, assessment.chapter)}.",
     ]
-    if incident_record.current(now.paths):
+    if incident_record.current(assessment.paths):
         lines.append("That ends the open incident.")
-    lines += [clusters.loss(now.lab, one) for one in _pushed_out(now.lab, offer)]
-    if now.fit is Fit.START:
+    lines += [
+        clusters.describe_loss(assessment.lab, kept)
+        for kept in _list_clusters_to_drop(assessment.lab, offer)
+    ]
+    if assessment.fit is Fit.START:
         lines.append(
             "If you answer no, you begin this chapter from its top, on the present cluster."
         )
-    elif now.fit is Fit.BEYOND:
+    elif assessment.fit is Fit.BEYOND:
         lines.append("If you answer no, you can reread this chapter on the present cluster.")
     return "\n".join(lines)
 
 
-def _in_words(offer: Offer, chapter: Outline) -> str:
-    if offer.mark and offer.copies:
+def _describe_offer(offer: Offer, chapter: Outline) -> str:
+    """Name the offered cluster, as in "halab can give you …"."""
+    if offer.bookmark and offer.is_copy:
         if offer.number == PRESENT:
             return "a copy of it"
-        return f"a copy of your own cluster from the end of chapter {offer.mark.reached}"
-    if offer.mark:
-        return offer.mark.whose if offer.mark.reached else "your cluster from before the incident"
-    after = chapter.manifest.after
-    return f"our cluster from the end of chapter {after}" if after else "new nodes"
+        return f"a copy of your own cluster from the end of chapter {offer.bookmark.last_chapter}"
+    if offer.bookmark:
+        return (
+            offer.bookmark.whose
+            if offer.bookmark.last_chapter
+            else "your cluster from before the incident"
+        )
+    previous_chapter = chapter.manifest.after
+    return (
+        f"our cluster from the end of chapter {previous_chapter}"
+        if previous_chapter
+        else "new nodes"
+    )
 
 
-def _pushed_out(lab: Lab, offer: Offer) -> list[saved_clusters.Replaced]:
-    """The student's clusters that make room for the present one. An exchange needs no room."""
-    if not clusters.has_cluster(lab) or (offer.mark and not offer.copies):
+def _list_clusters_to_drop(lab: Lab, offer: Offer) -> list[saved_clusters.Replaced]:
+    """Return the kept clusters that must go to make room for the present one.
+
+    There are none if the present cluster only changes places with a kept one.
+    """
+    if not clusters.has_cluster(lab) or (offer.bookmark and not offer.is_copy):
         return []
     return saved_clusters.pushed_out(lab.settings.paths, spare=offer.number or 0)
 
 
-def _switch(now: Standing, offer: Offer, run_halab: Callable[..., int]) -> None:
-    lab, paths, present, name = now.lab, now.paths, now.present, now.chapter.name
-    if present and present.chapter:  # so that we find it again, if only its nodes knew that
+def _switch_cluster(
+    assessment: ClusterAssessment, offer: Offer, run_halab: Callable[..., int]
+) -> None:
+    """Set the present cluster aside, and restore or build the offered one. Raises LabError."""
+    lab, paths, present, chapter_name = (
+        assessment.lab,
+        assessment.paths,
+        assessment.present,
+        assessment.chapter.name,
+    )
+    if present and present.chapter:  # the chapter may be known only from the nodes' disks
         bookmarks.write(paths, present)
-    clusters.give_up(lab, _pushed_out(lab, offer))
+    clusters.give_up(lab, _list_clusters_to_drop(lab, offer))
     lab.close()
-    words = ["reset", name]
-    if offer.mark:
-        words = ["restore", str(offer.number)]
-        if offer.copies:
-            words.append("--copy")
+    arguments = ["reset", chapter_name]
+    if offer.bookmark:
+        arguments = ["restore", str(offer.number)]
+        if offer.is_copy:
+            arguments.append("--copy")
     try:
-        status = run_halab(*words, quiet=True)
+        status = run_halab(*arguments, quiet=True)
     except KeyboardInterrupt:
         print("You have stopped the switch, so the lab may have no nodes now.")
         if present and present.chapter:
@@ -102,9 +127,15 @@ def _switch(now: Standing, offer: Offer, run_halab: Callable[..., int]) -> None:
         problem = "halab could not switch the cluster; the lines above say why"
         raise LabError(problem, fix="run this cell again; `halab status` lists your clusters")
     paths.last_reset.unlink(missing_ok=True)  # no notebook needs a notice of that reset
-    if offer.mark and offer.copies:
-        bookmarks.write(paths, offer.mark.model_copy(update={"made_for": name, "visits": []}))
-    what = "a copy of your cluster" if offer.number == PRESENT else _in_words(offer, now.chapter)
-    print(f"This lab now has {what}.")
+    if offer.bookmark and offer.is_copy:
+        bookmarks.write(
+            paths, offer.bookmark.model_copy(update={"made_for": chapter_name, "visits": []})
+        )
+    description = (
+        "a copy of your cluster"
+        if offer.number == PRESENT
+        else _describe_offer(offer, assessment.chapter)
+    )
+    print(f"This lab now has {description}.")
     if present and (present.chapter or present.visits):
         print("The cluster that it had is kept, and the first cell of its chapter brings it back.")

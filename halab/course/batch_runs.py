@@ -1,4 +1,4 @@
-"""Protect a person's cluster from papermill, nbval and the like, where they use our kernel."""
+"""Protect a person's cluster from batch runs: papermill, nbval and the like on halab's kernel."""
 
 import os
 from contextlib import suppress
@@ -27,47 +27,50 @@ WOULD_UNDO = UsageError(
 )
 
 
-def running() -> bool:
-    """True if such a client runs this cell, and no person."""
+def is_running() -> bool:
+    """Tell whether a program outside the lab host runs this cell, rather than a person."""
     return RELAYED in os.environ and not questions.is_interactive()
 
 
 def admit(lab: Lab) -> None:
-    """Let a batch run count as a command, whose clusters never push out those of a person.
+    """Register a batch run as a command, so that its clusters never push out those of a person.
 
-    Raises UsageError if another notebook is open on the cluster.
+    Does nothing outside a batch run. Raises UsageError if a command or another notebook is using
+    the cluster.
     """
-    if not running():
+    if not is_running():
         return
     if saved_clusters.in_a_run(lab.settings.paths):
         refuse(lab_lock.refusal(lab_lock.holder(lab.settings.paths) or "`halab run`"))
     try:  # the kernel of the chapter before may still be ending
-        eventually(lambda: not _other_kernel() or clusters.is_empty(lab), within=3)
+        eventually(lambda: not _has_other_kernel() or clusters.is_empty(lab), within=3)
     except DeadlinePassed:
         problem = f"another notebook is open on the cluster of lab {lab.settings.name}"
         fix = "shut its kernel down, or put HALAB_NAME=another before this command"
         refuse(UsageError(problem, fix=fix))
     # A new id each time, so that even this kernel removes no cluster without a copy.
-    os.environ[clusters.COMMAND] = clusters.new_command()
+    os.environ[clusters.COMMAND_VARIABLE] = clusters.make_command_id()
 
 
-def on_own_cluster(lab: Lab) -> bool:
-    """True if a batch run works on a cluster that a person has taken over."""
-    return running() and not saved_clusters.maker(lab.settings.paths) and not clusters.is_empty(lab)
+def is_on_students_cluster(lab: Lab) -> bool:
+    """Tell whether a batch run is working on a cluster that a person has taken over."""
+    return (
+        is_running() and not saved_clusters.maker(lab.settings.paths) and not clusters.is_empty(lab)
+    )
 
 
 def refuse(error: HalabError) -> NoReturn:
-    """Fail this cell, and in a batch run all later ones: nbval goes on after an error."""
+    """Raise the error. In a batch run, fail all later cells too, because nbval would go on."""
     if os.environ.get(RELAYED) == PARALLEL:
         error.fix = "run pytest without -n, because cells and chapters must run in their order"
     code = ["from halab.core.errors import UsageError\n", f"raise UsageError({str(error)!r})\n"]
-    if running() and (shell := get_ipython()):
+    if is_running() and (shell := get_ipython()):
         shell.input_transformers_cleanup.append(lambda lines: code)
     raise error from None
 
 
-def _other_kernel() -> bool:
-    """The lab host sees only its own processes."""
+def _has_other_kernel() -> bool:
+    """Tell whether another kernel runs in this lab host, which sees only its own processes."""
     for process in psutil.process_iter():
         with suppress(psutil.Error):
             if process.pid != os.getpid() and "ipykernel_launcher" in process.cmdline():

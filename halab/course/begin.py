@@ -37,11 +37,11 @@ from halab.lab import mutual_ssh
 from halab.lab.lab import Lab, current
 lazy from halab.course import questions
 
-SLOW = (
+SLOW_MACHINES_NOTICE = (
     "These machines are slow, because they are emulated: whatever the text gives in seconds "
     "takes several times as long here."
 )
-PRACTICE = (
+INCIDENT_CLUSTER_NOTICE = (
     "This lab has the cluster of an incident. halab.incident.leave() brings your own cluster "
     "back, and keeps this one among yours, for `halab restore`."
 )
@@ -70,82 +70,91 @@ def begin(
 
 
 def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None) -> Lab:
+    """Do the work of `begin`, which adds what a batch run needs after an error."""
     outline = outlines.read(str(chapter))
-    before, own = outline.before, outline.manifest
-    exercises.this_kernel.chapter = own.name
+    earlier_manifests, manifest = outline.before, outline.manifest
+    exercises.this_kernel.chapter = manifest.name
     lab = current(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
-        print(SLOW)
-    if own.optional:
-        chapters.possible([own.name], lab.settings)
+        print(SLOW_MACHINES_NOTICE)
+    if manifest.optional:
+        chapters.select_runnable([manifest.name], lab.settings)
     batch_runs.admit(lab)
     lab_lock.catch_up(lab)
     end_tour(lab)
-    if own.optional and batch_runs.on_own_cluster(lab):
+    if manifest.optional and batch_runs.is_on_students_cluster(lab):
         raise batch_runs.WOULD_UNDO
     if questions.is_interactive():
-        _switch.ask(lab, outline, run_halab)
+        _switch.offer_fitting_cluster(lab, outline, run_halab)
     clusters.take_over(lab)
-    if _goes_on(lab, own.name):
+    if _is_resuming(lab, manifest.name):
         return lab
-    if own.optional and not before:  # no chapter has made its nodes
+    if manifest.optional and not earlier_manifests:  # no chapter has made its nodes
         lab.up()
-    if clusters.in_practice(lab):  # in a batch run, or in a chapter with incidents of its own
-        notebook_wording.print_reworded(PRACTICE)
-    if own.rebuilds and optional_packages.begun(lab, own):
-        _print_how_to_go_on(lab, own, chapter)
+    if clusters.is_practice_cluster(
+        lab
+    ):  # in a batch run, or in a chapter with incidents of its own
+        notebook_wording.print_reworded(INCIDENT_CLUSTER_NOTICE)
+    if manifest.rebuilds and optional_packages.has_begun(lab, manifest):
+        _print_how_to_go_on(lab, manifest, chapter)
         return lab
-    for manifest in before:
-        _require(lab, prerequisites.result_of(manifest), chapters.number(manifest.name), chapter)
-    if before:
+    for earlier in earlier_manifests:
+        _require_earlier_result(
+            lab,
+            prerequisites.make_prerequisite(earlier),
+            chapters.parse_number(earlier.name),
+            chapter,
+        )
+    if earlier_manifests:
         mutual_ssh.allow(lab)
-    optional_packages.offer(lab, own)
-    if before and not clusters.in_practice(lab):
-        advice = prerequisites.how_to_start(lab, own)
+    optional_packages.add_apt_source(lab, manifest)
+    if earlier_manifests and not clusters.is_practice_cluster(lab):
+        advice = prerequisites.explain_how_to_start(lab, manifest)
         if advice:
             print(f"Your cluster is down. To go on with it, {advice}.")
-    _warn_if_chapter_is_done(lab, own, chapter)
+    _warn_if_chapter_is_done(lab, manifest, chapter)
     return lab
 
 
 def _print_how_to_go_on(lab: Lab, manifest: manifests.Manifest, chapter: str) -> None:
     """Tell a student who returns to a chapter that rebuilds the cluster how to go on with it."""
-    if bookmarks.read(lab.settings.paths).reached == manifest.after:
+    if bookmarks.read(lab.settings.paths).last_chapter == manifest.after:
         return  # the student has only opened the chapter, and changed nothing
-    advice = prerequisites.how_to_start(lab, manifest)
+    advice = prerequisites.explain_how_to_start(lab, manifest)
     step = f"Its cluster is down. First {advice}. Then go on" if advice else "Go on"
     print(f'This chapter has begun here. {step}, or start over with halab.reset("{chapter}").')
 
 
 def _warn_if_chapter_is_done(lab: Lab, manifest: manifests.Manifest, chapter: str) -> None:
     """Print a notice if the cluster already has what the chapter is about to build."""
-    result = prerequisites.result_of(manifest)
+    result = prerequisites.make_prerequisite(manifest)
     with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
-        if prerequisites._is_observed(manifest) and not result.missing(lab):
+        if prerequisites.can_examine_result(manifest) and not result.missing(lab):
             print(
                 f"This lab is beyond the start of this chapter: it has {result.what}. "
                 f'Go on where you stopped, or begin anew with halab.reset("{chapter}").'
             )
 
 
-def _goes_on(lab: Lab, chapter: str) -> bool:
-    """True if a person has begun this chapter on this cluster, whatever state that has left.
+def _is_resuming(lab: Lab, chapter: str) -> bool:
+    """Tell whether a person has begun this chapter on this cluster, and so may go on in any state.
 
-    `halab.desk._guide` then says where to go on.
+    `halab.desk._guide` then says where to go on. A command's run removes the bookmark instead,
+    because it moves the cluster on without it.
     """
     if questions.is_interactive():
-        mark = bookmarks.read(lab.settings.paths)
-        return mark.chapter == chapter or mark.has_left(chapter)
-    if clusters.in_command() and not batch_runs.on_own_cluster(lab):
+        bookmark = bookmarks.read(lab.settings.paths)
+        return bookmark.chapter == chapter or bookmark.has_left(chapter)
+    if clusters.is_in_command() and not batch_runs.is_on_students_cluster(lab):
         bookmarks.forget(lab.settings.paths)
     return False
 
 
 def end_tour(lab: Lab) -> bool:
     """Bring the student's own cluster back, if the lab has the tour's. Returns whether it had."""
-    if not clusters.on_tour(lab):
+    if not clusters.is_tour_cluster(lab):
         return False
-    if not clusters.in_command() and saved_clusters.in_a_run(lab.settings.paths):
+    if not clusters.is_in_command() and saved_clusters.in_a_run(lab.settings.paths):
         raise UsageError("a cell of the tour is still running", fix="wait for it, or interrupt it")
     lab.close()
     if run_halab("tour", "--end"):
@@ -158,7 +167,7 @@ def tools(chapter: str) -> ModuleType:
 
     Raises UsageError for an unknown chapter, and for one without code.
     """
-    manifest = chapters.way_to(str(chapter))[-1]
+    manifest = chapters.list_manifests_up_to(str(chapter))[-1]
     if not manifest.code.exists():
         raise UsageError(f"{manifest.name} has no code of its own", fix=f"write {manifest.code}")
     if not exercises.this_kernel.chapter:  # a notebook need not call `begin`
@@ -166,8 +175,11 @@ def tools(chapter: str) -> ModuleType:
     return manifests.import_course_module(manifest.code)
 
 
-def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
-    """Raise NotThere unless the lab has the result of chapter `number`."""
+def _require_earlier_result(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
+    """Raise NotThere unless the lab has the result of the chapter with this `number`.
+
+    `chapter` is the one that needs this result. The error lists the ways to get it.
+    """
     try:
         eventually(
             lambda: needed.missing(lab),
@@ -175,28 +187,30 @@ def _require(lab: Lab, needed: Prerequisite, number: int, chapter: str) -> None:
             within=3,
             retry=(StudentError,),
         )
-    except DeadlinePassed as passed:
-        ways = [f'halab.reset("{chapter}") in a cell (it keeps your cluster for `halab restore`)']
-        seen = in_words(passed.seen)
+    except DeadlinePassed as timeout:
+        fixes = [f'halab.reset("{chapter}") in a cell (it keeps your cluster for `halab restore`)']
+        observed = in_words(timeout.seen)
         if number == 1 and all(node.state is NodeState.ABSENT for node in lab):
-            aside = whose_cluster.left_aside(lab.settings.paths)
-            seen = "this lab has no nodes" + (f"; {aside.how_to_get_back}" if aside else " yet")
+            last_cluster = whose_cluster.find_cluster_left_aside(lab.settings.paths)
+            observed = "this lab has no nodes" + (
+                f"; {last_cluster.how_to_get_back}" if last_cluster else " yet"
+            )
         elif number == 1:
-            ways.insert(0, "`halab up` in a terminal (it powers on the nodes that are off)")
-        if clusters.in_practice(lab):
-            ways.insert(0, "halab.incident.leave()")
-        elif other := prerequisites._owner(lab):
-            seen += f"; this lab has the cluster of chapter {other.name}"
-        elif number > 1 and (down := prerequisites.how_to_start(lab)):
-            seen += "; your cluster is down"
-            ways.insert(0, f"{down}, and run this cell again")
+            fixes.insert(0, "`halab up` in a terminal (it powers on the nodes that are off)")
+        if clusters.is_practice_cluster(lab):
+            fixes.insert(0, "halab.incident.leave()")
+        elif owner := prerequisites.find_owning_chapter(lab):
+            observed += f"; this lab has the cluster of chapter {owner.name}"
+        elif number > 1 and (advice := prerequisites.explain_how_to_start(lab)):
+            observed += "; your cluster is down"
+            fixes.insert(0, f"{advice}, and run this cell again")
         else:
-            ways.append(f"go back to chapter {number:02d}")
+            fixes.append(f"go back to chapter {number:02d}")
         lab.close()
         raise NotThere(
             f"chapter {chapter} begins with {needed.what}",
-            seen,
-            ", or ".join(ways),
+            observed,
+            ", or ".join(fixes),
         ) from None
 
 
@@ -213,9 +227,9 @@ def remove_nodes(lab: Lab) -> None:
     if nodes:
         loss = f"{', '.join(nodes)} and your work from all chapters"
         can_ask = questions.is_interactive() or sys.stdin.isatty()
-        stake = f"This cell removes {loss}." if can_ask else ""
+        warning = f"This cell removes {loss}." if can_ask else ""
         try:
-            agreed = asking.agrees(stake, "Remove them?")
+            agreed = asking.confirm(warning, "Remove them?")
         except StdinNotImplementedError, EOFError:
             print(f"removing {loss}")
             agreed = True
@@ -233,12 +247,12 @@ def reset(chapter: str) -> None:
     An interrupt ends the reset, and leaves the lab without nodes. Raises UsageError for an unknown
     chapter, LabError when the reset fails.
     """
-    chapter = chapters.named(str(chapter))
+    chapter = chapters.resolve_name(str(chapter))
     try:
         status = run_halab("reset", chapter)
     except KeyboardInterrupt:
-        if aside := whose_cluster.left_aside(current().settings.paths):
-            print(f"Nothing is lost: {aside.how_to_get_back}.")
+        if last_cluster := whose_cluster.find_cluster_left_aside(current().settings.paths):
+            print(f"Nothing is lost: {last_cluster.how_to_get_back}.")
         raise
     if status:
         raise LabError(
@@ -251,30 +265,30 @@ def reset(chapter: str) -> None:
         print(f"Now open chapter {chapter}, and run it from its top.")
 
 
-def run_halab(*words: str, quiet: bool = False) -> int:
+def run_halab(*arguments: str, quiet: bool = False) -> int:
     """Run a command of halab from a cell, show its lines, and return its exit status.
 
     With `quiet`, its lines are steps, which fold away. Only those of an error stay.
     """
     batch_runs.admit(current())  # also refuses a notebook outside the lab host
-    if words[0] == "reset":  # the command itself has no input
+    if arguments[0] == "reset":  # the command itself has no input
         clusters.ask_at_limit(current())
-    elif words == ("tour",) or words[:2] == ("incident", "start"):
+    elif arguments == ("tour",) or arguments[:2] == ("incident", "start"):
         clusters.ask_at_limit(current(), saved_clusters.INCIDENT)
     with (
-        progress_events.relay_from_child(os.environ | {text_layout.FOR_CELL: "1"}) as inherited,
+        progress_events.relay_from_child(os.environ | {text_layout.FOR_CELL: "1"}) as popen_options,
         subprocess.Popen(
-            build_python_command("halab", *words),
+            build_python_command("halab", *arguments),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            **inherited,
-        ) as work,
+            **popen_options,
+        ) as process,
     ):
-        assert work.stdout
+        assert process.stdout
         try:
-            for line in work.stdout:
+            for line in process.stdout:
                 if line.startswith(text_layout.MARK):
                     display(text := text_layout.Text.from_json(line[1:]))
                     for image in text.images():
@@ -285,11 +299,11 @@ def run_halab(*words: str, quiet: bool = False) -> int:
                     quiet = False  # the further lines of an error stay visible, too
                     print(_reword_for_notebook(line), end="", flush=True)
         except KeyboardInterrupt:
-            work.terminate()
+            process.terminate()
             with suppress(subprocess.TimeoutExpired):  # until it ends, it blocks the next command
-                work.communicate(timeout=seconds("daemon"))
+                process.communicate(timeout=seconds("daemon"))
             raise
-    return work.returncode
+    return process.returncode
 
 
 def _reword_for_notebook(line: str) -> str:

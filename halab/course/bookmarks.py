@@ -1,4 +1,4 @@
-"""How far a person has come with the lab's cluster. No check reads this.
+"""The bookmark: how far a person has come with the lab's cluster. No check reads it.
 
 The bookmark belongs to the cluster: it is set aside with it, and comes back with it
 (`halabctl.root_side.broker.cluster_keeper`). For a cluster that halab has built, it says how far.
@@ -45,18 +45,18 @@ class Bookmark(BaseModel):
     outages: dict[str, float] = {}
 
     @property
-    def reached(self) -> str:
-        """The chapter that has last changed the cluster, in a person's hands or in halab's."""
+    def last_chapter(self) -> str:
+        """The chapter that has last changed the cluster, whether a person or halab ran it."""
         return self.chapter or self.built
 
     @property
-    def ours(self) -> str:
+    def last_solved_chapter(self) -> str:
         """The last chapter that our solutions have done on the cluster."""
         return self.built if self.solved is None else self.solved
 
     @property
     def whose(self) -> str:
-        """The cluster in words, as in "This lab has …"."""
+        """A phrase for the cluster, which completes "This lab has …"."""
         worked_chapters = [name for name in (self.chapter, *self.visits) if name]
         if worked_chapters:
             return f"your cluster of chapter {' and chapter '.join(worked_chapters)}"
@@ -68,42 +68,52 @@ class Bookmark(BaseModel):
 
     @property
     def how_to_get_back(self) -> str:
-        """Where a student's cluster is after halab has set it aside, and what brings it back."""
+        """A sentence that says that the cluster is kept, and how the student gets it back."""
         return f"{self.whose} is kept, and the first cell of that chapter brings it back"
 
     @property
-    def number(self) -> int:
+    def step_number(self) -> int:
         """The number of the next step; 0 if an update has removed its cell."""
         if not self.cell:
-            return len(outlines.steps(self.chapter))
+            return len(outlines.read_steps(self.chapter))
         step = outlines.find(self.chapter, self.cell)
         return step.number if step else 0
 
     def has_left(self, chapter: str) -> bool:
-        """True if the cluster has been through this chapter, and is now in another."""
-        if self.reached in ("", chapter):
+        """Tell whether the cluster has been through this chapter, and is now in another."""
+        if self.last_chapter in ("", chapter):
             return False
-        way = [record.name for record in chapters.way_to(self.reached)]
-        return chapter in self.earlier or chapter in way
+        chapters_so_far = [
+            manifest.name for manifest in chapters.list_manifests_up_to(self.last_chapter)
+        ]
+        return chapter in self.earlier or chapter in chapters_so_far
 
     def has_passed(self, step: Step) -> bool:
-        """True if the cluster is beyond this step."""
+        """Tell whether the cluster is beyond this step."""
         if step.chapter == self.chapter:
-            return step.number < self.number
+            return step.number < self.step_number
         return self.has_left(step.chapter)
 
-    def leads_to(self, step: Step, paths: LabPaths) -> bool:
-        """True if this step of its chapter moves it. No given cell carries it past an exercise."""
-        if step.number < self.number:
-            return step == self.next_step(paths)
-        skipped = outlines.steps(self.chapter)[self.number : step.number]
-        return bool(step.exercise) or not any(one.is_required for one in skipped)
+    def is_moved_by(self, step: Step, paths: LabPaths) -> bool:
+        """Tell whether running this step of the bookmark's chapter moves the bookmark there.
 
-    def next_step(self, paths: LabPaths) -> Step | None:
-        """Where to go on. After a boot, that is the start of the experiment which it has ended."""
-        if not self.cell or not (steps := outlines.steps(self.chapter)):
+        An earlier step does so only if the student was sent back to it. A later step that is no
+        exercise does not move the bookmark past a required exercise.
+        """
+        if step.number < self.step_number:
+            return step == self.find_next_step(paths)
+        skipped = outlines.read_steps(self.chapter)[self.step_number : step.number]
+        return bool(step.exercise) or not any(skipped_step.is_required for skipped_step in skipped)
+
+    def find_next_step(self, paths: LabPaths) -> Step | None:
+        """Return the step with which the student should go on; None at the chapter's end.
+
+        If the nodes have booted in the middle of an experiment, that is the experiment's first
+        step.
+        """
+        if not self.cell or not (steps := outlines.read_steps(self.chapter)):
             return None
-        number = self.number
+        number = self.step_number
         if self.boot != saved_clusters.last_boot(paths):
             while number and steps[number].needs_previous:
                 number -= 1
@@ -111,24 +121,24 @@ class Bookmark(BaseModel):
 
 
 def read(paths: LabPaths, number: int = 0) -> Bookmark:
-    """The bookmark of the lab's cluster, or of the kept one with this number.
+    """Return the bookmark of the lab's cluster, or of the kept cluster with this number.
 
     It is empty if it is missing or damaged, or if its chapter is gone.
     """
     with suppress(HalabError, OSError):
-        found = read_record(saved_clusters.bookmark(paths, number), Bookmark, fix="")
-        if found and found.reached in ("", *chapters.names()):
-            return found
+        bookmark = read_record(saved_clusters.bookmark(paths, number), Bookmark, fix="")
+        if bookmark and bookmark.last_chapter in ("", *chapters.names()):
+            return bookmark
     return Bookmark()
 
 
-def write(paths: LabPaths, mark: Bookmark) -> None:
-    """Keep the bookmark. A full disk must not fail the student's cell."""
+def write(paths: LabPaths, bookmark: Bookmark) -> None:
+    """Save the bookmark. Errors are ignored, because a full disk must not fail a student's cell."""
     with suppress(HalabError, OSError):
-        write_record(saved_clusters.bookmark(paths), mark)
+        write_record(saved_clusters.bookmark(paths), bookmark)
 
 
 def forget(paths: LabPaths) -> None:
-    """Remove the bookmark, because no person moves the cluster on."""
+    """Remove the bookmark, for a cluster that a command changes instead of a person."""
     with suppress(OSError):
         saved_clusters.bookmark(paths).unlink()

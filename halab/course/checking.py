@@ -22,17 +22,17 @@ from halab.course import (
 )
 from halab.course.exercises import Exercise
 from halab.course.outlines import Outline
-from halab.course.variant import renamed
-from halab.course.whose_cluster import Standing
+from halab.course.variant import rename_nodes
+from halab.course.whose_cluster import ClusterAssessment
 from halab.drills.lab_lock import lock_lab
 from halab.grading import checked_chapters, client
 from halab.grading.report import SIGNS, Chapter, Report
 from halab.lab.lab import current
 
-_LOWER = "This result is lower than your earlier one"
-_POWER_ON = "run `halab up`, which powers on the nodes, and check again"
+_LOWER_RESULT = "This result is lower than your earlier one"
+_POWER_ON_ADVICE = "run `halab up`, which powers on the nodes, and check again"
 #: The chapters whose last check in this kernel found the student's own work complete.
-finished: set[str] = set()
+finished_chapters: set[str] = set()
 
 
 class FellShort(StudentError):
@@ -48,7 +48,7 @@ def check(chapter: str, only: str | None = None) -> None:
     if only:
         exercise = exercises.find(only, chapter)
         if exercise.kind == "practice":
-            exercises.keep_attempt(exercise.name, current().settings, exercise.chapter)
+            exercises.record_attempt(exercise.name, current().settings, exercise.chapter)
             print(f'The exercise "{only}" is a practice, so it has no checks and no points.')
             print(f'Its own cell says how it went, and halab.solution("{only}") shows one way.')
             return
@@ -60,35 +60,35 @@ def check(chapter: str, only: str | None = None) -> None:
         return
     graded = _grade(chapter)
     if graded.exit_code:
-        raise _fell_short(f"chapter {chapter}", graded, _see_table())
+        raise _make_failure_error(f"chapter {chapter}", graded, _advise_reading_table())
 
 
 def _check_exercise(chapter: str, exercise: Exercise) -> None:
-    """Run the checks of an exercise, and count this as an attempt if they say something about it.
+    """Run an exercise's checks, and count an attempt unless something else made them fail.
 
     Raises as `check` does.
     """
     graded = _grade(chapter, exercise)
     name = exercise.name
     # The fault of a diagnosis may fail the check of any earlier exercise, whose cell is right.
-    other = None if exercise.kind == "diagnose" else _cause(exercise, graded)
-    if other and not _is_later(other, exercise):
+    blocker = None if exercise.kind == "diagnose" else _find_blocking_exercise(exercise, graded)
+    if blocker and not _is_later(blocker, exercise):
         raise FellShort(
-            f'the exercise "{name}" cannot be checked before "{other.name}" is right'
-            + _for_a_log(graded),
+            f'the exercise "{name}" cannot be checked before "{blocker.name}" is right'
+            + _describe_for_log(graded),
             fix=(
-                f'correct the cell of "{other.name}", then run it and the cells after it again; '
+                f'correct the cell of "{blocker.name}", then run it and the cells after it again; '
                 f'but if that check was green before, look at your answer to "{name}", '
                 "and at any repair that you have skipped after an experiment"
             ),
         )
     # A check that could not run because a node is off does not count as an attempt.
-    if not (progress.could_not_check(graded, None) and progress.describe_nodes_off(current())):
-        exercises.keep_attempt(name, current().settings, exercise.chapter)
-    if other:
+    if not (progress.is_inconclusive(graded, None) and progress.describe_nodes_off(current())):
+        exercises.record_attempt(name, current().settings, exercise.chapter)
+    if blocker:
         raise FellShort(
             f'the exercise "{name}" cannot be checked before what failed above is right'
-            + _for_a_log(graded),
+            + _describe_for_log(graded),
             fix=(
                 f'the mistake is in the cell of "{name}" or in a later one: correct it, '
                 "then run that cell and the cells after it again"
@@ -97,33 +97,33 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
     if graded.exit_code:
         fix = f'try again; halab.solution("{name}") shows one solution'
         if exercise.kind in ("incident", "exam"):
-            fix = _see_table()
-        if graded._note.startswith(_LOWER):
+            fix = _advise_reading_table()
+        if graded._note.startswith(_LOWER_RESULT):
             fix = "read the note above, because the cause may be the cluster and not your answer"
-        raise _fell_short(f'the exercise "{name}"', graded, fix)
+        raise _make_failure_error(f'the exercise "{name}"', graded, fix)
 
 
-def name_cause(cell: str, last: Exercise | None) -> None:
-    """A cell has failed. Show the checks of the answers before it, if one of them fails.
+def show_cause_of_failure(cell: str, last_exercise: Exercise | None) -> None:
+    """After a cell has failed, check the answers before it, and show the table if one is wrong.
 
-    If the cell is none of a chapter, the checks of the `last` exercise stand in for them.
+    `cell` is the cell's id. If no chapter has that cell, only `last_exercise` is checked.
     """
     chapter, only = "", []
-    if last:
-        chapter, only = last.chapter, list(last.checks)
+    if last_exercise:
+        chapter, only = last_exercise.chapter, list(last_exercise.checks)
     kernel_chapter = exercises.this_kernel.chapter
-    ids_by_chapter = questions._cells()
+    ids_by_chapter = questions.read_cell_ids()
     # A teacher's chapter may have the same ids as one of ours, so this kernel's chapter wins.
     is_in_kernel_chapter = cell in ids_by_chapter.get(kernel_chapter, ())
     for name, cell_ids in ids_by_chapter.items():
         if cell in cell_ids and (name == kernel_chapter or not is_in_kernel_chapter):
             ids_so_far = cell_ids[: cell_ids.index(cell) + 1]
-            chapter, only = name, exercises.answered_checks(name, ids_so_far)
+            chapter, only = name, exercises.list_answered_checks(name, ids_so_far)
     # Checks that inject faults must not run unless the student asks for them.
     if not only or checked_chapters.breaks_cluster(chapter):
         return
     try:
-        report = _verdicts(chapter, own_report(f"{chapter}-cause"), only=only)
+        report = _run_checks(chapter, prepare_report_path(f"{chapter}-cause"), only=only)
     finally:
         progress_events.publish(progress_events.Step("end"))  # the cell has ended before
     graded = report.chapter(chapter)
@@ -134,7 +134,7 @@ def name_cause(cell: str, last: Exercise | None) -> None:
 
 
 class _Points(float):
-    """nbgrader reads a cell's plain text as a number. A person sees the sentence."""
+    """A chapter's points, which nbgrader reads as a number and a person sees as a sentence."""
 
     sentence = ""
 
@@ -151,7 +151,7 @@ def points(chapter: str) -> float:
     graded = _grade(chapter)
     in_batch = get_ipython() and not questions.is_interactive()
     if graded.exit_code and in_batch and not os.environ.get(batch_runs.NBGRADER):
-        raise _fell_short(f"chapter {chapter}", graded, _see_table())
+        raise _make_failure_error(f"chapter {chapter}", graded, _advise_reading_table())
     earned = _Points(graded.points)
     subject = "This cluster gets" if graded._note else "You have"
     earned.sentence = f"{subject} <b>{graded.points:g} of {graded.max_points:g} points</b>."
@@ -168,7 +168,7 @@ def solution(name: str) -> None:
         raise UsageError("an exam shows no solution", fix="chapters 02 to 07 have all you need")
     if exercise.kind == "incident":
         raise UsageError("an incident has a debriefing instead", fix="halab.incident.give_up()")
-    if not exercises.tried(exercise.name, current().settings, exercise.chapter):
+    if not exercises.has_attempt(exercise.name, current().settings, exercise.chapter):
         if not exercise.checks and "--exercise" in exercise.text:
             raise UsageError(
                 f'the solution of the exercise "{name}" is shown after a try',
@@ -178,7 +178,7 @@ def solution(name: str) -> None:
             f'the exercise "{name}" has not been checked yet; its solution is shown after a try',
             fix=f'halab.check("{exercise.chapter}", only="{name}")',
         )
-    print(renamed(exercise.solution, current().settings.node_name))
+    print(rename_nodes(exercise.solution, current().settings.node_name))
 
 
 def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
@@ -187,25 +187,25 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     A chapter's verdicts go to the run's report when `halab run` started this kernel (HALAB_REPORT);
     everything else goes to `runs/checks/LAB`. Raises LabError when the lab failed.
     """
-    known = checked_chapters.list_chapters()
-    if chapter not in known:
-        raise make_unknown_name_error("chapter", chapter, known)
+    known_chapters = checked_chapters.list_chapters()
+    if chapter not in known_chapters:
+        raise make_unknown_name_error("chapter", chapter, known_chapters)
     clusters.refuse_tour(current())
     # pytest takes long to start on a busy machine, so we say what the student is waiting for.
     progress_events.publish(progress_events.Step("now", "starting the checks"))
     if exercise:
-        path = own_report(f"{chapter}-{exercise.name}")
+        path = prepare_report_path(f"{chapter}-{exercise.name}")
     else:
-        path = Path(os.environ.get("HALAB_REPORT") or own_report(chapter))
-    finished.discard(chapter)
-    report, better = _grade_into(path, outlines.read(chapter), exercise)
+        path = Path(os.environ.get("HALAB_REPORT") or prepare_report_path(chapter))
+    finished_chapters.discard(chapter)
+    report, note_on_unsaved_report = _grade_and_save(path, outlines.read(chapter), exercise)
     graded = report.chapter(chapter)
     if exercise:  # exercises share their checks; only these have points of their own
         graded._scored = exercise.kind in ("incident", "exam") and graded.max_points > 0
-    graded._note = better or _missing_answer(graded, exercise)
+    graded._note = note_on_unsaved_report or _describe_missing_answers(graded, exercise)
     if not (exercise or graded.exit_code or graded._note):
-        finished.add(chapter)
-    display(graded, metadata=None if exercise else _as_metadata(report, graded))
+        finished_chapters.add(chapter)
+    display(graded, metadata=None if exercise else _make_output_metadata(report, graded))
     if graded.crash_text:
         raise LabError(
             f"{graded.crash_text}; it is not your fault", fix="show this to your teacher"
@@ -213,98 +213,115 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     if graded.exit_code == LabError.exit_code:
         if nodes_off := progress.describe_nodes_off(current()):
             problem = f"halab could not check chapter {chapter}, because {nodes_off}"
-            raise LabError(problem + _for_a_log(graded), fix=_POWER_ON)
+            raise LabError(problem + _describe_for_log(graded), fix=_POWER_ON_ADVICE)
         raise LabError(
             f"the lab failed, so the checks of {chapter} have no verdict; it is not your fault"
-            + _for_a_log(graded),
+            + _describe_for_log(graded),
             fix="run this cell again; if the lab fails again, halab status",
         )
     return graded
 
 
-def _grade_into(path: Path, chapter: Outline, exercise: Exercise | None) -> tuple[Report, str]:
-    """Run the checks, and keep their report, unless it is about our solutions or is unfairly low.
+def _grade_and_save(path: Path, chapter: Outline, exercise: Exercise | None) -> tuple[Report, str]:
+    """Run the checks, and save their report at `path` if it shows the student's progress.
 
-    Returns the new report, and a note if it is not kept.
+    It does not if our solutions have done the chapter, or if something other than the student's
+    work has lowered the result. Returns the report, and a note for the student if it was not saved.
     """
     only = exercise.checks if exercise else ()
     if not questions.is_interactive():
-        return _verdicts(chapter.name, path, only=only), ""
-    standing = Standing(current(), chapter)
+        return _run_checks(chapter.name, path, only=only), ""
+    assessment = ClusterAssessment(current(), chapter)
     with TemporaryDirectory() as folder:
-        report = _verdicts(chapter.name, Path(folder, path.name), only=only)
-    if standing.is_ours:
+        report = _run_checks(chapter.name, Path(folder, path.name), only=only)
+    if assessment.is_solved_by_halab:
         note = "Our solutions have done this chapter on this cluster, so it earns you no points."
         return report, f"{note} To do it yourself, run `halab reset {chapter.name[:2]}`."
-    graded, earned = report.chapter(chapter.name), progress.earlier_grade(path, chapter.name)
-    passed = progress.passed_exercises(path.parent, chapter.name)
-    is_lower = progress.is_lower(graded, exercise, earned, passed)
-    reason = _other_cause(graded, exercise, standing) if is_lower else ""
+    graded, previous = report.chapter(chapter.name), progress.read_saved_grade(path, chapter.name)
+    passed = progress.read_passed_exercises(path.parent, chapter.name)
+    is_lower = progress.is_lower(graded, exercise, previous, passed)
+    reason = _find_outside_cause(graded, exercise, assessment) if is_lower else ""
     if not reason:
         report.keep(path)
         return report, ""
-    stays = f"your {earned.score}" if earned and not exercise else "your earlier result"
-    note = f"{_LOWER}, because {reason}. The first page keeps {stays}."
-    if standing.blocks_cells:
+    kept_result = f"your {previous.score}" if previous and not exercise else "your earlier result"
+    note = f"{_LOWER_RESULT}, because {reason}. The first page keeps {kept_result}."
+    if assessment.blocks_cells:
         note += " To go on with this chapter, run its first cell, which offers the right cluster."
     return report, note
 
 
-def _other_cause(graded: Chapter, exercise: Exercise | None, standing: Standing) -> str:
-    """What may have lowered this result besides the student's work; empty if nothing has."""
-    if standing.is_foreign:
-        return f"this lab now has {standing.whose}"
-    if nodes_off := progress.describe_nodes_off(standing.lab):
+def _find_outside_cause(
+    graded: Chapter, exercise: Exercise | None, assessment: ClusterAssessment
+) -> str:
+    """Say what besides the student's work may have lowered this result; empty if nothing has."""
+    if assessment.is_foreign:
+        return f"this lab now has {assessment.whose}"
+    if nodes_off := progress.describe_nodes_off(assessment.lab):
         return nodes_off
-    if graded.exit_code == LabError.exit_code or progress.could_not_check(graded, exercise):
+    if graded.exit_code == LabError.exit_code or progress.is_inconclusive(graded, exercise):
         return "some checks could not run"
     return ""
 
 
-def _verdicts(chapter: str, path: Path, *, only: Iterable[str]) -> Report:
+def _run_checks(chapter: str, path: Path, *, only: Iterable[str]) -> Report:
+    """Run a chapter's checks under the lab's lock, and write their report to `path`."""
     with lock_lab(
         current(), "a notebook's check", shared=not checked_chapters.breaks_cluster(chapter)
     ):
         return client.grade([chapter], path, only=only)
 
 
-def _as_metadata(report: Report, graded: Chapter) -> dict[str, object]:
-    """A chapter's report for programs. It varies between runs, and nbval compares no metadata."""
+def _make_output_metadata(report: Report, graded: Chapter) -> dict[str, object]:
+    """Return a chapter's report as metadata of the cell's output, for programs to read.
+
+    The report varies between runs, so it must stay out of the output itself, which nbval compares.
+    """
     copy = report.model_copy(update={"chapters": [graded], "is_copy": True})
     return {"halab": {"report": copy.model_dump(mode="json", by_alias=True)}}
 
 
-def _missing_answer(graded: Chapter, exercise: Exercise | None) -> str:
-    """The note on answers that only the cluster has. A batch run has no notebook to look at."""
+def _describe_missing_answers(graded: Chapter, exercise: Exercise | None) -> str:
+    """Return a note if exercises pass on the cluster, but have no answer in the saved notebook.
+
+    A batch run gets none, because it has no saved notebook to look at.
+    """
     shell = get_ipython()
     if not shell or not questions.is_interactive() or "HALAB_REPORT" in os.environ:
         return ""
-    right = hand_in_note.passed(graded, exercise)
-    return hand_in_note.note(Path(shell.starting_dir), graded.name, right)
+    passed_names = hand_in_note.list_passed_exercises(graded, exercise)
+    return hand_in_note.describe_missing_answers(
+        Path(shell.starting_dir), graded.name, passed_names
+    )
 
 
-def _fell_short(what: str, graded: Chapter, fix: str) -> FellShort:
-    """The error for checks that failed, or else for those that could not run."""
+def _make_failure_error(subject: str, graded: Chapter, fix: str) -> FellShort:
+    """Return the error for checks that failed, or else for those that could not run."""
     failed = [check for check in graded.checks if check.verdict == "failed"]
     if failed:
         checks = "1 check" if len(failed) == 1 else f"{len(failed)} checks"
-        problem = f"{what} is not right yet: {checks} did not pass"
+        problem = f"{subject} is not right yet: {checks} did not pass"
     elif nodes_off := progress.describe_nodes_off(current()):
-        problem, fix = f"halab could not check {what}, because {nodes_off}", _POWER_ON
+        problem, fix = f"halab could not check {subject}, because {nodes_off}", _POWER_ON_ADVICE
     else:
-        first = next(check for check in graded.checks if not check.is_good)  # others may need it
-        reason = _printable(first.message).removeprefix("could not be checked: ")
-        problem = f"halab could not check {what}: {reason}"
-    return FellShort(problem + _for_a_log(graded), fix=fix)
+        first_problem = next(
+            check for check in graded.checks if not check.is_good
+        )  # others may need it
+        reason = _sanitize(first_problem.message).removeprefix("could not be checked: ")
+        problem = f"halab could not check {subject}: {reason}"
+    return FellShort(problem + _describe_for_log(graded), fix=fix)
 
 
-def _printable(text: str) -> str:
-    """The text in one line. A node's text must not steer the terminal."""
+def _sanitize(text: str) -> str:
+    """Return the text on one line, without control characters that a node may have sent."""
     return "".join(filter(str.isprintable, " ".join(text.split())))
 
 
-def _for_a_log(graded: Chapter) -> str:
-    """The score and the failures, as more lines of an error: a batch run's log has no table."""
+def _describe_for_log(graded: Chapter) -> str:
+    """Return the score and the failures as further lines of an error; empty for a person.
+
+    A batch run needs them, because its log has no table.
+    """
     if questions.is_interactive():
         return ""
     problems = [check for check in graded.checks if check.verdict in ("failed", "error")]
@@ -313,39 +330,41 @@ def _for_a_log(graded: Chapter) -> str:
     lines = ["", f"{graded.name}: {graded.score}"]
     for check in problems:
         lines.append(f"{SIGNS[check.verdict]} {check.title} ({check.id})")
-        lines.append("  " + _printable(check.as_verdict.sentence))
+        lines.append("  " + _sanitize(check.as_verdict.sentence))
     return "\n  ".join(lines)
 
 
-def _see_table() -> str:
+def _advise_reading_table() -> str:
+    """Return the advice for failed checks: a person has the table, and a batch run has not."""
     if questions.is_interactive():
         return "see the table above"
     return "correct what is named here; `halab check` shows the evidence and the next steps"
 
 
-def _cause(exercise: Exercise, graded: Chapter) -> Exercise | None:
-    """The other exercise that has to be right before this one can be checked, or None."""
+def _find_blocking_exercise(exercise: Exercise, graded: Chapter) -> Exercise | None:
+    """Return another exercise whose failed checks keep this one from being checked, or None."""
     failed = {check.id for check in graded.checks if check.verdict == "failed"}
     if failed & set(exercise.checks):
         return None
-    for other in exercises.known().values():
+    for other in exercises.read_all().values():
         if failed & set(other.checks) and not other.optional:
             return other
     return None
 
 
 def _is_later(other: Exercise, exercise: Exercise) -> bool:
-    """Whether an exercise comes after this one. Then it may fail because this one is wrong."""
-    names = [*exercises.known(), exercise.name]  # a teacher may have retired it
+    """Tell whether the exercise `other` comes after `exercise` in the course."""
+    names = [*exercises.read_all(), exercise.name]  # a teacher may have retired it
     return names.index(exercises.unique_key(other)) > names.index(exercises.unique_key(exercise))
 
 
-def own_report(name: str) -> Path:
+def prepare_report_path(name: str) -> Path:
+    """Return the path for a report of this lab, and mark it if a batch run writes it."""
     folder = RUNS / "checks" / current().settings.name
     folder.mkdir(parents=True, exist_ok=True)
-    # `halab down` removes the reports that have this mark. A person's stay, for their overview.
-    mark = folder / f"{name}.batch"
-    mark.unlink(missing_ok=True)
+    # `halab down` removes the reports of batch runs. A person's reports stay, for the first page.
+    batch_marker = folder / f"{name}.batch"
+    batch_marker.unlink(missing_ok=True)
     if not questions.is_interactive():
-        mark.touch()
+        batch_marker.touch()
     return folder / f"{name}.json"

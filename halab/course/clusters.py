@@ -1,14 +1,13 @@
 """Decide what happens to the lab's cluster when something else needs its place.
 
-A cluster in which a person may have worked is never removed without a copy. So halab removes only
-a cluster that the running command has made, and that nobody has entered. A command therefore sets
-only the cluster aside that it found, unless somebody enters another one meanwhile. The one
-exception is the tour's cluster, on which no cell of a chapter runs.
+halab never removes a cluster in which a person may have worked. It sets that cluster aside, so that
+`halab restore` can bring it back. Without a copy, it removes only the tour's cluster, and a cluster
+that the running command has made and that nobody has entered.
 
-A cluster that a command has made is halab's until a person takes it over. Copies of halab's
-clusters have a limit of their own, so they never push out a student's
-(`halabctl.root_side.broker.cluster_keeper`). At the limit for a student's, one goes only after a
-yes.
+A cluster that a command has made belongs to halab until a person takes it over. The lab keeps a
+limited number of clusters, and counts halab's and the student's separately, so ours never push out
+a student's (`halabctl.root_side.broker.cluster_keeper`). One of the student's is removed only after
+the student has agreed.
 """
 
 import os
@@ -30,138 +29,163 @@ lazy from halab.course import asking, bookmarks, prerequisites, questions
 lazy from halab.lab.lab import Lab
 
 #: The id of the command that may make clusters. Its kernels and their programs inherit it.
-COMMAND = "HALAB_COMMAND"
+COMMAND_VARIABLE = "HALAB_COMMAND"
 #: Shows one line of text to the user.
-Line = Callable[[str], None]
+LinePrinter = Callable[[str], None]
 
 
 # -- who works here --------------------------------------------------------------------------------
 
 
-def new_command() -> str:
-    """An id for `one_command`."""
+def make_command_id() -> str:
+    """Return a new id for `act_as_command`."""
     return secrets.token_hex(8)
 
 
 @contextmanager
-def one_command(command: str = "") -> Iterator[None]:
-    """Let the block and its programs count as one command, or as a part of the running one."""
-    if in_command():
+def act_as_command(command_id: str = "") -> Iterator[None]:
+    """Let the block and its child processes count as one command, or as part of the running one."""
+    if is_in_command():
         yield
         return
-    os.environ[COMMAND] = command or new_command()
+    os.environ[COMMAND_VARIABLE] = command_id or make_command_id()
     try:
         yield
     finally:
-        del os.environ[COMMAND]
+        del os.environ[COMMAND_VARIABLE]
 
 
-def in_command() -> bool:
-    """True if halab runs this code, such as a cell of a batch run. False if a person does."""
-    return COMMAND in os.environ
+def is_in_command() -> bool:
+    """Tell whether a halab command runs this code, as in a batch run, rather than a person."""
+    return COMMAND_VARIABLE in os.environ
 
 
 def take_over(lab: Lab) -> None:
-    """Note that the cluster is now a student's, unless a command says this."""
-    if saved_clusters.maker(lab.settings.paths) and not in_command():
-        broker_of(lab).ask("mark_cluster", maker="")
+    """Record that the cluster now belongs to the student. Does nothing inside a command."""
+    if saved_clusters.maker(lab.settings.paths) and not is_in_command():
+        make_broker_client(lab).ask("mark_cluster", maker="")
 
 
 def enter(lab: Lab) -> None:
-    """Note that a person enters the lab. Watching a run or repairing an incident is no takeover."""
+    """Record that a person enters the lab, so that its cluster is never removed without a copy.
+
+    The cluster becomes the student's, unless the person only watches a run or repairs an incident.
+    """
     lab_lock.catch_up(lab)
     paths = lab.settings.paths
-    if not saved_clusters.maker(paths) or in_command():
+    if not saved_clusters.maker(paths) or is_in_command():
         return
-    visit = in_practice(lab) or saved_clusters.in_a_run(paths)
+    is_visit = is_practice_cluster(lab) or saved_clusters.in_a_run(paths)
     with suppress(HalabError):  # SSH works without the broker, and the cluster gets a copy anyway
-        broker_of(lab).ask("mark_cluster", maker=saved_clusters.EARLIER if visit else "")
+        make_broker_client(lab).ask(
+            "mark_cluster", maker=saved_clusters.EARLIER if is_visit else ""
+        )
 
 
-def in_practice(lab: Lab) -> bool:
-    """True if the cluster in the lab was made for an incident, or for the tour."""
+def is_practice_cluster(lab: Lab) -> bool:
+    """Tell whether the lab's cluster was made for an incident or for the tour."""
     return saved_clusters.practice(lab.settings.paths).exists()
 
 
-def on_tour(lab: Lab) -> bool:
-    """True if the lab has the tour's cluster, except for the command that is still building it."""
+def is_tour_cluster(lab: Lab) -> bool:
+    """Tell whether the lab has the tour's cluster. False for the command that is building it."""
     with suppress(OSError, ValueError):
-        return in_practice(lab) and read_text(_tour_mark(lab)) != os.environ.get(COMMAND)
+        return is_practice_cluster(lab) and read_text(_tour_file(lab)) != os.environ.get(
+            COMMAND_VARIABLE
+        )
     return False
 
 
 def refuse_tour(lab: Lab) -> None:
     """Raise UsageError on the tour's cluster, where a chapter's work would be lost."""
-    if on_tour(lab):
+    if is_tour_cluster(lab):
         fix = "run `halab tour --end`, which brings your own nodes back"
         raise UsageError("the lab has the tour's cluster, not yours", fix=fix)
 
 
-def _tour_mark(lab: Lab) -> Path:
+def _tour_file(lab: Lab) -> Path:
     return lab.settings.paths.progress / "tour"
 
 
 def is_empty(lab: Lab) -> bool:
-    """True if the lab has no nodes."""
+    """Tell whether the lab has no nodes."""
     return all(node.state is NodeState.ABSENT for node in lab)
 
 
 # -- what replaces a cluster -----------------------------------------------------------------------
 
 
-def make_room(lab: Lab, by: str, line: Line) -> None:
-    """Leave the lab without nodes; `by` names what replaces them. Raises LabError."""
-    own = saved_clusters.before_practice(lab.settings.paths)
-    if on_tour(lab) and own and by != saved_clusters.INCIDENT:
-        line(f"this ends the tour; `halab restore {own}` brings your own cluster back")
-    if made_by_this_command(lab) or on_tour(lab):
+def make_room(lab: Lab, replaced_by: str, print_line: LinePrinter) -> None:
+    """Leave the lab without nodes, and keep the cluster unless it is disposable.
+
+    `replaced_by` names what takes its place, such as "chapter 01". Raises LabError.
+    """
+    students_number = saved_clusters.before_practice(lab.settings.paths)
+    if is_tour_cluster(lab) and students_number and replaced_by != saved_clusters.INCIDENT:
+        print_line(
+            f"this ends the tour; `halab restore {students_number}` brings your own cluster back"
+        )
+    if is_made_by_this_command(lab) or is_tour_cluster(lab):
         lab.down()
-    set_aside(lab, by, line)
+    set_aside(lab, replaced_by, print_line)
 
 
-def remove_nodes(lab: Lab, by: str, line: Line) -> None:
-    """The same for a cell. If a command runs that cell, the next nodes serve the same purpose."""
-    empty = in_command() and is_empty(lab)
-    ours = made_by_this_command(lab) or (empty and saved_clusters.maker(lab.settings.paths))
-    if ours or not lab.settings.capabilities.makes_nodes:
+def remove_nodes(lab: Lab, replaced_by: str, print_line: LinePrinter) -> None:
+    """Leave the lab without nodes for a cell, and keep the cluster unless it is disposable.
+
+    If a command runs the cell, the next cluster has the same maker as the removed one.
+    """
+    is_empty_in_command = is_in_command() and is_empty(lab)
+    is_disposable = is_made_by_this_command(lab) or (
+        is_empty_in_command and saved_clusters.maker(lab.settings.paths)
+    )
+    if is_disposable or not lab.settings.capabilities.makes_nodes:
         lab.down()  # raises UsageError for nodes of an inventory
     else:
-        set_aside(lab, by, line)
+        set_aside(lab, replaced_by, print_line)
 
 
-def set_aside(lab: Lab, by: str, line: Line) -> None:
-    """The same with a copy in any case. The next cluster belongs to whoever asks for this."""
+def set_aside(lab: Lab, replaced_by: str, print_line: LinePrinter) -> None:
+    """Keep the lab's cluster for `halab restore`, and leave the lab without nodes.
+
+    The next cluster belongs to the command or the person that calls this.
+    """
     if not lab.settings.capabilities.makes_nodes:
         return
-    broker = broker_of(lab)
-    ask_at_limit(lab, by)
-    for text in broker.ask("set_cluster_aside", list[str], by=by, chapters=close_connections(lab)):
-        line(text)
-    if in_command():
-        broker.ask("mark_cluster", maker=os.environ[COMMAND])
+    broker = make_broker_client(lab)
+    ask_at_limit(lab, replaced_by)
+    for text in broker.ask(
+        "set_cluster_aside", list[str], by=replaced_by, chapters=close_connections(lab)
+    ):
+        print_line(text)
+    if is_in_command():
+        broker.ask("mark_cluster", maker=os.environ[COMMAND_VARIABLE])
     lab.down()  # removes the network, which the broker has left in place
 
 
-def ask_at_limit(lab: Lab, by: str = "") -> None:
-    """Ask if keeping the present cluster would remove an old one. Raises UsageError after a no.
+def ask_at_limit(lab: Lab, replaced_by: str = "") -> None:
+    """Ask the student if keeping the present cluster would remove an old one.
 
-    Where nobody can answer, this does nothing, and the broker then refuses to keep the cluster.
+    Raises UsageError after a no. Where nobody can answer, this does nothing, and the broker then
+    refuses to keep the cluster.
     """
-    going = saved_clusters.pushed_out(lab.settings.paths, by)
-    if not going or not has_cluster(lab):
+    to_remove = saved_clusters.pushed_out(lab.settings.paths, replaced_by)
+    if not to_remove or not has_cluster(lab):
         return
     if not (questions.is_interactive() or sys.stdin.isatty()):
         return
     agreed = False
     with suppress(EOFError):
-        agreed = asking.agrees("\n".join(loss(lab, one) for one in going), "Go ahead?")
+        agreed = asking.confirm(
+            "\n".join(describe_loss(lab, kept) for kept in to_remove), "Go ahead?"
+        )
     if not agreed:
         raise asking.Declined("nothing was changed", fix="`halab status` lists your clusters")
-    give_up(lab, going)
+    give_up(lab, to_remove)
 
 
 def has_cluster(lab: Lab) -> bool:
-    """True if the lab has nodes, or disks that wait for their boot."""
+    """Tell whether the lab has nodes, or disks from which nodes will boot."""
     paths = lab.settings.paths
     return (
         saved_clusters.has_disks(paths)
@@ -170,61 +194,69 @@ def has_cluster(lab: Lab) -> bool:
     )
 
 
-def loss(lab: Lab, kept: saved_clusters.Replaced) -> str:
-    """The sentence of a question that names a cluster which would go."""
-    mark = bookmarks.read(lab.settings.paths, kept.number)
+def describe_loss(lab: Lab, kept: saved_clusters.Replaced) -> str:
+    """Return the sentence that warns the student that a yes removes this kept cluster."""
+    bookmark = bookmarks.read(lab.settings.paths, kept.number)
     return (
         f"A lab keeps {saved_clusters.MOST} clusters of yours, so a yes removes for good "
-        f"{mark.whose if mark.reached else 'your cluster'} that was kept on {kept.time} "
+        f"{bookmark.whose if bookmark.last_chapter else 'your cluster'} that was kept on {kept.time} "
         f"(number {kept.number})."
     )
 
 
 def give_up(lab: Lab, clusters: list[saved_clusters.Replaced]) -> None:
-    """Pass a student's yes on. These clusters go only when the present one has been kept."""
-    for one in clusters:
-        broker_of(lab).ask("give_up_cluster", number=one.number)
+    """Tell the broker that the student agrees to lose these kept clusters.
+
+    The broker removes them only after it has kept the present one.
+    """
+    for kept in clusters:
+        make_broker_client(lab).ask("give_up_cluster", number=kept.number)
 
 
-def begin_practice(lab: Lab, line: Line) -> None:
-    """Make room for an incident's cluster. The cluster before the first one waits for its end."""
-    if in_practice(lab):
-        make_room(lab, saved_clusters.INCIDENT, line)
-        _tour_mark(lab).unlink(missing_ok=True)
+def begin_practice(lab: Lab, print_line: LinePrinter) -> None:
+    """Make room for an incident's cluster. The student's cluster waits until the practice ends."""
+    if is_practice_cluster(lab):
+        make_room(lab, saved_clusters.INCIDENT, print_line)
+        _tour_file(lab).unlink(missing_ok=True)
     else:
-        _tour_mark(lab).unlink(missing_ok=True)
-        set_aside(lab, saved_clusters.INCIDENT, line)
+        _tour_file(lab).unlink(missing_ok=True)
+        set_aside(lab, saved_clusters.INCIDENT, print_line)
 
 
-def begin_tour(lab: Lab, line: Line) -> None:
-    """The same for the tour's cluster, which the running command is about to build."""
-    if in_practice(lab):
-        make_room(lab, saved_clusters.INCIDENT, line)
+def begin_tour(lab: Lab, print_line: LinePrinter) -> None:
+    """Make room for the tour's cluster, which the running command is about to build."""
+    if is_practice_cluster(lab):
+        make_room(lab, saved_clusters.INCIDENT, print_line)
     # This file has no effect until the cluster is set aside. We write it first, so that an
     # interrupted tour can still be ended.
-    _tour_mark(lab).write_text(os.environ[COMMAND])
-    if not in_practice(lab):
-        set_aside(lab, saved_clusters.INCIDENT, line)
+    _tour_file(lab).write_text(os.environ[COMMAND_VARIABLE])
+    if not is_practice_cluster(lab):
+        set_aside(lab, saved_clusters.INCIDENT, print_line)
 
 
-def open_tour(lab: Lab) -> None:
-    """Note that the tour's cluster is built."""
-    _tour_mark(lab).write_text("")
+def mark_tour_built(lab: Lab) -> None:
+    """Record that the tour's cluster is complete."""
+    _tour_file(lab).write_text("")
 
 
-def made_by_this_command(lab: Lab) -> bool:
-    return saved_clusters.maker(lab.settings.paths) == os.environ.get(COMMAND)
+def is_made_by_this_command(lab: Lab) -> bool:
+    """Tell whether the running command has made the cluster, and nobody has entered it since."""
+    return saved_clusters.maker(lab.settings.paths) == os.environ.get(COMMAND_VARIABLE)
 
 
 def close_connections(lab: Lab) -> int:
-    """Close the connections to the nodes. Returns how far the cluster is, for `halab status`."""
-    chapters = 0
+    """Close the connections to the nodes, and return how many chapters the cluster has finished.
+
+    `halab status` shows that number for a kept cluster. It is 0 if a node does not answer.
+    """
+    chapter_count = 0
     with suppress(HalabError):
         if all(node.state is NodeState.RUNNING for node in lab):
-            chapters = prerequisites.reached(lab)
+            chapter_count = prerequisites.count_finished_chapters(lab)
     lab.close()
-    return chapters
+    return chapter_count
 
 
-def broker_of(lab: Lab) -> Client:
+def make_broker_client(lab: Lab) -> Client:
+    """Return a client for the broker of this lab."""
     return Client(lab.settings.paths.broker)

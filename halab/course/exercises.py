@@ -53,20 +53,24 @@ class Exercise:
 
     @property
     def gets_check_cell(self) -> bool:
-        """An optional exercise may lack checks, and an incident's `after` names its check."""
+        """Whether a student's edition adds a cell that checks this exercise.
+
+        A practice gets none, nor does an optional exercise without checks. An incident with `after`
+        gets none either, because that cell checks it already.
+        """
         if self.kind == "incident":
             return self.after == self.cell
         return self.kind != "practice" and bool(self.checks or not self.optional)
 
     @property
     def edits_file(self) -> bool:
-        """The student edits a fetched file. The next exercise then copies and reloads it."""
+        """Whether the student edits a node's file in the cell, which has the option `--file`."""
         return " --file " in self.text.partition("\n")[0]
 
     @property
     def solution(self) -> str:
         """The complete cell without the markers."""
-        text = solution_markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", self.text)
+        text = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME").sub("", self.text)
         lines = [line for line in text.splitlines() if line.strip() not in (BEGIN, END)]
         return "\n".join(lines)
 
@@ -85,19 +89,19 @@ class Marker(BaseModel):
     then: tuple[str, ...] = ()
 
 
-def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]:
+def parse_exercises(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]:
     """Return the exercises of a chapter's notebook, in order. Raises UsageError."""
-    found = []
+    parsed = []
     for cell in notebook.cells:
-        about = cell.metadata.get("halab")
-        if isinstance(about, dict) and "exercise" in about:
-            marker = read_marker(about, f"cell {cell.id} of {chapter}")
+        description = cell.metadata.get("halab")
+        if isinstance(description, dict) and "exercise" in description:
+            marker = read_marker(description, f"cell {cell.id} of {chapter}")
             exercise = Exercise(
                 name=marker.exercise,
                 chapter=chapter,
                 cell=cell.id,
                 after=marker.after or cell.id,
-                checks=tuple(check_id(check, chapter) for check in marker.checks),
+                checks=tuple(resolve_check_id(check, chapter) for check in marker.checks),
                 text=cell.source,
                 kind=marker.kind,
                 undo=marker.undo,
@@ -105,66 +109,72 @@ def in_notebook(notebook: nbformat.NotebookNode, chapter: str) -> list[Exercise]
                 changes=marker.changes,
                 creates=marker.creates,
             )
-            found.append(exercise)
-    return found
+            parsed.append(exercise)
+    return parsed
 
 
-def check_id(check: str, chapter: str) -> str:
-    """The id of a check, which an exercise may also name as `unit` or `test_unit`."""
+def resolve_check_id(check: str, chapter: str) -> str:
+    """Return the full id of a check, which an exercise may also name as `unit` or `test_unit`."""
     return check if re.match(r"\d\d-", check) else f"{chapter}/{check.removeprefix('test_')}"
 
 
-def read_marker(about: dict, where: str) -> Marker:
-    """Read the description of an exercise. Raises UsageError with the place of a wrong one."""
-    lists = ("checks", "changes", "creates", "then")
-    single = {key: [about[key]] for key in lists if isinstance(about.get(key), str)}
+def read_marker(description: dict, place: str) -> Marker:
+    """Validate the description of an exercise. Raises UsageError, which names its `place`."""
+    list_fields = ("checks", "changes", "creates", "then")
+    wrapped_strings = {
+        key: [description[key]] for key in list_fields if isinstance(description.get(key), str)
+    }
     try:
-        return Marker.model_validate({**about, **single})
+        return Marker.model_validate({**description, **wrapped_strings})
     except ValidationError as error:
         raise UsageError(
-            f"{where} has a wrong description of its exercise: {describe_first_problem(error)}",
+            f"{place} has a wrong description of its exercise: {describe_first_problem(error)}",
             fix='correct the part "halab" of its metadata',
         ) from None
 
 
 @cache
-def known() -> dict[str, Exercise]:
+def read_all() -> dict[str, Exercise]:
     """Return name -> exercise, of all chapters, in order.
 
     If an earlier chapter has the name too, the key is `CHAPTER.NAME`. A chapter that cannot be read
     is left out, so that the others still work; `find` says what is wrong with it.
     """
-    found: dict[str, Exercise] = {}
+    by_key: dict[str, Exercise] = {}
     for chapter in chapters.names():
         with suppress(UsageError):
-            for one in _read(chapter):
-                found[f"{chapter}.{one.name}" if one.name in found else one.name] = one
-    return found
+            for exercise in _read_chapter(chapter):
+                by_key[
+                    f"{chapter}.{exercise.name}" if exercise.name in by_key else exercise.name
+                ] = exercise
+    return by_key
 
 
-def _read(chapter: str) -> list[Exercise]:
-    return in_notebook(notebook_file.shared(chapters.path(chapter)), chapter)
+def _read_chapter(chapter: str) -> list[Exercise]:
+    """Read the exercises of one chapter from its notebook. Raises UsageError."""
+    return parse_exercises(notebook_file.load_cached(chapters.path(chapter)), chapter)
 
 
-def of_chapter(chapter: str) -> list[Exercise]:
-    """The exercises of one chapter, in order."""
-    return [one for one in known().values() if one.chapter == chapter]
+def list_in_chapter(chapter: str) -> list[Exercise]:
+    """Return the exercises of one chapter, in order."""
+    return [exercise for exercise in read_all().values() if exercise.chapter == chapter]
 
 
-def reloads(chapter: str, sources: Iterable[str] | None = None) -> dict[str, Exercise]:
-    """The name of an exercise that edits a file -> the exercise that then copies and reloads it.
+def find_reloads(chapter: str, sources: Iterable[str] | None = None) -> dict[str, Exercise]:
+    """Map the name of each exercise that edits a file to the next one, which copies and reloads it.
 
-    With `sources`, only where one of these cells writes the file: an older answer does all steps.
+    `sources` are the texts of a student's cells. With them, an exercise counts only if its cell has
+    `--file`, because an answer from an older release does all steps in one cell.
     """
     first_lines = [source.lstrip().partition("\n")[0].split() for source in sources or ()]
     file_cell_lines = [words for words in first_lines if "--file" in words]
-    found = {}
-    for exercise, following in pairwise(of_chapter(chapter)):
+    reload_by_name = {}
+    for exercise, following in pairwise(list_in_chapter(chapter)):
         is_edited = sources is None or any(exercise.name in words for words in file_cell_lines)
         is_reload = following.optional and not following.checks
         if exercise.edits_file and is_edited and is_reload:
-            found[exercise.name] = following
-    return found
+            reload_by_name[exercise.name] = following
+    return reload_by_name
 
 
 def find(name: str, chapter: str | None = None) -> Exercise:
@@ -176,14 +186,19 @@ def find(name: str, chapter: str | None = None) -> Exercise:
     chapter_manifests = chapters.all_manifests()
     chapter = chapter or this_kernel.chapter
     if chapter in chapter_manifests:
-        by_name = {exercise.name: exercise for exercise in of_chapter(chapter) or _read(chapter)}
+        by_name = {
+            exercise.name: exercise
+            for exercise in list_in_chapter(chapter) or _read_chapter(chapter)
+        }
         new_name = chapter_manifests[chapter].renamed.get(name, "")
-        if found := by_name.get(name) or by_name.get(new_name):
-            return found
-    if name not in known():  # an older copy of a chapter may use a retired or renamed name
+        if match := by_name.get(name) or by_name.get(new_name):
+            return match
+    if name not in read_all():  # an older copy of a chapter may use a retired or renamed name
         for manifest in chapter_manifests.values():
             if name in manifest.retired:
-                checks = tuple(check_id(check, manifest.name) for check in manifest.retired[name])
+                checks = tuple(
+                    resolve_check_id(check, manifest.name) for check in manifest.retired[name]
+                )
                 return Exercise(
                     name,
                     manifest.name,
@@ -195,54 +210,54 @@ def find(name: str, chapter: str | None = None) -> Exercise:
                     optional=True,
                 )
             if name in manifest.renamed:
-                for one in of_chapter(manifest.name):
-                    if one.name == manifest.renamed[name]:
-                        return one
+                for exercise in list_in_chapter(manifest.name):
+                    if exercise.name == manifest.renamed[name]:
+                        return exercise
                 name = manifest.renamed[name]
-    if name not in known():
-        raise make_unknown_name_error("exercise", name, known())
-    return known()[name]
+    if name not in read_all():
+        raise make_unknown_name_error("exercise", name, read_all())
+    return read_all()[name]
 
 
 def unique_key(exercise: Exercise) -> str:
-    """A name that no other exercise has: its key in `known`."""
-    return key_of(exercise.name, exercise.chapter)
+    """Return the exercise's key in `read_all`, which no other exercise has."""
+    return make_key(exercise.name, exercise.chapter)
 
 
-def key_of(name: str, chapter: str | None) -> str:
-    """The key of a chapter's exercise; by default, of the chapter that this kernel has begun."""
-    long = f"{chapter or this_kernel.chapter}.{name}"
-    return long if long in known() else name
+def make_key(name: str, chapter: str | None) -> str:
+    """Return the key of an exercise in `read_all`. `chapter` defaults to this kernel's."""
+    qualified = f"{chapter or this_kernel.chapter}.{name}"
+    return qualified if qualified in read_all() else name
 
 
-def answered_checks(chapter: str, cells: Collection[str]) -> list[str]:
-    """The ids of the checks that can pass once these cells of a chapter have run."""
-    found: list[str] = []
-    for exercise in of_chapter(chapter):
+def list_answered_checks(chapter: str, cells: Collection[str]) -> list[str]:
+    """Return the ids of the checks that can pass once the cells with these ids have run."""
+    check_ids: list[str] = []
+    for exercise in list_in_chapter(chapter):
         if exercise.after in cells:
-            found += [check for check in exercise.checks if check not in found]
-    return found
+            check_ids += [check for check in exercise.checks if check not in check_ids]
+    return check_ids
 
 
-def tried(name: str, settings: Settings, chapter: str | None = None) -> bool:
-    """Has this exercise been checked in the running lab? A wrong try counts too.
+def has_attempt(name: str, settings: Settings, chapter: str | None = None) -> bool:
+    """Tell whether this exercise has been checked in the running lab, with any result.
 
     `chapter` tells exercises of the same name apart, as in `find`.
     """
-    return _mark(name, settings, chapter).exists()
+    return _attempt_file(name, settings, chapter).exists()
 
 
-def keep_attempt(name: str, settings: Settings, chapter: str | None = None) -> None:
+def record_attempt(name: str, settings: Settings, chapter: str | None = None) -> None:
     """Record that this exercise was checked in the lab; the record is removed with the lab.
 
     `chapter` tells exercises of the same name apart, as in `find`.
     """
-    mark = _mark(name, settings, chapter)
+    attempt_file = _attempt_file(name, settings, chapter)
     if settings.paths.progress.exists():
-        mark.parent.mkdir(exist_ok=True)
-        mark.touch()
+        attempt_file.parent.mkdir(exist_ok=True)
+        attempt_file.touch()
 
 
-def _mark(name: str, settings: Settings, chapter: str | None) -> Path:
-    """An empty file in the folder of the lab that its owner may write to."""
-    return settings.paths.exercises / key_of(name, chapter)
+def _attempt_file(name: str, settings: Settings, chapter: str | None) -> Path:
+    """Return the path of the empty file that records an attempt at this exercise."""
+    return settings.paths.exercises / make_key(name, chapter)

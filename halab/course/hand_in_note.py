@@ -1,7 +1,8 @@
-"""A verdict's note on answers that the cluster has, but the saved notebook lacks.
+"""Warn a student when an exercise passes on the cluster, but the saved notebook has no answer.
 
-A kernel only looks for stubs. If it finds one, the program `halabctl.editions.missing_answers`
-decides, because that needs the student edition and the rules of a hand-in.
+`halab.check` adds this note to its table. The kernel only looks for unanswered cells. If it finds
+one, it runs the program `halabctl.editions.missing_answers`, which has the student edition and the
+rules of a hand-in, and decides.
 """
 
 import json
@@ -21,40 +22,46 @@ from halab.course.own_answers import is_answer
 from halab.grading.report import Chapter
 
 #: The text of each cell that this kernel ran -> when it last did.
-RAN: dict[str, float] = {}
+CELL_RUN_TIMES: dict[str, float] = {}
 #: What a file raises that is no notebook, or that Jupyter is writing.
-UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError)
+NOTEBOOK_ERRORS = (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError)
 
 
-def remember(info: Any) -> None:
-    """Note that a cell runs (IPython's event `pre_run_cell`)."""
-    RAN[info.raw_cell.strip()] = time.time()
+def record_cell_run(info: Any) -> None:
+    """Record the text and the time of the cell that starts (IPython's event `pre_run_cell`)."""
+    CELL_RUN_TIMES[info.raw_cell.strip()] = time.time()
 
 
-def passed(graded: Chapter, only: Exercise | None = None) -> list[str]:
+def list_passed_exercises(graded: Chapter, only: Exercise | None = None) -> list[str]:
     """The exercises whose checks all passed, in the table of a chapter or of `only` one of them."""
-    good = {check.id for check in graded.checks if check.is_good}
-    found = []
-    for one in [only] if only else exercises.of_chapter(graded.name):
+    passed_ids = {check.id for check in graded.checks if check.is_good}
+    names = []
+    for exercise in [only] if only else exercises.list_in_chapter(graded.name):
         # A chapter's checks also pass for a student who skips an optional exercise.
-        counts = only or not one.optional or one.kind == "incident"
-        if counts and one.checks and good.issuperset(one.checks):
-            found.append(one.name)
-    return found
+        counts = only or not exercise.optional or exercise.kind == "incident"
+        if counts and exercise.checks and passed_ids.issuperset(exercise.checks):
+            names.append(exercise.name)
+    return names
 
 
-def note(folder: Path, chapter: str, right: list[str]) -> str:
-    """Say which of the `right` exercises a hand-in from this folder would lack; else empty."""
-    asked = [one for one in exercises.of_chapter(chapter) if one.name in right]
-    asked += [one for name, one in exercises.reloads(chapter).items() if name in right]
-    if not asked or not any(_has_stub(path, asked) for path in folder.glob("[!.]*.ipynb")):
+def describe_missing_answers(folder: Path, chapter: str, passed_names: list[str]) -> str:
+    """Say which of the passed exercises a hand-in from this folder would lack; else empty."""
+    candidates = [
+        exercise for exercise in exercises.list_in_chapter(chapter) if exercise.name in passed_names
+    ]
+    candidates += [
+        reload for name, reload in exercises.find_reloads(chapter).items() if name in passed_names
+    ]
+    if not candidates or not any(
+        _has_stub(path, candidates) for path in folder.glob("[!.]*.ipynb")
+    ):
         return ""
     program = build_python_command(
-        "halabctl.editions.missing_answers", str(folder), chapter, *right
+        "halabctl.editions.missing_answers", str(folder), chapter, *passed_names
     )
     with suppress(HalabError):
         return run_here(
-            *program, input=json.dumps(RAN).encode(), timeout=seconds(30)
+            *program, input=json.dumps(CELL_RUN_TIMES).encode(), timeout=seconds(30)
         ).stdout.strip()
     return ""
 
@@ -63,7 +70,7 @@ def _has_stub(path: Path, candidates: list[Exercise]) -> bool:
     """Tell whether a notebook has an unanswered cell that may be one of these exercises."""
     # Editors drop ids or metadata, so a cell's id and the exercise's name both identify it.
     by_key = {key: exercise for exercise in candidates for key in (exercise.cell, exercise.name)}
-    with suppress(*UNREADABLE):
+    with suppress(*NOTEBOOK_ERRORS):
         if not path.is_file():
             return False
         for cell in json.loads(path.read_bytes())["cells"]:

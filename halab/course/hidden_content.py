@@ -1,6 +1,7 @@
-"""What a teacher's notebook has but does not show: comments, folds and collapsed cells.
+"""Find what a teacher's notebook has but does not show: comments, folds and collapsed cells.
 
-A teacher may overlook it, while a student opens it with one click.
+A teacher may overlook such content, while a student opens it with one click. So
+`halab.course.notebook_file` removes it when it reads a teacher's chapter.
 """
 
 import html
@@ -58,9 +59,10 @@ LIST_ITEM = re.compile(r"(?m)^ *(?:[-*+]|\d+[.)]) ")
 
 
 def remove_from(notebook: NotebookNode) -> dict[int, str]:
-    """Drop the comments of a tidy chapter, and mark other hidden content as a solution.
+    """Drop a chapter's comments, and mark each cell with other hidden content as a solution.
 
-    Returns the index of each cell with such content -> its slip.
+    The notebook's markers must be tidy (`solution_markers.tidy`). Returns the index of each marked
+    cell -> a message for the author.
     """
     slips = {}
     shown = [
@@ -81,14 +83,17 @@ def remove_from(notebook: NotebookNode) -> dict[int, str]:
                 f"{hider} hides something that students would get; put that part between {BEGIN} "
                 f'and {END}, or give the cell the tag "{FOR_STUDENTS}" if students may see it'
             )
-            solution_markers.hide(cell)
+            solution_markers.mark_as_solution(cell)
     return slips
 
 
 def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
-    """Name whatever hides a part of a cell that students get. A task may have folds with hints."""
-    tags = {tag.lower() for tag in solution_markers.tags(cell)}
-    text = solution_markers.part(*KINDS).sub("", cell.source)
+    """Yield a phrase for each thing that hides a part of this cell, such as a tag or a fold.
+
+    With `is_task`, the cell describes an exercise, so it may have folds with hints.
+    """
+    tags = {tag.lower() for tag in solution_markers.list_tags(cell)}
+    text = solution_markers.match_parts(*KINDS).sub("", cell.source)
     if tags & ALLOWING_TAGS or not text.strip():
         return
     for tag in sorted(tags & HIDING_TAGS):
@@ -109,10 +114,10 @@ def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
             yield "a fold"
 
 
-def without_comments(text: str) -> str:
-    """Return tidy Markdown without its comments. Code and marked solutions keep theirs."""
+def remove_comments(text: str) -> str:
+    """Return Markdown without its comments, except for those in code and in marked solutions."""
     # A comment that begins in a solution must not take the closing marker with it.
-    masked = solution_markers.part(*KINDS).sub(lambda part: re.sub(".", "x", part[0]), text)
+    masked = solution_markers.match_parts(*KINDS).sub(lambda part: re.sub(".", "x", part[0]), text)
     for kind, start, end in reversed(list(_find_code_and_comments(masked))):
         if kind == "comment":
             text = text[:start] + text[end:]
@@ -120,27 +125,27 @@ def without_comments(text: str) -> str:
 
 
 def _find_code_and_comments(text: str) -> Iterator[tuple[str, int, int]]:
-    """The kind, the start and the end of each piece of code and of each comment in Markdown."""
+    """Yield (kind, start, end) for each piece of code and each comment in Markdown."""
     magic = MARKUP_MAGIC.match(text)
     if magic and magic[1] != "markdown":  # HTML has no code that quotes a comment
         for comment in HTML_COMMENT.finditer(text):
             yield "comment", *comment.span()
         return
     position = 0
-    while found := CODE_OR_COMMENT.search(text, position):
+    while match := CODE_OR_COMMENT.search(text, position):
         kind = next(
-            kind for kind in ("block", "span", "indented", "comment") if found[kind] is not None
+            kind for kind in ("block", "span", "indented", "comment") if match[kind] is not None
         )
-        if kind == "indented" and LIST_ITEM.search(text, 0, found.start()):
-            position = found.start() + 1  # it goes on with a list's item, and is no code
+        if kind == "indented" and LIST_ITEM.search(text, 0, match.start()):
+            position = match.start() + 1  # it goes on with a list's item, and is no code
             continue
-        yield kind, *found.span(kind)
-        position = found.end()
+        yield kind, *match.span(kind)
+        position = match.end()
 
 
 def _drop_comments(cell: NotebookNode) -> None:
     """Remove the comments of a text cell, and the pictures that only they show."""
-    text = without_comments(cell.source)
+    text = remove_comments(cell.source)
     if text == cell.source:
         return
     for name in list(cell.get("attachments", ())):

@@ -43,57 +43,64 @@ class Incident(BaseModel):
     logs: list[str] = []
     debriefing: str = Field(min_length=1)
 
-    def drawn(self, seed: int, settings: Settings) -> dict[str, str]:
+    def draw_values(self, seed: int, settings: Settings) -> dict[str, str]:
         """Variable -> value. The seed chooses the roles of three nodes, and each of `values`."""
-        draw = random.Random(f"{self.name} {seed}")  # not for secrets
-        nodes = draw.sample([node.name for node in settings.identities], min(settings.nodes, 3))
-        found = settings.names | {"ACTIVE": nodes[0], "SPARE": nodes[1], "THIRD": nodes[-1]}
-        found |= {name: draw.choice(choices) for name, choices in self.values.items()}
-        return {name: str(value) for name, value in found.items()}
+        generator = random.Random(f"{self.name} {seed}")  # not for secrets
+        nodes = generator.sample(
+            [node.name for node in settings.identities], min(settings.nodes, 3)
+        )
+        variables = settings.names | {"ACTIVE": nodes[0], "SPARE": nodes[1], "THIRD": nodes[-1]}
+        variables |= {name: generator.choice(choices) for name, choices in self.values.items()}
+        return {name: str(value) for name, value in variables.items()}
 
 
-def filled(text: str, values: dict[str, str]) -> str:
+def fill_in(text: str, values: dict[str, str]) -> str:
     """Put the values in place of their variables. Those of a shell stay."""
     return Template(text.replace("$$", "$$$$")).safe_substitute(values).strip()
 
 
-def catalogue() -> dict[str, Incident]:
-    """Name -> incident: ours, and those in a teacher's folder. Raises UsageError."""
+def read_catalogue() -> dict[str, Incident]:
+    """Return name -> incident, for ours and for those in a teacher's folder. Raises UsageError."""
     paths: dict[str, Path] = {}
     for folder in (NOTEBOOKS, *manifests.list_teacher_folders()):
         for path in sorted(folder.glob("incidents/[!.]*.toml")):
             if paths.setdefault(path.stem, path) != path:
                 raise UsageError(f"{path} has the name of {paths[path.stem]}", fix="rename it")
-    return {name: _read(path, paths) for name, path in sorted(paths.items())}
+    return {name: _read_incident(path, paths) for name, path in sorted(paths.items())}
 
 
 def find(name: str) -> Incident:
-    """Raises UsageError for an unknown name."""
-    known = catalogue()
+    """Return the incident with this name. Raises UsageError if there is none."""
+    known = read_catalogue()
     if name not in known:
         raise make_unknown_name_error("incident", name, known, see="halab incident list")
     return known[name]
 
 
-def _read(path: Path, others: dict[str, Path]) -> Incident:
+def _read_incident(path: Path, cause_paths: dict[str, Path]) -> Incident:
+    """Read an incident's file. Raises UsageError.
+
+    An incident with `causes` is made of those other incidents, whose texts come before its own.
+    `cause_paths` maps the name of each possible cause to its file.
+    """
     try:
-        given = toml_files.parse(path.read_bytes())
-        parts = []
-        for name in given.get("causes", ()):
-            if name not in others:
+        fields = toml_files.parse(path.read_bytes())
+        causes = []
+        for name in fields.get("causes", ()):
+            if name not in cause_paths:
                 raise ValueError(f"causes: {name} is no incident without causes of its own")
-            parts.append(_read(others[name], {}))
-        for part in reversed(parts):
-            fault = f"{part.fault.strip()}\n{part.trigger}"  # its trigger may undo the next fault
-            texts = {"fault": fault, "repair": part.repair, "debriefing": part.debriefing}
+            causes.append(_read_incident(cause_paths[name], {}))
+        for cause in reversed(causes):
+            fault = f"{cause.fault.strip()}\n{cause.trigger}"  # its trigger may undo the next fault
+            texts = {"fault": fault, "repair": cause.repair, "debriefing": cause.debriefing}
             for key, text in texts.items():
-                given[key] = f"{text.strip()}\n\n{given.get(key, '')}".strip()
-            given["logs"] = [*part.logs, *given.get("logs", ())]
-            given["values"] = part.values | given.get("values", {})
-        found = Incident.model_validate(given | {"name": path.stem})
-        if found.after not in manifests.read_all():
-            raise ValueError(f"after: {found.after} is no chapter")
-        return found
+                fields[key] = f"{text.strip()}\n\n{fields.get(key, '')}".strip()
+            fields["logs"] = [*cause.logs, *fields.get("logs", ())]
+            fields["values"] = cause.values | fields.get("values", {})
+        incident = Incident.model_validate(fields | {"name": path.stem})
+        if incident.after not in manifests.read_all():
+            raise ValueError(f"after: {incident.after} is no chapter")
+        return incident
     except (ValueError, TypeError) as error:
-        why = describe_first_problem(error) if isinstance(error, ValidationError) else error
-        raise UsageError(f"{path}: {why}", fix="correct it; see docs/incidents.md") from None
+        reason = describe_first_problem(error) if isinstance(error, ValidationError) else error
+        raise UsageError(f"{path}: {reason}", fix="correct it; see docs/incidents.md") from None

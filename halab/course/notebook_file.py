@@ -22,32 +22,38 @@ WITHHELD = f"# Only your teacher has the solution of this exercise.\n{MISSING}"
 MAX_ID_LENGTH = 60
 CELL_ID = re.compile(rf"[A-Za-z0-9_-]{{1,{MAX_ID_LENGTH}}}")
 #: The exercise that a cell's magic names.
-OPTION = re.compile(r"""\s*%%.*--exercise[ =]+["']?([^\s"']+)""")
+EXERCISE_OPTION = re.compile(r"""\s*%%.*--exercise[ =]+["']?([^\s"']+)""")
 
 
 def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
-    """Return a chapter with ids and tidy markers, and the index of each doubtful cell -> its slip.
+    """Read a chapter, give its cells ids, and tidy its solution markers.
 
-    Raises UsageError if the file is no notebook.
+    Returns the notebook, and the index of each cell with an author's mistake -> a message about it.
+    Such a cell is marked as a solution, so students never see it. Raises UsageError if the file is
+    no notebook.
     """
     try:
         # Without validation, which would take longer than most cells.
         notebook = nbformat.v4.to_notebook(json.loads(path.read_bytes()))
         if not notebook.cells:
             raise ValueError("it has no cells")
-        give_ids(notebook, path.name[:2])
+        assign_ids(notebook, path.name[:2])
         if is_handed_out(notebook):
             _replace_stubs(notebook)
         slips = solution_markers.tidy(notebook, foreign=not is_handed_out(notebook))
         if path.parent != NOTEBOOKS and not is_handed_out(notebook):  # a teacher's own chapter
             slips = hidden_content.remove_from(notebook) | slips
-        described = [cell.metadata.get("halab") for cell in notebook.cells]
-        names = [about.get("exercise") for about in described if isinstance(about, dict)]
+        descriptions = [cell.metadata.get("halab") for cell in notebook.cells]
+        exercise_names = [
+            description.get("exercise")
+            for description in descriptions
+            if isinstance(description, dict)
+        ]
         for index, cell in enumerate(notebook.cells):
-            if slip := lost_exercise(cell, names):
+            if slip := describe_broken_exercise(cell, exercise_names):
                 slips[index] = slip
                 cell.metadata.pop("halab", None)
-                solution_markers.hide(cell)
+                solution_markers.mark_as_solution(cell)
     except (OSError, ValueError, TypeError, AttributeError, LookupError) as error:
         message = f"{path} cannot be read as a notebook: {error}"
         raise UsageError(message, fix="open it in JupyterLab, and save it") from None
@@ -65,51 +71,56 @@ def _replace_stubs(notebook: NotebookNode) -> None:
 
 
 @cache
-def shared(path: Path) -> NotebookNode:
-    """The same, read once for all who only look at it."""
+def load_cached(path: Path) -> NotebookNode:
+    """Return a chapter as `load` does, but read it only once. Callers must not change it."""
     return load(path)[0]
 
 
 def is_handed_out(notebook: NotebookNode) -> bool:
-    """True for a teacher's chapter that came with an edition: it is in the students' form."""
-    about = notebook.metadata.get("halab")
-    return isinstance(about, dict) and about.get("solutions") is False
+    """Tell whether this is a teacher's chapter from a student's edition, which has no solutions."""
+    description = notebook.metadata.get("halab")
+    return isinstance(description, dict) and description.get("solutions") is False
 
 
-def give_ids(notebook: NotebookNode, number: str) -> None:
-    """Give each cell an id of its own. nbformat would draw other ones at each reading."""
+def assign_ids(notebook: NotebookNode, chapter_number: str) -> None:
+    """Give each cell a valid, unique id that is the same at each reading, unlike nbformat's."""
     taken = set()
     for cell in notebook.cells:
         if not CELL_ID.fullmatch(cell.get("id") or "") or cell.id in taken:
-            about = cell.metadata.get("halab")
+            description = cell.metadata.get("halab")
             # The id follows from the text. One from the position would change with each new cell,
             # and the ids in older hand-ins would then name other cells.
             digest = text_digest(cell.source)
-            name = about.get("exercise", digest) if isinstance(about, dict) else digest
-            cell.id = f"{number}-cell-{name}"
+            name = description.get("exercise", digest) if isinstance(description, dict) else digest
+            cell.id = f"{chapter_number}-cell-{name}"
             while (
                 len(cell.id) > MAX_ID_LENGTH or not CELL_ID.fullmatch(str(name)) or cell.id in taken
             ):
                 name = text_digest(cell.id)
-                cell.id = f"{number}-cell-{name}"
+                cell.id = f"{chapter_number}-cell-{name}"
         taken.add(cell.id)
     notebook.nbformat_minor = max(notebook.nbformat_minor, 5)
 
 
-def lost_exercise(cell: NotebookNode, names: list[str | None]) -> str:
-    """The slip of a cell that is meant as an exercise, but whose metadata do not make it one."""
-    about = cell.metadata.get("halab", {})
-    if not isinstance(about, dict):
+def describe_broken_exercise(cell: NotebookNode, exercise_names: list[str | None]) -> str:
+    """Say what is wrong if a cell is meant as an exercise, but its metadata make it none.
+
+    `exercise_names` are the chapter's exercises. Returns an empty text if nothing is wrong.
+    """
+    description = cell.metadata.get("halab", {})
+    if not isinstance(description, dict):
         return 'the part "halab" of its metadata needs the form {"exercise": …, "checks": […]}'
-    if "exercise" in about:
+    if "exercise" in description:
         return ""
-    if "checks" in about or get_close_matches("exercise", [key.lower() for key in about]):
-        return f'the part "halab" of its metadata has {", ".join(about)}, but no "exercise"'
+    if "checks" in description or get_close_matches(
+        "exercise", [key.lower() for key in description]
+    ):
+        return f'the part "halab" of its metadata has {", ".join(description)}, but no "exercise"'
     for value in (cell.metadata, *cell.metadata.values()):
         if isinstance(value, dict) and {"exercise", "checks"} <= value.keys():
             return '"exercise" and "checks" belong in the part "halab" of its metadata'
-    option = OPTION.match(cell.source)
-    if option and option[1] not in names:
+    option = EXERCISE_OPTION.match(cell.source)
+    if option and option[1] not in exercise_names:
         return f"it has --exercise {option[1]}, but its metadata describe no exercise"
     continues = "--keep" in cell.source.lstrip().partition("\n")[0]
     if option and not continues and solution_markers.BEGIN not in cell.source:
@@ -118,6 +129,6 @@ def lost_exercise(cell: NotebookNode, names: list[str | None]) -> str:
 
 
 def text_digest(source: str) -> str:
-    """Editors differ in the white space at the ends of lines."""
+    """Return a short digest of a cell's text, ignoring the white space that editors change."""
     text = "\n".join(line.rstrip() for line in source.strip().splitlines())
     return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:8]

@@ -21,7 +21,7 @@ from halab.course.exercises import Exercise
 #: docs/chapters.md explains these tags.
 CHANGES, NEEDS_PREVIOUS, STARTS_OVER = "changes-cluster", "needs-previous", "starts-over"
 #: Finds the cell that connects a notebook to the lab.
-CONNECTS = re.compile(r"(?m)^lab = halab\.(begin|lab)\(")
+CONNECTING_LINE = re.compile(r"(?m)^lab = halab\.(begin|lab)\(")
 
 
 @dataclass(frozen=True)
@@ -50,17 +50,17 @@ class Step:
 
     @property
     def url(self) -> str:
-        """Opens the chapter at this cell in JupyterLab."""
+        """The address that opens the chapter at this cell in JupyterLab."""
         return f"{quote(self.chapter)}.ipynb#cell-id={self.anchor}"
 
     @property
     def link(self) -> str:
-        """The same in Markdown."""
+        """A Markdown link to this cell."""
         return f"[{self.title}]({self.url})"
 
     @property
     def place(self) -> str:
-        """Its name for a student who goes on here, to whom a line of its code would say little."""
+        """A name for the place where a student goes on: the exercise, or else the section."""
         if self.exercise or not self.source:
             return self.title
         return f'the section "{self.section}"' if self.section else "the beginning"
@@ -80,38 +80,38 @@ class Step:
 
 @dataclass(frozen=True)
 class Outline:
-    """A chapter: its manifest, and those of the chapters that it builds on, the first one first."""
+    """A chapter. `before` has the manifests of the chapters that it builds on, in order."""
 
     manifest: Manifest
     before: list[Manifest]
 
     @property
     def name(self) -> str:
-        """Such as `04-virtual-ip`."""
+        """The chapter's full name, such as `04-virtual-ip`."""
         return self.manifest.name
 
     @property
     def steps(self) -> tuple[Step, ...]:
-        """Its code cells, in order."""
-        return steps(self.name)
+        """The chapter's code cells, in order."""
+        return read_steps(self.name)
 
     def find(self, name: str) -> Step | None:
-        """A step, by the id of its cell or the name of its exercise."""
+        """Return the step with this cell id or exercise name, or None."""
         return find(self.name, name)
 
     @property
     def first_cells(self) -> tuple[Step, ...]:
-        """The one or two cells that connect it to the lab; none if it begins in another way."""
+        """The steps, at most two, that connect the notebook to the lab; empty if it has none."""
         for step in self.steps[:2]:
             if step.changes or step.starts_over:
                 break
-            if CONNECTS.search(step.source):
+            if CONNECTING_LINE.search(step.source):
                 return self.steps[: step.number + 1]
         return ()
 
     @property
     def starts_incidents(self) -> bool:
-        """True if it brings clusters of its own, one for each incident."""
+        """Whether the chapter starts incidents, each of which brings its own cluster."""
         for step in self.steps:
             kind = step.exercise.kind if step.exercise else ""
             if kind == "incident" or "incident.start(" in step.source:
@@ -120,19 +120,19 @@ class Outline:
 
 
 def read(chapter: str) -> Outline:
-    """The chapter with this name or number. Raises UsageError if there is none."""
-    *before, manifest = chapters.way_to(chapter)
+    """Return the outline of the chapter with this name or number. Raises UsageError."""
+    *before, manifest = chapters.list_manifests_up_to(chapter)
     return Outline(manifest, before)
 
 
 @cache
-def steps(chapter: str) -> tuple[Step, ...]:
-    """A chapter's steps, with the cells that check its exercises; none if it cannot be read."""
+def read_steps(chapter: str) -> tuple[Step, ...]:
+    """Return a chapter's steps, with the cells that check its exercises; none if it is damaged."""
     try:
-        notebook = notebook_file.shared(chapters.path(chapter))
+        notebook = notebook_file.load_cached(chapters.path(chapter))
     except UsageError:
         return ()
-    by_cell = {exercise.cell: exercise for exercise in exercises.of_chapter(chapter)}
+    by_cell = {exercise.cell: exercise for exercise in exercises.list_in_chapter(chapter)}
     # A student's edition adds these cells, so the course's notebook may lack them.
     check_cells = {
         f"check-{exercise.name}": exercise
@@ -149,7 +149,9 @@ def steps(chapter: str) -> tuple[Step, ...]:
         elif cell.source.strip() and cell.id not in check_cells:
             exercise, tags = by_cell.get(cell.id), cell.metadata.get("tags", ())
             then = cell.metadata.get("halab", {}).get("then", ())
-            title = f'the exercise "{exercise.name}"' if exercise else _title(cell.source, section)
+            title = (
+                f'the exercise "{exercise.name}"' if exercise else _make_title(cell.source, section)
+            )
             step = Step(
                 chapter,
                 number=len(outline),
@@ -178,7 +180,8 @@ def steps(chapter: str) -> tuple[Step, ...]:
     return tuple(outline)
 
 
-def _title(source: str, section: str) -> str:
+def _make_title(source: str, section: str) -> str:
+    """Return a phrase by which a student recognizes a cell that is no exercise."""
     lines = [line for line in source.splitlines() if line.strip() and not line.startswith("%%")]
     first_line = lines[0] if lines else source
     excerpt = re.split(r"[`\[\]]", first_line.strip())[0]  # these signs would break a link
@@ -187,7 +190,7 @@ def _title(source: str, section: str) -> str:
     title = f"the cell `{excerpt}`"
     if node := re.match(r"%%node (\w+)", source):  # the same command may follow for another node
         title += f" for {node[1]}"
-    if CONNECTS.search(source):
+    if CONNECTING_LINE.search(source):
         return "the cell that connects this notebook"
     if "halab.predict(" in source:
         title = "the prediction"
@@ -197,24 +200,24 @@ def _title(source: str, section: str) -> str:
 
 
 def find(chapter: str, name: str) -> Step | None:
-    """A chapter's step, by the id of its cell or the name of its exercise."""
-    for step in steps(chapter):
+    """Return a chapter's step with this cell id or exercise name, or None."""
+    for step in read_steps(chapter):
         if name == step.cell or (step.exercise and name == step.exercise.name):
             return step
     return None
 
 
-def follow_ups(step: Step) -> list[Step]:
+def list_follow_ups(step: Step) -> list[Step]:
     """Return the steps that must run again after this one, to complete it or to repair its harm."""
     if step.stands_alone:
         return []
-    later_steps = steps(step.chapter)[step.number + 1 :]
+    later_steps = read_steps(step.chapter)[step.number + 1 :]
     # The rest of the experiment that this step belongs to.
     experiment = takewhile(lambda later: later.needs_previous, later_steps)
     due = [later for later in experiment if later.changes]
     # The steps between an exercise and its check. A prediction there may register the answer.
     if step.exercise and (last := find(step.chapter, step.exercise.after)):
-        for later in steps(step.chapter)[step.number + 1 : last.number + 1]:
+        for later in read_steps(step.chapter)[step.number + 1 : last.number + 1]:
             if later.changes or "halab.predict(" in later.source:
                 due.append(later)
     # The steps that the author has named, in this chapter or in a later one.

@@ -15,8 +15,8 @@ from halab.grading.report import Chapter, Report
 from halab.lab.lab import Lab
 
 
-def could_not_check(graded: Chapter, exercise: Exercise | None) -> bool:
-    """True if some checks of the chapter, or of its exercise, did not run, and none has failed."""
+def is_inconclusive(graded: Chapter, exercise: Exercise | None) -> bool:
+    """Tell whether some checks of the chapter, or of one exercise, did not run, and none failed."""
     checks = [check for check in graded.checks if not exercise or check.id in exercise.checks]
     verdicts = {check.verdict for check in checks}
     return "failed" not in verdicts and bool(verdicts & {"skipped", "error"})
@@ -24,45 +24,46 @@ def could_not_check(graded: Chapter, exercise: Exercise | None) -> bool:
 
 def describe_nodes_off(lab: Lab) -> str:
     """Name the nodes that exist but do not run, as in "pacemaker01 is shut off"; else empty."""
-    found = []
+    phrases = []
     with suppress(HalabError):
         for node in lab:
             if (state := node.state) in (NodeState.SHUT_OFF, NodeState.PAUSED):
-                found.append(f"{node.name} is {state}")
-    return " and ".join(found)
+                phrases.append(f"{node.name} is {state}")
+    return " and ".join(phrases)
 
 
-def earlier_grade(path: Path, chapter: str) -> Chapter | None:
-    """The chapter's verdicts in the report at `path`; None if there is no report."""
+def read_saved_grade(path: Path, chapter: str) -> Chapter | None:
+    """Return the chapter's verdicts from the report at `path`; None if there is no report."""
     with suppress(LabError):
         return Report.load(path).chapter(chapter)
     return None
 
 
-def passed_exercises(folder: Path, chapter: str) -> set[str]:
-    """The exercises that have passed their own last check, or the chapter's, in these reports."""
-    whole = earlier_grade(folder / f"{chapter}.json", chapter)
-    found = set(hand_in_note.passed(whole)) if whole else set()
-    for exercise in exercises.of_chapter(chapter):
-        if own := earlier_grade(folder / f"{chapter}-{exercise.name}.json", chapter):
-            found.update(hand_in_note.passed(own, exercise))
-    return found
+def read_passed_exercises(folder: Path, chapter: str) -> set[str]:
+    """Return the exercises that passed in a report of this folder: their own, or the chapter's."""
+    chapter_grade = read_saved_grade(folder / f"{chapter}.json", chapter)
+    names = set(hand_in_note.list_passed_exercises(chapter_grade)) if chapter_grade else set()
+    for exercise in exercises.list_in_chapter(chapter):
+        if exercise_grade := read_saved_grade(folder / f"{chapter}-{exercise.name}.json", chapter):
+            names.update(hand_in_note.list_passed_exercises(exercise_grade, exercise))
+    return names
 
 
 def is_lower(
-    graded: Chapter, exercise: Exercise | None, earned: Chapter | None, passed: set[str]
+    graded: Chapter, exercise: Exercise | None, previous: Chapter | None, passed: set[str]
 ) -> bool:
-    """True if these verdicts take points or a passed exercise away.
+    """Tell whether these verdicts take points or a passed exercise away.
 
-    `earned` is the earlier result of the same check, and `passed` names the exercises that passed.
+    `previous` is the earlier result of the same check, and `passed` names the exercises that have
+    passed so far.
     """
-    if earned and not exercise:
-        if graded.points < earned.points:
+    if previous and not exercise:
+        if graded.points < previous.points:
             return True
-        has_new_failure = graded.exit_code and not earned.exit_code
-        if graded.points == earned.points and has_new_failure:
+        has_new_failure = graded.exit_code and not previous.exit_code
+        if graded.points == previous.points and has_new_failure:
             return True
-    for asked in [exercise] if exercise else exercises.of_chapter(graded.name):
-        if asked.name in passed and not hand_in_note.passed(graded, asked):
+    for candidate in [exercise] if exercise else exercises.list_in_chapter(graded.name):
+        if candidate.name in passed and not hand_in_note.list_passed_exercises(graded, candidate):
             return True
     return False

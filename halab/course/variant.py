@@ -31,36 +31,36 @@ class Variant(BaseModel):
     token_timeout: int = Settings.model_fields["token_timeout"].default
 
     @classmethod
-    def of(cls, student: str) -> Variant:
-        """The variant of a student, always the same for the same id."""
-        draw = random.Random(student)  # not for secrets
-        network = f"192.168.{draw.randint(1, 254)}"
+    def for_student(cls, student: str) -> Variant:
+        """Return a student's variant, which is always the same for the same id."""
+        generator = random.Random(student)  # not for secrets
+        network = f"192.168.{generator.randint(1, 254)}"
         return cls(
-            node_name=draw.choice(STARS),
+            node_name=generator.choice(STARS),
             subnet=f"{network}.0/24",
-            virtual_ip=f"{network}.{draw.randint(100, 199)}",
+            virtual_ip=f"{network}.{generator.randint(100, 199)}",
             # Chapter 06 doubles the token, and its checks limit the time of a failover.
-            token_timeout=draw.randrange(1000, 1101, 10),
+            token_timeout=generator.randrange(1000, 1101, 10),
         )
 
     @classmethod
-    def of_lab(cls, settings: Settings) -> Variant:
-        """The variant that a lab has. Chapters draw their tasks from it."""
+    def from_settings(cls, settings: Settings) -> Variant:
+        """Return the variant of a lab with these settings. Chapters draw their tasks from it."""
         return cls(**settings.model_dump(mode="json", include=set(cls.model_fields)))
 
     @classmethod
-    def in_notebook(cls, notebook: NotebookNode) -> Variant:
+    def from_notebook(cls, notebook: NotebookNode) -> Variant:
         """The variant for which a notebook was made; the default for values that no lab takes."""
-        about = notebook.metadata.get("halab")
-        about = about if isinstance(about, dict) else {}
-        found = {key: about[key] for key in cls.model_fields if key in about}
-        if not found:  # some editors remove the metadata, so we count names such as "vega01"
+        metadata = notebook.metadata.get("halab")
+        metadata = metadata if isinstance(metadata, dict) else {}
+        values = {key: metadata[key] for key in cls.model_fields if key in metadata}
+        if not values:  # some editors remove the metadata, so we count names such as "vega01"
             words = re.findall(r"\b([a-z]+)01\b", " ".join(cell.source for cell in notebook.cells))
-            names = Counter(word for word in words if word in STARS or word == "pacemaker")
-            found = {"node_name": names.most_common(1)[0][0]} if names else {}
+            name_counts = Counter(word for word in words if word in STARS or word == "pacemaker")
+            values = {"node_name": name_counts.most_common(1)[0][0]} if name_counts else {}
         try:
-            _validate(json.dumps(found))
-            return cls(**found)
+            _validate(json.dumps(values))
+            return cls(**values)
         except ValueError:
             return cls()
 
@@ -71,17 +71,17 @@ class Variant(BaseModel):
 
     @property
     def toml(self) -> str:
-        """The same settings as `halab.toml`."""
+        """These settings as the text of `halab.toml`."""
         return "".join(f"{key} = {json.dumps(value)}\n" for key, value in self.model_dump().items())
 
 
 @lru_cache(maxsize=256)
-def _validate(settings: str) -> None:
-    """Raise ValueError unless a lab takes this JSON. Settings are slow to make, hence the cache."""
-    Settings(**json.loads(settings))
+def _validate(settings_json: str) -> None:
+    """Raise ValueError unless this JSON holds valid settings. Cached, because that is slow."""
+    Settings(**json.loads(settings_json))
 
 
-def renamed(text: str, node_name: str) -> str:
+def rename_nodes(text: str, node_name: str) -> str:
     """Replace the names of the nodes and of the cluster in a text of the course."""
     if node_name == Variant().node_name:
         return text
@@ -89,15 +89,15 @@ def renamed(text: str, node_name: str) -> str:
     return re.sub(r"pacemaker(?=0\d)", node_name, text)
 
 
-def undo_renamed(text: str, node_name: str) -> str:
-    """Undo `renamed`."""
+def restore_default_names(text: str, node_name: str) -> str:
+    """Give the nodes and the cluster in a student's text the names that the course uses."""
     text = text.replace(f"cluster_name: {node_name}", "cluster_name: halab")
     return re.sub(rf"{re.escape(node_name)}(?=0\d)", "pacemaker", text)
 
 
-def adapted(notebook: NotebookNode, node_name: str) -> NotebookNode:
-    """Return a chapter of the course with other names of the nodes."""
-    made = deepcopy(notebook)
-    for cell in made.cells:
-        cell.source = renamed(cell.source, node_name)
-    return made
+def rename_nodes_in_notebook(notebook: NotebookNode, node_name: str) -> NotebookNode:
+    """Return a copy of a chapter with other names for the nodes."""
+    copy = deepcopy(notebook)
+    for cell in copy.cells:
+        cell.source = rename_nodes(cell.source, node_name)
+    return copy

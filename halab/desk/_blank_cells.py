@@ -64,8 +64,11 @@ class Unanswered:
 
 def running_exercise(name: str = "") -> Exercise | None:
     """The exercise whose cell runs, if it has this name. Chapters may share names and ids."""
-    cell = questions.running_cell()
-    for one in [*exercises.of_chapter(exercises.this_kernel.chapter), *exercises.known().values()]:
+    cell = questions.get_running_cell_id()
+    for one in [
+        *exercises.list_in_chapter(exercises.this_kernel.chapter),
+        *exercises.read_all().values(),
+    ]:
         if one.cell == cell and name in ("", one.name):
             return one
     return None
@@ -74,5 +77,5 @@ def running_exercise(name: str = "") -> Exercise | None:
 def _unchecked(chapter: str) -> list[str]:
     """The names of a chapter's exercises that were not checked in this lab."""
     settings = current().settings
-    found = [one.name for one in exercises.of_chapter(chapter) if one.checks]
-    return [name for name in found if not exercises.tried(name, settings, chapter)]
+    found = [one.name for one in exercises.list_in_chapter(chapter) if one.checks]
+    return [name for name in found if not exercises.has_attempt(name, settings, chapter)]

@@ -9,7 +9,7 @@ from halab.core.paths import LabPaths
 from halab.course import chapters, outlines, prerequisites
 from halab.course.bookmarks import UNKNOWN, Bookmark
 from halab.course.outlines import Outline, Step
-from halab.course.variant import renamed
+from halab.course.variant import rename_nodes
 from halab.lab.lab import Lab
 
 OUTDATED = (
@@ -20,25 +20,25 @@ OUTDATED = (
 
 def show(lab: Lab, *paragraphs: str) -> None:
     """Show the paragraphs that are not empty."""
-    if text := renamed("\n\n".join(filter(None, paragraphs)), lab.settings.node_name):
+    if text := rename_nodes("\n\n".join(filter(None, paragraphs)), lab.settings.node_name):
         plain = re.sub(r"\[([^]]*)\]\(\S+?\)", r"\1", text).replace("**", "")
         display({"text/markdown": text, "text/plain": plain}, raw=True)
 
 
 def where_to_go_on(lab: Lab, mark: Bookmark) -> str:
     """For the first cells of the chapter that has the bookmark."""
-    step = mark.next_step(lab.settings.paths)
+    step = mark.find_next_step(lab.settings.paths)
     if not step:
         return "Your cluster has the work of this chapter. Its last cell shows your points."
     text = "You have begun this chapter, and your work is still there."
     link = f"[{step.place}]({step.url})"
-    if step.number < mark.number:
+    if step.number < mark.step_number:
         text += " But you stopped in the middle of an experiment, and your nodes have booted since."
         text += " That has ended what the next cells look at, such as a fault or a running program."
         text += f" **Go on with {link}**, which brings it back."
     else:
         text += f" **Go on with {link}.**"
-    tasks = [one for one in outlines.steps(mark.chapter)[step.number :] if one.exercise]
+    tasks = [one for one in outlines.read_steps(mark.chapter)[step.number :] if one.exercise]
     if tasks and tasks[0] != step:
         text += f" Your next task is {tasks[0].title}."
     return text
@@ -46,7 +46,7 @@ def where_to_go_on(lab: Lab, mark: Bookmark) -> str:
 
 def what_is_down(lab: Lab, mark: Bookmark) -> str:
     """Name nodes without power, or a cluster that does not run, unless the chapter wants that."""
-    step = mark.next_step(lab.settings.paths)
+    step = mark.find_next_step(lab.settings.paths)
     if step and step.needs_previous:
         return ""
     if off := [node.name for node in lab if node.state == "shut off"]:
@@ -55,14 +55,14 @@ def what_is_down(lab: Lab, mark: Bookmark) -> str:
             "*Power on* in the live picture."
         )
     if all(node.state == "running" and node.placed for node in lab):
-        down = prerequisites.how_to_start(lab, chapters.all_manifests()[mark.chapter])
+        down = prerequisites.explain_how_to_start(lab, chapters.all_manifests()[mark.chapter])
         return down and f"Your cluster is down. First {down}."
     return ""
 
 
 def moved_on(lab: Lab, mark: Bookmark) -> str:
     """For the first cells of an earlier chapter."""
-    step = mark.next_step(lab.settings.paths)
+    step = mark.find_next_step(lab.settings.paths)
     url = step.url if step else f"{quote(mark.chapter)}.ipynb"
     where = f"Your cluster has moved on to [chapter {mark.chapter}]({url})"
     return (
@@ -117,11 +117,11 @@ def origin(what: str, maker: Step) -> str:
 def next_chapter(chapter: str, mark: Bookmark, paths: LabPaths) -> str:
     """Where a finished chapter leads."""
     text = "You have finished this chapter."
-    if mark.chapter != chapter and (step := mark.next_step(paths)):
+    if mark.chapter != chapter and (step := mark.find_next_step(paths)):
         return f"{text} **Next: [chapter {step.chapter}]({step.url})**"
     if mark.has_left(chapter):  # the chapter after this one is behind the student, too
-        name = mark.made_for or mark.reached
+        name = mark.made_for or mark.last_chapter
         return f"{text} Your cluster has moved on to [chapter {name}]({quote(name)}.ipynb)."
-    if name := chapters.following(chapter):
+    if name := chapters.find_next(chapter):
         return f"{text} **Next: [chapter {name}]({quote(name)}.ipynb)**"
     return f"{text} Choose your next one on [the map](map.md)."

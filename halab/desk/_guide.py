@@ -29,8 +29,8 @@ from halab.course import (
 from halab.course.bookmarks import UNKNOWN, Bookmark
 from halab.course.outlines import Outline, Step
 from halab.course.own_answers import is_answer
-from halab.course.variant import renamed
-from halab.course.whose_cluster import Standing
+from halab.course.variant import rename_nodes
+from halab.course.whose_cluster import ClusterAssessment
 from halab.desk import _directions, _repeats, _variables
 from halab.host import saved_clusters
 from halab.lab.lab import Lab, current
@@ -97,7 +97,7 @@ class Guide:
         paths, chapter = self.lab.settings.paths, outlines.read(step.chapter)
         if step in chapter.first_cells:
             return True
-        standing = Standing(self.lab, chapter)
+        standing = ClusterAssessment(self.lab, chapter)
         # Even a cell that only looks would show something else than its text says.
         if not step.is_check and standing.blocks_cells:
             _directions.show(self.lab, _directions.other_cluster(chapter, standing.whose))
@@ -118,16 +118,16 @@ class Guide:
             step.exercise and not is_answer(source, step.exercise, node_name)
         ):
             return True
-        ahead = standing.moved_on_to()
-        if ahead not in ("", UNKNOWN) and not mark.reached:
+        ahead = standing.find_later_chapter()
+        if ahead not in ("", UNKNOWN) and not mark.last_chapter:
             mark = Bookmark(chapter=ahead, visits=mark.visits)
         if step.changes:
-            follow_ups = list(filter(mark.has_passed, outlines.follow_ups(step)))
+            follow_ups = list(filter(mark.has_passed, outlines.list_follow_ups(step)))
             if ahead and not self._may_go_back(step, mark, ahead, follow_ups):
                 return False
             self.correcting = bool(ahead) or mark.has_passed(step)
             due = [(one.chapter, one.cell) for one in follow_ups]
-            if step != mark.next_step(paths):
+            if step != mark.find_next_step(paths):
                 self.was_due = mark.due
                 mark.due = due + [one for one in mark.due if one not in due]
             # We write it now, because the kernel may not see this cell's end.
@@ -143,7 +143,7 @@ class Guide:
             return True
         _directions.show(self.lab, _directions.stake(step, mark, ahead, follow_ups))
         with suppress(EOFError):
-            self.agreed = asking.agrees("", "Run it anyway?")
+            self.agreed = asking.confirm("", "Run it anyway?")
         return self.agreed
 
     def _arrive(self, step: Step, mark: Bookmark) -> Bookmark:
@@ -156,7 +156,7 @@ class Guide:
             earlier = [name for name in (*mark.earlier, mark.chapter) if name]
             kept = mark.model_dump(include={"built", "due", "visits"})
             mark = Bookmark(chapter=step.chapter, earlier=earlier, **kept)
-        elif not mark.leads_to(step, paths):
+        elif not mark.is_moved_by(step, paths):
             return mark
         if self.before or not step.needs_previous:
             mark.boot = saved_clusters.last_boot(paths)
@@ -168,26 +168,26 @@ class Guide:
         chapter = outlines.read(name)
         if self.refused or chapter.manifest.anytime:
             return False
-        return self.connected and Standing(self.lab, chapter).can_begin()
+        return self.connected and ClusterAssessment(self.lab, chapter).can_begin()
 
     def _reconnect(self, chapter: Outline, step: Step, mark: Bookmark) -> None:
         """Run the chapter's first cells for a student who goes on in its middle."""
         try:
             for first in chapter.first_cells:
-                source = renamed(first.source, self.lab.settings.node_name)
+                source = rename_nodes(first.source, self.lab.settings.node_name)
                 self.shell.ex(self.shell.transform_cell(source))
         except Exception as error:  # IPython would drop this guide, and run the cell unasked
             print(f"The chapter's first cells have failed: {error}")
         if self.connected and mark.chapter == step.chapter:
             self._resume(mark)
-            is_there = step == mark.next_step(self.lab.settings.paths)
+            is_there = step == mark.find_next_step(self.lab.settings.paths)
             way = "" if is_there else _directions.where_to_go_on(self.lab, mark)
             down = _directions.what_is_down(self.lab, mark)
             _directions.show(self.lab, down, _directions.still_due(mark), way)
 
     def _resume(self, mark: Bookmark) -> None:
         _variables.restore(self.shell.user_ns, mark)
-        resumed = prerequisites.function_of(chapters.all_manifests()[mark.chapter], "resumed")
+        resumed = prerequisites.find_hook(chapters.all_manifests()[mark.chapter], "resumed")
         if resumed and mark.cell and mark.boot != saved_clusters.last_boot(self.lab.settings.paths):
             with suppress(HalabError):  # a cell that needs the silent node will say so
                 resumed(self.lab)
@@ -209,7 +209,7 @@ class Guide:
                 elif _was_refused(step, result.error_in_exec):
                     self._withdraw_follow_ups()
                 _directions.show(self.lab, _variables.origin(step, result.error_in_exec))
-            elif outlines.CONNECTS.search(result.info.raw_cell or ""):
+            elif outlines.CONNECTING_LINE.search(result.info.raw_cell or ""):
                 self.refused = not result.success
                 if result.success:
                     self._greet(exercises.this_kernel.chapter)
@@ -235,13 +235,13 @@ class Guide:
 
     def _leave(self, step: Step) -> None:
         """Move the bookmark behind a cell that has worked, and say what must follow it."""
-        paths, steps = self.lab.settings.paths, outlines.steps(step.chapter)
+        paths, steps = self.lab.settings.paths, outlines.read_steps(step.chapter)
         mark = bookmarks.read(paths)
         is_known = mark.chapter == step.chapter or mark.has_left(step.chapter)
         if step.starts_over and (is_known or self._may_enter(step.chapter)):
             due = [one for one in mark.due if one[0] < step.chapter]
             visits = [one for one in mark.visits if _outlives(one, step.chapter)]
-            built = _still_ours(mark.ours, step.chapter)
+            built = _still_ours(mark.last_solved_chapter, step.chapter)
             mark = Bookmark(
                 chapter=step.chapter, cell=step.cell, due=due, visits=visits, built=built
             )
@@ -250,13 +250,13 @@ class Guide:
             mark.due = [one for one in mark.due if one != (step.chapter, step.cell)]
             _directions.show(self.lab, _directions.still_due(mark) if self.correcting else "")
         if mark.chapter == step.chapter:
-            if mark.leads_to(step, paths):
+            if mark.is_moved_by(step, paths):
                 mark.cell = "" if step == steps[-1] else steps[step.number + 1].cell
                 if not step.needs_previous:
                     mark.boot = saved_clusters.last_boot(paths)
             if self.connected:
                 _variables.keep(self.shell.user_ns, mark)
-        if mark.reached:
+        if mark.last_chapter:
             bookmarks.write(paths, mark)
         if step == steps[-1] and step.is_check and _is_finished(step.chapter):
             _directions.show(self.lab, _directions.next_chapter(step.chapter, mark, paths))
@@ -264,13 +264,13 @@ class Guide:
 
 def _running(source: str) -> Step | None:
     """The step of the cell that runs. Chapters may share ids, so the kernel's own comes first."""
-    cell = questions.running_cell()
+    cell = questions.get_running_cell_id()
     own = exercises.this_kernel.chapter or Path(os.environ.get("JPY_SESSION_NAME", "")).stem
     names = [own] if own in chapters.names() else chapters.names()
     found = [step for name in names if cell and (step := outlines.find(name, cell))]
     if len(found) == 1:
         return found[0]
-    if option := notebook_file.OPTION.match(source):  # a copy of an exercise's cell
+    if option := notebook_file.EXERCISE_OPTION.match(source):  # a copy of an exercise's cell
         exercise = exercises.find(option[1], own)
         return outlines.find(exercise.chapter, exercise.cell)
     return None
@@ -284,7 +284,7 @@ def _outlives(visit: str, chapter: str) -> bool:
 
 def _still_ours(built: str, chapter: str) -> str:
     """The last chapter up to `built` whose result stays when this chapter starts over."""
-    ours = chapters.way_to(built) if built in chapters.names() else []
+    ours = chapters.list_manifests_up_to(built) if built in chapters.names() else []
     staying = [one.name for one in outlines.read(chapter).before if one in ours]
     return staying[-1] if staying else ""
 
@@ -295,7 +295,7 @@ def _was_refused(step: Step, error: BaseException | None) -> bool:
 
 
 def _is_finished(chapter: str) -> bool:
-    return chapter in checking.finished
+    return chapter in checking.finished_chapters
 
 
 def is_outdated(shell: Any) -> bool:

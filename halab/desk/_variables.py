@@ -59,7 +59,7 @@ def origin(step: Step, error: BaseException | None) -> str:
     name = error.name if isinstance(error, NameError) else None
     if isinstance(error, UsageError) and (unfilled := re.match(r"\{(\w+)", error.expected)):
         name = unfilled[1]  # as in `%%node {old.name}`
-    for one in reversed(outlines.steps(step.chapter)[: step.number]):
+    for one in reversed(outlines.read_steps(step.chapter)[: step.number]):
         if isinstance(error, NotMeasured):
             if re.match(rf"""%%.*--watch[ =]["']?{re.escape(error.label)}["'\s]""", one.source):
                 return _directions.origin("That measurement", one)

@@ -100,13 +100,13 @@ def _name_cause(shell: Any, result: ExecutionResult) -> None:
     if _guide.is_outdated(shell):
         print(_directions.OUTDATED)
         return
-    cell, last = questions.running_cell(), None
+    cell, last = questions.get_running_cell_id(), None
     if isinstance(error, DeadlinePassed):
         last = shell.magics_manager.registry["LabMagics"].last_exercise
-    elif any(cell == one.cell for one in exercises.known().values()):
+    elif any(cell == one.cell for one in exercises.read_all().values()):
         return  # the answer's own error says more
     with suppress(HalabError):  # the cell's own error stands
-        checking.name_cause(cell, last)
+        checking.show_cause_of_failure(cell, last)
 
 
 def _name_pasted(result: ExecutionResult) -> None:
@@ -173,7 +173,7 @@ def _names() -> set[str]:
     found = set()
     for chapter in chapters.names():
         try:
-            notebook = notebook_file.shared(chapters.path(chapter))
+            notebook = notebook_file.load_cached(chapters.path(chapter))
         except HalabError:  # a teacher's chapter may be damaged
             continue
         for cell in notebook.cells:

@@ -51,9 +51,11 @@ class CellTimer:
         start = time.monotonic()
         if ended.wait(SILENCE):
             return
-        change = self._show("" if asking.is_open.is_set() else f"running for {SILENCE:.0f} s …")
+        change = self._show(
+            "" if asking.question_is_open.is_set() else f"running for {SILENCE:.0f} s …"
+        )
         while not ended.wait(EVERY):
-            if asking.is_open.is_set():
+            if asking.question_is_open.is_set():
                 start = time.monotonic()
                 change("")
             else:

@@ -26,7 +26,7 @@ def load(shell: Any) -> None:
     cell_timer.watch(shell)
     cell_errors.explain(shell)
     reset_notice.watch(shell)
-    shell.events.register("pre_run_cell", hand_in_note.remember)
+    shell.events.register("pre_run_cell", hand_in_note.record_cell_run)
     # A chapter's first cell may run again. IPython would then advise to reload the extension.
     plain = shell.find_line_magic("load_ext")
     again = wraps(plain)(lambda name: None if name.strip() == "halab" else plain(name))

@@ -163,9 +163,9 @@ class LabMagics(Magics):
         text = _file_cells.fetch(lab.node(args.node), args.file, lab.settings.names)
         # Only the browser knows what the cell has by now, so we always ask for a new cell. If this
         # one still has the blank text, cells.js moves the file's text into it.
-        own = questions.execute_request().get("content", {}).get("code", "")
+        own = questions.get_execute_request().get("content", {}).get("code", "")
         is_blank = is_blank_cell(own.strip().partition("\n")[2]) and own.lstrip().startswith("%")
-        digest = own_answers.fingerprint(text, lab.settings.node_name)
+        digest = own_answers.compute_fingerprint(text, lab.settings.node_name)
         new_cell = {
             "source": "set_next_input",
             "text": f"%%node {line} --fetched {digest}\n{text}",
@@ -307,7 +307,7 @@ class LabMagics(Magics):
         self.last_exercise = running_exercise(args.exercise) or exercises.find(args.exercise)
         if not self.last_exercise.checks:  # no check will count this try
             one = self.last_exercise
-            exercises.keep_attempt(one.name, lab.settings, one.chapter)
+            exercises.record_attempt(one.name, lab.settings, one.chapter)
         return second_try.fresh(lab, self.last_exercise, run, args.keep)
 
     def _leave_earlier_chapter(self, lab: Lab) -> None:
@@ -320,7 +320,7 @@ class LabMagics(Magics):
     def _lab(self) -> Lab:
         """The notebook's own `lab`, so that its connections are shared; else the current lab."""
         lab = self.shell.user_ns.get("lab") if self.shell else None
-        is_chapter = isinstance(lab, Lab) or re.match(r"\d\d-", questions.running_cell())
+        is_chapter = isinstance(lab, Lab) or re.match(r"\d\d-", questions.get_running_cell_id())
         lab = lab if isinstance(lab, Lab) else current()
         if is_chapter:
             clusters.refuse_tour(lab)

@@ -85,7 +85,7 @@ def fresh(
 
 def _later_edits(exercise: Exercise) -> str:
     """What a student must know whose cell writes a whole file over the work of later exercises."""
-    own = exercises.of_chapter(exercise.chapter)
+    own = exercises.list_in_chapter(exercise.chapter)
     later = own[own.index(exercise) + 1 :] if exercise.edits_file else []
     names = [f'"{one.name}"' for one in later if set(one.changes) & set(exercise.changes) - {CIB}]
     if not names:
@@ -184,7 +184,7 @@ def _tries(node: Node) -> dict[str, Try]:
 def told(exercise: Exercise, found: Element, start: Element, tries: dict[str, Try]) -> str:
     """Say what was taken back, and for each piece of later work, which cell brings it back."""
     old, new = cib_edits.objects(found), cib_edits.objects(start)
-    known = list(exercises.known().values())
+    known = list(exercises.read_all().values())
     removed = [name for name in _undoable(found) if name not in _undoable(start)]
     restored, later = [], []
     own = _work_of(exercise, tries)

@@ -24,7 +24,7 @@ def start() -> None:
 def pull_the_plug() -> Picture:
     """Cut the power of the node that serves, and draw the failover. The node stays off."""
     lab = current()
-    if not clusters.on_tour(lab):
+    if not clusters.is_tour_cluster(lab):
         raise UsageError("the tour is not running", fix="run its first cell")
     try:
         if any(node.state != "running" for node in lab):  # this cell has run before

@@ -399,9 +399,9 @@ class Grading:
         labs = self.request.labs
         if not self.request.scheduler:
             chapter_names = {name for new_job in jobs for name in new_job.notebooks}
-            for name in filter(chapters.on_machines, chapter_names):
+            for name in filter(chapters.needs_virtual_machines, chapter_names):
                 # Refuse now: in a job, this chapter would take the student's others down with it.
-                self.terminal.require(load(**chapters.demanded_settings(name)))
+                self.terminal.require(load(**chapters.collect_demanded_settings(name)))
                 labs = labs or 1  # emulated machines miss their deadlines beside other work
         teams = planning.group_by_team(jobs)
         lab_jobs = [team[0] for team in teams.values()]  # a team shares one lab

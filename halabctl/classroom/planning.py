@@ -46,7 +46,7 @@ def add_dependent_chapters(names: list[str], graded: Collection[str]) -> list[st
     """Return these chapters, and the `graded` ones that begin on a cluster that they build."""
     affected = set(names)
     for name in chapters.names():
-        if name in graded and chapters.leading_to(name, affected):
+        if name in graded and chapters.list_predecessors(name, affected):
             affected.add(name)
     return sorted(affected)
 
@@ -74,7 +74,7 @@ def add_passed_notebooks(
         name for name in with_full_points & graded.keys() if graded[name].variant == job.variant
     }
     for chapter in job.notebooks:
-        for name in chapters.leading_to(chapter, usable - job.notebooks.keys()):
+        for name in chapters.list_predecessors(chapter, usable - job.notebooks.keys()):
             data = intake.read_notebook(results, graded[name])
             if data and not (copy := copies.make_copy(data)).withheld:
                 job.passed[name] = nbformat.v4.writes(copy.notebook)

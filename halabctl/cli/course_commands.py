@@ -39,7 +39,7 @@ from halabctl.cli.refusals import LateRefusingCommand, refuse_wrong_use
 from halabctl.root_side import container, lent_folders
 from halabctl.run import exchange
 lazy from halab.course import chapters
-lazy from halab.course.chapters import named, possible
+lazy from halab.course.chapters import resolve_name, select_runnable
 lazy from halab.course.variant import Variant
 lazy from halab.grading import client
 lazy from halab.lab.lab import Lab
@@ -247,7 +247,7 @@ def check(
     for stale in filter(None, [*outputs, evidence]):
         _forget(stale)
     known = runner.list_chapters()
-    names = [named(name, known) for name in chapters]
+    names = [resolve_name(name, known) for name in chapters]
     if more and not more.is_dir():
         raise UsageError(f"--checks: no such folder: {more}", fix="name an existing folder")
     if more and lent_folders.contain(lent_folders.resolved(more / "test.py")):
@@ -256,7 +256,7 @@ def check(
             fix="keep your checks in a folder that holds no notebooks or results",
         )
     lab = current()
-    names = names or possible(
+    names = names or select_runnable(
         [name for name in chapter_choice.pick(None, None) if name in known], lab.settings
     )
     if not lab.host.inside:
@@ -480,7 +480,7 @@ def _write_editions(
         staging.require_empty(folder / name)
     with staging.staged(folder) as stage:
         for name, id in names.items():
-            student_edition.write_student(stage / name, Variant.of(id), only)
+            student_edition.write_student(stage / name, Variant.for_student(id), only)
             repository.make(stage / name, github, pass_points, only)
     for name in list(names)[-1:]:
         _list_other_files(folder / name)

@@ -128,7 +128,7 @@ def drill(
 
 def _require_the_page(lab: Lab) -> None:
     """Raise UsageError if the cluster lacks the course's web site, which is drilled by default."""
-    reached = prerequisites.reached(lab)
+    reached = prerequisites.count_finished_chapters(lab)
     if reached < len(chapter_choice.up_to(manifests.find_first_with_service().name)):
         raise UsageError(
             f"a drill needs {prerequisites.PREREQUISITES[reached].what}",

@@ -71,7 +71,7 @@ def run_in_lab_host(command: Callable[..., None]) -> Callable[..., int]:
 
 def _resume_practice(lab: Lab) -> None:
     """Boot an incident's cluster, if the machine was rebooted meanwhile."""
-    if clusters.in_practice(lab) and saved_clusters.stopped(lab.settings.paths).exists():
+    if clusters.is_practice_cluster(lab) and saved_clusters.stopped(lab.settings.paths).exists():
         booting.resume(lab, printer())
 
 
@@ -85,7 +85,7 @@ def _ask_service(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
 @contextmanager
 def _lock_lab(lab: Lab, who: str = "`halab incident`") -> Iterator[None]:
     """Lock the lab for this command, unless the run that executes this notebook has locked it."""
-    with only_run(lab, who, nests=True), clusters.one_command(), narrated():
+    with only_run(lab, who, nests=True), clusters.act_as_command(), narrated():
         yield
 
 
@@ -162,7 +162,7 @@ def list_(as_json: bool) -> int:
     states = {attempt.name: attempt.state for attempt in record.attempts(current().settings.paths)}
     rows = [
         _ListedIncident(name, entry.level, entry.after, states.get(name, ""), entry.summary)
-        for name, entry in incident_files.catalogue().items()
+        for name, entry in incident_files.read_catalogue().items()
     ]
     rows.sort(key=lambda row: (row.after, row.level))
     if as_json:
@@ -190,7 +190,9 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     seed = random.randrange(10_000) if seed is None else seed
     is_hand_in = lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths)
     after = _ask_service(lab, "after", name) if is_hand_in else incident_files.find(name).after
-    chapter_choice.require_nodes(chapters.possible([after], lab.settings), lab.settings.nodes)
+    chapter_choice.require_nodes(
+        chapters.select_runnable([after], lab.settings), lab.settings.nodes
+    )
     chapter_choice.refuse_strangers_folder()
     way = chapter_choice.up_to(after)
     if not lab.host.inside:
@@ -230,7 +232,7 @@ def _choose_incident(lab: Lab, level: int | None, seed: int | None) -> str:
     chapter_manifests = manifests.read_all()
     names = [
         entry.name
-        for entry in incident_files.catalogue().values()
+        for entry in incident_files.read_catalogue().values()
         if level in (None, entry.level) and not chapter_manifests[entry.after].optional
     ]
     if seed is None:
@@ -271,7 +273,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
                 "checking; if all looks right, nodes crash, which takes minutes"
             )
         attempts = record.attempts(lab.settings.paths)
-        if attempts and attempts[-1].state == "solved" and clusters.in_practice(lab):
+        if attempts and attempts[-1].state == "solved" and clusters.is_practice_cluster(lab):
             name = attempts[-1].name
             _tell(_Message(f"{name} is solved already. `halab incident debrief` explains it."))
         else:

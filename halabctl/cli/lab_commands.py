@@ -129,7 +129,7 @@ def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
     return {
         "stopped": stopped,
         "size": saved_clusters.size(paths.folder) if stopped else None,
-        "incident": clusters.in_practice(lab),
+        "incident": clusters.is_practice_cluster(lab),
         "replaced": [one.model_dump() for one in saved_clusters.replaced(paths)],
     }
 
@@ -160,7 +160,7 @@ def _print_status(lab: Lab, seen: dict) -> None:
     for node in seen["nodes"]:
         answers = ", answers" if node["ssh"] else ""
         screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
-    if clusters.on_tour(lab):
+    if clusters.is_tour_cluster(lab):
         screen.print("  the cluster is the tour's; `halab tour --end` brings your own back")
     elif seen["incident"]:
         screen.print("  the cluster is an incident's; `halab incident leave` brings your own back")

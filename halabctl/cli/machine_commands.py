@@ -150,9 +150,11 @@ def image(
     if target and not target.absolute().parent.is_dir():
         raise UsageError(f"no such folder: {target.parent}", fix="name another FILE")
     golden = Image(load())
-    names = [chapters.named(chapter)] if chapter and chapter != "all" else []
+    names = [chapters.resolve_name(chapter)] if chapter and chapter != "all" else []
     if target or chapter == "all":
-        names = [one for one in chapters.names() if not chapters.other_settings(one, load())]
+        names = [
+            one for one in chapters.names() if not chapters.describe_lacking_settings(one, load())
+        ]
     as_root()
     screen.stderr = as_json
     engine = engine_for(Host(golden.settings))

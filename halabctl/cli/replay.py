@@ -145,7 +145,7 @@ def _causes(checks: list[Check]) -> list[Check]:
 def _named(chapter: str, checks: list[Check]) -> str:
     names = []
     for check in checks:
-        asked = [one for one in exercises.of_chapter(chapter) if check.id in one.checks]
+        asked = [one for one in exercises.list_in_chapter(chapter) if check.id in one.checks]
         asked = [one for one in asked if not one.optional] or asked  # optional ones borrow checks
         names += [f'the exercise "{one.name}"' for one in asked] or [f'the check "{check.title}"']
     return ", ".join(dict.fromkeys(names))

@@ -102,8 +102,8 @@ def _possible(lab: Lab, asked: list[str]) -> list[str]:
     """The chapters that run. Only a command on the machine can start a lab with other settings."""
     settings, other = lab.settings, []
     if not lab.host.inside and settings.capabilities.private_host:
-        other = [name for name in asked if chapters.lacking_settings(name, settings)]
-    fitting = chapters.possible([name for name in asked if name not in other], settings)
+        other = [name for name in asked if chapters.find_lacking_settings(name, settings)]
+    fitting = chapters.select_runnable([name for name in asked if name not in other], settings)
     return sorted([*fitting, *other])
 
 
@@ -214,7 +214,7 @@ def _inside(lab: Lab, request: Request, names: list[str]) -> int:
     part, line = request.part, printer()
     _name_left_out(lab, request.asked, names)
     alone = lab_lock.lock_lab(lab, lab_lock.BRANCH, reentrant=False) if part else only_run(lab)
-    with alone, clusters.one_command(part.command if part else ""):
+    with alone, clusters.act_as_command(part.command if part else ""):
         first = request.asked[0]
         anew = first == chapters.names()[0] and lab.settings.capabilities.makes_nodes
         with working("preparing the lab"):
@@ -247,7 +247,7 @@ def _name_left_out(lab: Lab, asked: list[str], names: list[str]) -> None:
     because: dict[str, list[str]] = {}
     for name in asked:
         if name not in names:
-            lacks = chapters.other_settings(name, lab.settings)
+            lacks = chapters.describe_lacking_settings(name, lab.settings)
             because.setdefault(lacks or "hypervisor and network of its own", []).append(name)
     for lacks, some in because.items():
         screen.print(f"left out, because this lab has no {lacks}: {', '.join(some)}")

@@ -76,7 +76,7 @@ class SideBySide:
         self.sections: dict[str, str] = {}
         self.report = Report(schema=1, lab=make_lab_facts(host.record.model_dump()), is_copy=True)
         self._host, self._schedule, self._notebooks = host, schedule, notebooks
-        self._command = clusters.new_command()
+        self._command = clusters.make_command_id()
         self._running: list[_Started] = []
         #: The chapter that the user's lab ran last, and the verdicts of the other labs.
         self._ended_here: str | None = None
@@ -129,7 +129,7 @@ class SideBySide:
         self, branch: Branch, stack: ExitStack, line: Callable[[str], None]
     ) -> subprocess.Popen[str]:
         first = branch.names[0]
-        goes_on = first == self.names[0] or chapters.goes_on(first, self._ended_here)
+        goes_on = first == self.names[0] or chapters.can_follow(first, self._ended_here)
         self._ended_here = branch.names[-1]
         command = self._part(branch, self.folder, reset=not goes_on)
         return stack.enter_context(other_labs.run_in_background(command, line))
@@ -143,11 +143,11 @@ class SideBySide:
         with self._results() as results:
             (results / folder.name).mkdir(0o755, exist_ok=True)
         stack.callback(self._take_results, branch, name, folder)
-        other = f", with {chapters.as_text(branch.settings)}" if branch.settings else ""
+        other = f", with {chapters.format_settings(branch.settings)}" if branch.settings else ""
         line(f"in a lab of its own{other}")
         # `bridge` may be the shorthand for a type of bridge, which would win.
         bridge = self._host.settings.model_dump(include={"bridge", "bridge_type"})
-        env = chapters.as_variables({"name": name, **bridge, **branch.settings})
+        env = chapters.make_environment({"name": name, **bridge, **branch.settings})
         command = self._part(branch, folder, reset=True, beside=self._host.settings.name)
         return stack.enter_context(other_labs.run_in_background(command, line, env=env))
 

@@ -34,7 +34,7 @@ def tour(end: bool) -> int:
     if saved_clusters.is_grading_lab(lab.settings.paths):
         click.echo("halab takes no tour while it grades a hand-in")
         return 0
-    if end and not clusters.on_tour(lab):
+    if end and not clusters.is_tour_cluster(lab):
         click.echo("The tour is over already.")
         return 0
     with _lock_lab(lab, "`halab tour`"):
@@ -47,6 +47,6 @@ def tour(end: bool) -> int:
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         clusters.begin_tour(lab, progress_events.report_step)
         reset.build_to_end_of(lab, chapter_choice.up_to(last), progress_events.report_step)
-        clusters.open_tour(lab)
+        clusters.mark_tour_built(lab)
     click.echo("The cluster is ready.")
     return 0

@@ -9,7 +9,7 @@ from nbformat import NotebookNode
 from halab.course import chapters, exercises
 from halab.course.notebook_file import text_digest
 from halab.course.own_answers import is_answer
-from halab.course.variant import Variant, undo_renamed
+from halab.course.variant import Variant, restore_default_names
 from halabctl.editions import cell_matching
 from halabctl.editions.merging import Stamp
 from halabctl.migrations import notebooks
@@ -38,7 +38,7 @@ def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
     given = untouched(notebook, chapter, variant.node_name)
     for cell in code if variant != Variant() else ():
-        cell.source = undo_renamed(cell.source, variant.node_name)
+        cell.source = restore_default_names(cell.source, variant.node_name)
     cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
     answered = {name for name, cell in cells if is_answer(cell.source, _named(name, chapter))}
     own = own_texts(code, chapter) - given
@@ -59,7 +59,7 @@ def untouched(notebook: NotebookNode, chapter: str, node_name: str) -> set[str]:
     found = set()
     for cell in notebook.cells:
         if cell.cell_type == "code":
-            usual = undo_renamed(cell.source, node_name)
+            usual = restore_default_names(cell.source, node_name)
             if text_digest(cell.source) in stamped or text_digest(
                 usual
             ) in notebooks.collect_released_digests(chapter):
@@ -112,7 +112,7 @@ def find_places(chapter: str) -> dict[str, str]:
 @cache
 def _exercises(chapter: str) -> dict[str, exercises.Exercise]:
     """The id of a cell -> its exercise."""
-    return {one.cell: one for one in exercises.of_chapter(chapter)}
+    return {one.cell: one for one in exercises.list_in_chapter(chapter)}
 
 
 def _named(name: str, chapter: str) -> exercises.Exercise | None:

@@ -28,7 +28,7 @@ TROUBLE_END = re.compile(r"(#.*\n)*[\w.]*trouble\.end\(lab\)")
 def skipped(text: str, chapter: str) -> str:
     """Turn a notebook's cells that no grade depends on into prose. Its ids are the release's."""
     notebook = nbformat.reads(text, 4)
-    release = released_copy(chapter, Variant.in_notebook(notebook).node_name)
+    release = released_copy(chapter, Variant.from_notebook(notebook).node_name)
     given = {cell.id: cell.source.strip() for cell in release.cells}
     complete = student_edition.read(chapter).cells
     for diagnosis in _find_optional_diagnoses(release.cells, chapter):
@@ -56,7 +56,7 @@ def _find_optional_diagnoses(release: list[NotebookNode], chapter: str) -> list[
     """
     kinds = {
         exercise.cell: exercise.kind if exercise.optional else "required"
-        for exercise in exercises.of_chapter(chapter)
+        for exercise in exercises.list_in_chapter(chapter)
     }
     found, ids = [], list[str]()
     for cell in release:

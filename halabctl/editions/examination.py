@@ -111,7 +111,7 @@ def in_cell(manifest: Manifest, cell: NotebookNode, names: list[str | None]) -> 
     """The pictures, chapters and exercises that a cell names, and that do not exist."""
     if cell.cell_type == "markdown":
         for picture in picture_files.named(
-            solution_markers.part(*solution_markers.KINDS).sub("", cell.source)
+            solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
         ):
             if slip := picture_files.slip(manifest.folder, picture):
                 text = f"the picture {picture} {slip}"
@@ -125,7 +125,7 @@ def in_cell(manifest: Manifest, cell: NotebookNode, names: list[str | None]) -> 
         numbers = [name[:2] for name in known] if function in ("begin", "tools") else []
         if chapter not in known and chapter.zfill(2) not in numbers:
             yield f'halab.{function} names "{chapter}", but this chapter is "{manifest.name}"'
-    if option := notebook_file.OPTION.match(cell.source):
+    if option := notebook_file.EXERCISE_OPTION.match(cell.source):
         given = manifest.renamed.get(option[1], option[1])
         own = cell.metadata.get("halab", {}).get("exercise")
         continues = "--keep" in cell.source.lstrip().partition("\n")[0] and given in names
@@ -153,7 +153,7 @@ def in_exercise(manifest: Manifest, cells: list[NotebookNode], checks: Checks) -
     if marker.after and marker.after not in [cell.id for cell in cells]:
         yield f'"after" is "{marker.after}", but no cell from this one on has that id'
     known = {*checks, *(check.partition("[")[0] for check in checks)}
-    ids = {check: exercises.check_id(check, manifest.name) for check in marker.checks}
+    ids = {check: exercises.resolve_check_id(check, manifest.name) for check in marker.checks}
     for check, full in ids.items():
         if checks and full not in known:
             names = ", ".join(one.partition("/")[2] for one in checks)

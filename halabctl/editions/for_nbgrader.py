@@ -17,7 +17,7 @@ def complete(notebook: NotebookNode, points: float) -> None:
     for cell in notebook.cells:
         picture_files.drop_attachments(cell)
         about = dict(cell.metadata.get("nbgrader", {}))
-        if solution_markers.part("SOLUTION").search(cell.source):
+        if solution_markers.match_parts("SOLUTION").search(cell.source):
             about |= {"solution": True, "locked": False}
             if cell.cell_type == "markdown":
                 about |= {"grade": True, "points": about.get("points", 0)}
@@ -26,7 +26,7 @@ def complete(notebook: NotebookNode, points: float) -> None:
         # nbgrader refuses these parts in any other cell.
         for kind, role in (("HIDDEN TESTS", "grade"), ("MARK SCHEME", "task")):
             if not about.get(role):
-                cell.source = solution_markers.part(kind).sub("", cell.source)
+                cell.source = solution_markers.match_parts(kind).sub("", cell.source)
         if cell.cell_type == "markdown":  # nbgrader would take a quoted marker as a real one
             quoted = rf"(BEGIN|END) (?=(?:{'|'.join(solution_markers.KINDS)}).*`)"
             cell.source = re.sub(quoted, "\\1\u00a0", cell.source)

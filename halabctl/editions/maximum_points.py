@@ -22,12 +22,12 @@ def points(name: str) -> float:
     """What a chapter is worth. If its checks do not load, warn, and take what its notebook says."""
     manifest = chapters.all_manifests().get(name)
     # Our own chapters state their points, which saves the start of pytest.
-    if manifest and not (manifest.folder == NOTEBOOKS and chapters.stated_points(name)):
+    if manifest and not (manifest.folder == NOTEBOOKS and chapters.read_stated_points(name)):
         try:
             return sum(mark.get("points", 1) for mark in checks([name]).values())
         except HalabError as error:  # the results of a class must still open
             warn_once(f"the maximum may lack the points of {name}: {error.one_line}")
-    return chapters.stated_points(name)
+    return chapters.read_stated_points(name)
 
 
 @cache

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import nbformat
 
 from halab.course import exercises
-from halab.course.hand_in_note import RAN, UNREADABLE
+from halab.course.hand_in_note import CELL_RUN_TIMES, NOTEBOOK_ERRORS
 from halab.course.variant import Variant
 from halab.grading.report import Chapter
 from halabctl.editions import answered_cells, cell_matching
@@ -31,7 +31,7 @@ def note(folder: Path, chapter: str, right: list[str]) -> str:
     saved = handed_in(folder, chapter) if right else None
     if not saved or is_behind(saved):
         return ""
-    reloads = exercises.reloads(chapter, saved.texts)
+    reloads = exercises.find_reloads(chapter, saved.texts)
     right = [*right, *(reloads[name].name for name in right if name in reloads)]
     names = [f'"{name}"' for name in saved.answers.blank if name in right]
     if not names:
@@ -59,7 +59,9 @@ def counted(graded: Chapter, folder: Path) -> Chapter:
 
 def is_behind(saved: Saved) -> bool:
     """True if this kernel ran code that is not saved yet. It may be the answer."""
-    return any(when > saved.changed and text not in saved.texts for text, when in RAN.items())
+    return any(
+        when > saved.changed and text not in saved.texts for text, when in CELL_RUN_TIMES.items()
+    )
 
 
 def handed_in(folder: Path, chapter: str) -> Saved | None:
@@ -70,7 +72,7 @@ def handed_in(folder: Path, chapter: str) -> Saved | None:
             status = path.stat()
             if path.is_file() and (saved := read(path, chapter, status.st_mtime, status.st_size)):
                 found.append(saved)
-        except UNREADABLE:
+        except NOTEBOOK_ERRORS:
             is_being_saved = path.with_name(f".~{path.name}").exists()
             if chapter in path.name or is_being_saved:
                 return None
@@ -92,7 +94,7 @@ def read(path: Path, chapter: str, changed: float, size: int) -> Saved | None:
     notebook = nbformat.v4.to_notebook(json.loads(data))
     for number, cell in enumerate(notebook.cells):
         cell.setdefault("id", f"without-id-{number}")
-    variant = Variant.in_notebook(notebook)
+    variant = Variant.from_notebook(notebook)
     if (
         cell_matching.shares_of(notebook, variant.node_name, [chapter])[chapter]
         < cell_matching.SHARE
@@ -106,5 +108,5 @@ def read(path: Path, chapter: str, changed: float, size: int) -> Saved | None:
 
 
 if __name__ == "__main__":  # for a kernel, which sends the cells that it ran
-    RAN.update(json.load(sys.stdin))
+    CELL_RUN_TIMES.update(json.load(sys.stdin))
     print(note(Path(sys.argv[1]), sys.argv[2], sys.argv[3:]))

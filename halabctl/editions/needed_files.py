@@ -30,7 +30,9 @@ READS = re.compile(r"""\b(?:open|read_\w+)\(\s*["']([\w./ -]+)["']\s*(?:\)|,\s*(
 def slips(manifest: Manifest, cell: NotebookNode, code: str) -> Iterator[Harmless]:
     """A warning for each file that this cell needs and students lack. `code`: of all cells."""
     if cell.cell_type == "markdown":
-        for path in linked(solution_markers.part(*solution_markers.KINDS).sub("", cell.source)):
+        for path in linked(
+            solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
+        ):
             if path not in pages():
                 yield Harmless(
                     f"the link to {path} leads nowhere in an edition; copy that file into the "

@@ -83,10 +83,10 @@ def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
 def marked_lines(content: bytes) -> dict[int, str]:
     """Number -> text of the lines that mark a solution, or stand between two markers."""
     text = decode_unicode(content, errors="replace")
-    forms = (solution_markers.INSIDE, solution_markers.LINE_MARK, TEXT_MARK)
+    forms = (solution_markers.INLINE_MARKER, solution_markers.LINE_MARK, TEXT_MARK)
     found, inside = {}, False
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
-        edge = solution_markers.marker(line)
+        edge = solution_markers.parse_marker(line)
         if inside or edge or any(form.search(line) for form in forms):
             found[number] = line
         inside = edge[0] == "BEGIN" if edge else inside

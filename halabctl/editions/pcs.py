@@ -129,9 +129,9 @@ def _text(cell: NotebookNode, solved: bool) -> str:
     is_diagnosis = cell.metadata.get("halab", {}).get("kind") in ("diagnose", "incident", "exam")
     if cell.cell_type != "code" or (is_diagnosis and not solved):  # a form would name the cause
         return ""
-    source = solution_markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
-    shown = source if solved else solution_markers.part("SOLUTION").sub("", source)
-    solutions = [] if solved else solution_markers.part("SOLUTION").finditer(source)
+    source = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
+    shown = source if solved else solution_markers.match_parts("SOLUTION").sub("", source)
+    solutions = [] if solved else solution_markers.match_parts("SOLUTION").finditer(source)
     hidden = commands("".join(found[0] for found in solutions))
     lines, notes = [], []
     for command in commands(source):

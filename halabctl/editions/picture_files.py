@@ -66,7 +66,7 @@ def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
 
 def drop_attachments(cell: NotebookNode) -> None:
     """Remove the attachments of a cell with a solution, except those that students see."""
-    text, secrets = solution_markers.part(*solution_markers.KINDS).subn("", cell.source)
+    text, secrets = solution_markers.match_parts(*solution_markers.KINDS).subn("", cell.source)
     for name in list(cell.get("attachments", ())) if secrets else ():
         if f"attachment:{unquote(name)}" not in unquote(html.unescape(text)):
             del cell.attachments[name]

@@ -21,8 +21,8 @@ from halab.core.files import write_bytes, write_text
 from halab.core.paths import NOTEBOOKS
 from halab.core.settings import Settings
 from halab.course import chapters, exercises, notebook_file, solution_markers
-from halab.course.exercises import BEGIN, END, in_notebook
-from halab.course.variant import Variant, adapted, renamed
+from halab.course.exercises import BEGIN, END, parse_exercises
+from halab.course.variant import Variant, rename_nodes, rename_nodes_in_notebook
 from halabctl.editions import (
     examination,
     for_nbgrader,
@@ -119,7 +119,7 @@ def write_student(
         files[f"{name}.ipynb"] = stamped(made)
         files |= picture_files.of(made, name)
     for page in NOTEBOOKS.glob("*.md"):
-        files[page.name] = renamed(page.read_text(), node_name or "pacemaker")
+        files[page.name] = rename_nodes(page.read_text(), node_name or "pacemaker")
     return _write(folder, files)
 
 
@@ -148,7 +148,9 @@ def write_course(folder: Path, only: list[str] | None = None) -> list[Path]:
 
 def _teachers(names: list[str]) -> list[str]:
     """A teacher's chapters among these, and among those that they build on."""
-    chapter_manifests = [manifest for name in names for manifest in chapters.way_to(name)]
+    chapter_manifests = [
+        manifest for name in names for manifest in chapters.list_manifests_up_to(name)
+    ]
     return sorted({manifest.name for manifest in chapter_manifests if manifest.folder != NOTEBOOKS})
 
 
@@ -182,7 +184,7 @@ def read(name: str, node_name: str | None = None) -> nbformat.NotebookNode:
         title = new_markdown_cell(f"# {name}\n\nTell your teacher that this chapter is damaged.")
         stop = new_code_cell(f"raise RuntimeError({error.expected!r})")
         notebook = new_notebook(cells=[title, stop], metadata={"unreadable": error.expected})
-    return adapted(notebook, node_name) if node_name else notebook
+    return rename_nodes_in_notebook(notebook, node_name) if node_name else notebook
 
 
 def read_solved(name: str, settings: Settings) -> nbformat.NotebookNode:
@@ -229,7 +231,9 @@ def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.
         return made
     found = []
     with suppress(UsageError):  # the exercise's own cell says what is wrong
-        found = [one for one in in_notebook(made, chapter) if exercises.NAME.fullmatch(one.name)]
+        found = [
+            one for one in parse_exercises(made, chapter) if exercises.NAME.fullmatch(one.name)
+        ]
     ids = {cell.id for cell in made.cells}
     checks: dict[str, list[nbformat.NotebookNode]] = {}
     for exercise in found:
@@ -305,7 +309,7 @@ def without_solutions(notebook: nbformat.NotebookNode) -> nbformat.NotebookNode:
     solution_markers.tidy(made, complete=False)
     for cell in made.cells:
         picture_files.drop_attachments(cell)
-        shown = solution_markers.part("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
+        shown = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
         cell.source = SOLUTION.sub(_stub, shown)
         if cell.metadata.get("nbgrader", {}).get("locked"):
             cell.metadata.update(deletable=False, editable=False)

@@ -21,8 +21,8 @@ def provide(folder: Path, name: str, node_name: str, edition: str) -> str:
     solved = edition == "solved"
     if old := _read(copy):
         solved = _is_solved(old)
-        if Variant.in_notebook(old) != Variant():
-            node_name = Variant.in_notebook(old).node_name
+        if Variant.from_notebook(old) != Variant():
+            node_name = Variant.from_notebook(old).node_name
     complete = student_edition.read(name, node_name)
     if solved:
         fresh = student_edition.unexecuted(complete, solved=True)

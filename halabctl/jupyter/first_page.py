@@ -18,7 +18,7 @@ from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.template import render
 from halab.course import chapters, exercises, hand_in_note, whose_cluster
-from halab.course.variant import renamed
+from halab.course.variant import rename_nodes
 from halab.grading.report import Chapter, Report
 from halab.lab import incident_record
 from halab.lab.lab import current
@@ -34,7 +34,7 @@ PART = re.compile(r"<!-- overview -->.*<!-- end of the overview -->\n", re.S)
 class Row:
     """A chapter, what it is worth, and the student's last grade."""
 
-    facts: chapters.Facts
+    facts: chapters.Overview
     part: str
     worth: float
     grade: Chapter | None = None
@@ -63,8 +63,8 @@ class Overview:
         self.grades = (RUNS if IN_CHECKOUT else folder / RUNS.name) / "checks" / settings.name
         self.rows = {}
         records = chapters.all_manifests()
-        for name in chapters.possible(list(records), settings):
-            facts = chapters.facts(name, student_edition.read(name, settings.node_name))
+        for name in chapters.select_runnable(list(records), settings):
+            facts = chapters.read_overview(name, student_edition.read(name, settings.node_name))
             part = "two" if records[name].optional else "one"
             part = part if records[name].folder == NOTEBOOKS else "own"
             self.rows[name] = Row(facts, part, maximum_points.points(name))
@@ -73,7 +73,9 @@ class Overview:
         self._lab, self._node_name = settings.name, settings.node_name
         #: The chapters that need a second lab. Their copies say how to open it.
         self.elsewhere = [
-            name for name in records if name not in self.rows and chapters.on_machines(name)
+            name
+            for name in records
+            if name not in self.rows and chapters.needs_virtual_machines(name)
         ]
 
     def count(self) -> list[Row]:
@@ -95,30 +97,34 @@ class Overview:
         with suppress(LabError):
             attempts = incident_record.attempts(self.paths)
         values = {"rows": rows, "attempts": attempts, "elsewhere": self.elsewhere}
-        cluster = whose_cluster.place(self.paths)
+        cluster = whose_cluster.find_place(self.paths)
         is_open = cluster.chapter in self.rows and not self.rows[cluster.chapter].is_finished
         step = cluster.step if is_open else None
         following = self.rows[cluster.chapter] if step else self._next(cluster.chapter)
         chosen = self.rows.get(cluster.made_for)
         if chosen and not step and not chosen.is_finished:
             following = chosen
-        place = step and {"url": step.url, "title": renamed(step.place, self._node_name)}
+        place = step and {"url": step.url, "title": rename_nodes(step.place, self._node_name)}
         way = {"next": following, "place": place, "way_back": cluster.way_back}
         return render("overview.md.j2", **way, **values)
 
     def _count(self, chapter: str, row: Row) -> None:
         """Judge each exercise by the chapter's grade or by a later check, and by its answer."""
-        folder, asked, since = self.page.parent, exercises.of_chapter(chapter), 0.0
+        folder, asked, since = self.page.parent, exercises.list_in_chapter(chapter), 0.0
         with suppress(OSError):
             since = (self.grades / f"{chapter}.json").stat().st_mtime
         right, row.has_news = [], False
         for one in asked:
-            is_right = was_right = bool(row.grade and hand_in_note.passed(row.grade, one))
+            is_right = was_right = bool(
+                row.grade and hand_in_note.list_passed_exercises(row.grade, one)
+            )
             is_right &= not one.optional or one.kind == "incident"
             own = self.grades / f"{chapter}-{one.name}.json"
             with suppress(OSError, LabError):
                 if own.stat().st_mtime > since:
-                    is_right = bool(hand_in_note.passed(Report.load(own).chapter(chapter), one))
+                    is_right = bool(
+                        hand_in_note.list_passed_exercises(Report.load(own).chapter(chapter), one)
+                    )
                     row.has_news |= is_right != was_right and (is_right or not one.optional)
             if is_right:
                 right.append(one.name)
@@ -133,7 +139,7 @@ class Overview:
         names = list(self.rows)
         last, begin = 0.0, 0
         for number, name in enumerate(names):
-            if self._lab == chapters.lab_for(name):
+            if self._lab == chapters.name_second_lab(name):
                 return self.rows[name]
             for report in self.grades.glob(f"{name}*.json"):  # also those of its exercises
                 with suppress(OSError):
@@ -146,9 +152,9 @@ class Overview:
         row = self.rows.get(names[begin]) if names else None
         if row and row.is_finished and row.facts.name == reached:
             # As the chapter's last cell says, even if the student has done the next one before.
-            return self.rows.get(chapters.following(reached))
+            return self.rows.get(chapters.find_next(reached))
         while row and row.is_finished:
-            row = self.rows.get(chapters.following(row.facts.name))
+            row = self.rows.get(chapters.find_next(row.facts.name))
         return row
 
     def refresh(self) -> None:

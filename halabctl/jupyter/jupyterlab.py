@@ -32,7 +32,7 @@ from halab.core.paths import IN_CHECKOUT, NOTEBOOKS, RUNS
 from halab.core.settings import Settings
 from halab.core.template import render
 from halab.core.timeouts import seconds
-from halab.course.variant import renamed
+from halab.course.variant import rename_nodes
 from halab.desk.cell_timer import DESK
 from halab.lab import shell_profile
 from halab.lab.lab import current
@@ -141,7 +141,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
         tell(work_copies.provide(folder, name, settings.node_name, edition))
     pages.record_untouched(folder, settings.node_name)
     for page in NOTEBOOKS.glob("*.md"):
-        tell(_provide_page(folder / page.name, renamed(page.read_text(), settings.node_name)))
+        tell(_provide_page(folder / page.name, rename_nodes(page.read_text(), settings.node_name)))
     helper = folder / submission.HELPER
     if not helper.exists() or not helper.stat().st_size:
         write_text(helper, submission.helper())

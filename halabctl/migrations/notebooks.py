@@ -18,7 +18,7 @@ from nbformat.v4 import new_code_cell
 
 from halab.course.chapters import MISSING
 from halab.course.notebook_file import text_digest
-from halab.course.variant import Variant, undo_renamed
+from halab.course.variant import Variant, restore_default_names
 
 #: The ids of our cells. Editors give a new cell hexadecimal digits, and the grader `-added-`.
 OURS = re.compile(r"(?!.*-added-)([0-9]{2}-|check-|pcs-)")
@@ -60,9 +60,9 @@ def list_gone_names(chapter: str) -> set[str]:
 
 def digest_code_cells(notebook: NotebookNode) -> dict[str, str]:
     """Return each code cell's id -> its digest, with the usual names for the nodes."""
-    name = Variant.in_notebook(notebook).node_name
+    name = Variant.from_notebook(notebook).node_name
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
-    return {cell.id: text_digest(undo_renamed(cell.source, name)) for cell in code}
+    return {cell.id: text_digest(restore_default_names(cell.source, name)) for cell in code}
 
 
 def find_closest_edition(copy: NotebookNode, fresh: NotebookNode, chapter: str) -> dict[str, str]:
@@ -84,9 +84,9 @@ def reconstruct_stamp(copy: NotebookNode, fresh: NotebookNode, chapter: str) -> 
     """
     given = find_closest_edition(copy, fresh, chapter)
     written, fresh_cells = dict(given), {cell.id: cell for cell in fresh.cells}
-    node_name = Variant.in_notebook(copy).node_name
+    node_name = Variant.from_notebook(copy).node_name
     for cell in [*fresh.cells, *copy.cells]:
-        if given.get(cell.id) == text_digest(undo_renamed(cell.source, node_name)):
+        if given.get(cell.id) == text_digest(restore_default_names(cell.source, node_name)):
             written[cell.id] = text_digest(cell.source)
     for cell in copy.cells:
         if not given.get(cell.id) and (cell.id in fresh_cells or OURS.match(cell.id)):

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from halab.core import student_files
-from halab.course.variant import undo_renamed
+from halab.course.variant import restore_default_names
 
 #: What differs between the first pages of two students: the notes about an update, the overview,
 #: the address of the server, and the chapter that serves as an example.
@@ -29,7 +29,7 @@ def record_untouched(folder: Path, node_name: str) -> None:
     for name, digests in released.items():
         with suppress(OSError, ValueError):  # then the update keeps a copy, if there is a page
             content = (folder / name).read_bytes()
-            if digest_page(undo_renamed(content.decode(), node_name)) in digests:
+            if digest_page(restore_default_names(content.decode(), node_name)) in digests:
                 student_files.record_digest(folder / name, content)
 
 

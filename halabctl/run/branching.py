@@ -28,12 +28,12 @@ def split(names: list[str], settings: Settings, accel: str = "") -> list[Branch]
     """Split the chapters of a run into branches. `accel` is the accelerator of the user's lab."""
     branches: list[Branch] = []
     for name in names:
-        lacking = chapters.lacking_settings(name, settings)
+        lacking = chapters.find_lacking_settings(name, settings)
         last = branches[-1] if branches else None
-        if last and last.settings == lacking and chapters.goes_on(name, last.names[-1]):
+        if last and last.settings == lacking and chapters.can_follow(name, last.names[-1]):
             last.names.append(name)
             continue
-        earlier = {manifest.name for manifest in chapters.way_to(name)[:-1]}
+        earlier = {manifest.name for manifest in chapters.list_manifests_up_to(name)[:-1]}
         lab_settings = load(**lacking) if lacking else settings
         has_kvm = "kvm" in (accel, lab_settings.accel)
         is_emulated = lab_settings.capabilities.boots_kernel and not has_kvm

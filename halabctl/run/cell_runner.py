@@ -27,7 +27,7 @@ from halabctl.run.outcomes import CELL_FAILED, CELL_SUCCEEDED
 def start_client(stack: ExitStack) -> NotebookClient:
     """Start a kernel as `halab run` does for a hand-in. It ends when `stack` is closed."""
     stack.enter_context(lab_lock.lock_lab(current(), "a second pass", reentrant=False))
-    stack.enter_context(clusters.one_command())
+    stack.enter_context(clusters.act_as_command())
     folder = stack.enter_context(TemporaryDirectory())
     stack.enter_context(chain.send_verdicts_to(Path(folder, "report.json")))
     client = NotebookClient(

@@ -100,12 +100,12 @@ class Run:
         self.folder.mkdir(parents=True, exist_ok=True)
         folders.point_latest(self.folder, RUNS)
         self._forget_earlier_results()
-        with send_verdicts_to(self.path), clusters.one_command(), ExitStack() as stack:
+        with send_verdicts_to(self.path), clusters.act_as_command(), ExitStack() as stack:
             is_graded = saved_clusters.is_grading_lab(self.lab.settings.paths)
             imports = FOR_A_RESET if self.skips_lessons or is_graded else _FOR_A_RUN
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
             for index, name in enumerate(self.names):
-                if index and not chapters.goes_on(name, self.names[index - 1]):
+                if index and not chapters.can_follow(name, self.names[index - 1]):
                     self.on_branch(name)
                 line(f"{name} …")
                 code = self._run_chapter(
@@ -128,7 +128,7 @@ class Run:
         paths, manifest = self.lab.settings.paths, chapters.all_manifests().get(name)
         if manifest and saved_clusters.maker(paths):
             built = manifest.after if manifest.anytime else name
-            solved = bookmarks.read(paths).ours if self.notebooks else name
+            solved = bookmarks.read(paths).last_solved_chapter if self.notebooks else name
             bookmarks.write(paths, bookmarks.Bookmark(built=built or "", solved=solved))
 
     def _forget_earlier_results(self) -> None:

@@ -3,23 +3,23 @@
 from halab.core import progress_events
 from halab.core.errors import UsageError
 from halab.course.clusters import (
-    Line,
-    broker_of,
+    LinePrinter,
     close_connections,
-    in_practice,
-    made_by_this_command,
+    is_made_by_this_command,
+    is_practice_cluster,
+    is_tour_cluster,
+    make_broker_client,
     make_room,
-    on_tour,
 )
 from halab.host import saved_clusters
 from halabctl.run import booting
 lazy from halab.lab.lab import Lab
 
 
-def end_practice(lab: Lab, line: Line) -> None:
+def end_practice(lab: Lab, line: LinePrinter) -> None:
     """Exchange an incident's cluster for the one that the lab had before. Raises LabError."""
     by = "halab incident leave"
-    if not in_practice(lab):
+    if not is_practice_cluster(lab):
         line("the lab has your own cluster")
     elif own_number := saved_clusters.before_practice(lab.settings.paths):
         progress_events.publish(progress_events.Step("now", "booting your own cluster"))
@@ -28,7 +28,7 @@ def end_practice(lab: Lab, line: Line) -> None:
         line("your own cluster is back")
     else:
         make_room(lab, by, line)
-        broker_of(lab).ask("mark_cluster", maker="")
+        make_broker_client(lab).ask("mark_cluster", maker="")
         line("the lab has no nodes, as before")
 
 
@@ -51,25 +51,25 @@ def choose(lab: Lab, number: int | None) -> int:
     return number
 
 
-def restore(lab: Lab, number: int, line: Line) -> None:
+def restore(lab: Lab, number: int, line: LinePrinter) -> None:
     """Exchange the cluster for a kept one, which is then a student's. Raises LabError."""
     _exchange(lab, number, "halab restore", line)
-    broker_of(lab).ask("mark_cluster", maker="")
+    make_broker_client(lab).ask("mark_cluster", maker="")
     booting.resume(lab, line)
 
 
-def start_from(lab: Lab, number: int, line: Line) -> None:
+def start_from(lab: Lab, number: int, line: LinePrinter) -> None:
     """Boot a copy of a kept cluster; 0 stands for the present one. Raises LabError."""
     arguments = {"number": number, "chapters": close_connections(lab)}
-    for text in broker_of(lab).ask("bring_cluster_copy", list[str], **arguments):
+    for text in make_broker_client(lab).ask("bring_cluster_copy", list[str], **arguments):
         line(text)
     booting.resume(lab, line)
 
 
-def _exchange(lab: Lab, number: int, by: str, line: Line) -> None:
+def _exchange(lab: Lab, number: int, by: str, line: LinePrinter) -> None:
     """Let the broker swap the lab's cluster for a kept one. `by` names the command that asks."""
-    if made_by_this_command(lab) or on_tour(lab):
+    if is_made_by_this_command(lab) or is_tour_cluster(lab):
         lab.down()
     arguments = {"number": number, "chapters": close_connections(lab), "by": by}
-    for text in broker_of(lab).ask("bring_cluster_back", list[str], **arguments):
+    for text in make_broker_client(lab).ask("bring_cluster_back", list[str], **arguments):
         line(text)

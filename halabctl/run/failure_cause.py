@@ -59,7 +59,7 @@ class CellFailure:
         self._failed_cell = executed_cells[-1] if executed_cells else None
         executed_ids = [cell.get("id") for cell in executed_cells]
         #: The ids of the checks of those exercises whose cells have run.
-        self._answered_checks = exercises.answered_checks(chapter, executed_ids)
+        self._answered_checks = exercises.list_answered_checks(chapter, executed_ids)
 
     def describe_cell(self) -> str:
         """Name the failed cell in words that a person can search the notebook for."""
@@ -117,7 +117,7 @@ class CellFailure:
 
     def _find_failed_exercise(self) -> str | None:
         """Return the name of the exercise that the failed cell answers; None for another cell."""
-        for exercise in exercises.of_chapter(self.chapter):
+        for exercise in exercises.list_in_chapter(self.chapter):
             if self._failed_cell is not None and exercise.cell == self._failed_cell.get("id"):
                 return exercise.name
         return None

@@ -13,12 +13,12 @@ lazy from halab.lab.node import Node
 
 def list_missing_results(lab: Lab, chapter: str) -> list[str]:
     """Return a sentence for each result of this chapter, or an earlier one, that the lab lacks."""
-    chapter_manifests = chapters.way_to(chapter)
+    chapter_manifests = chapters.list_manifests_up_to(chapter)
     if chapter_manifests[-1].rebuilds:  # it has replaced what the earlier chapters built
         chapter_manifests = [chapter_manifests[-1]]
     sentences = []
     for manifest in chapter_manifests:
-        if missing := prerequisites.result_of(manifest).missing(lab):
+        if missing := prerequisites.make_prerequisite(manifest).missing(lab):
             sentences.append(
                 f"{manifest.name} ends with {manifest.result}, but: {describe(missing)}"
             )

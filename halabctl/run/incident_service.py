@@ -19,7 +19,7 @@ from halab.core.locks import lock_or_wait
 from halab.core.paths import CHECKS
 from halab.core.timeouts import eventually
 from halab.course import clusters, text_layout
-from halab.course.incident_files import COMMON, Incident, filled, find
+from halab.course.incident_files import COMMON, Incident, fill_in, find
 from halab.drills.drill_undo import record_drill
 from halab.grading import settled
 from halab.host import saved_clusters
@@ -56,9 +56,9 @@ def make_script(text: str, values: dict[str, str]) -> bytes:
 @as_lab_errors()
 def start(lab: Lab, incident: Incident, seed: int) -> str:
     """Break the healthy cluster, and return the ticket once the symptom shows."""
-    if not clusters.in_practice(lab) or record.current(lab.settings.paths):
+    if not clusters.is_practice_cluster(lab) or record.current(lab.settings.paths):
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
-    values = incident.drawn(seed, lab.settings)
+    values = incident.draw_values(seed, lab.settings)
     third_node = lab.node(values["THIRD"])
     progress_events.report_step("the cluster is healthy")
     load_outcome().prepare(lab, incident.after, lab.node(values["ACTIVE"]))
@@ -96,7 +96,7 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
 
 def format_ticket(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     """Return the ticket: a title, a blank line, and the symptom as a user would report it."""
-    text = filled(incident.ticket, incident.drawn(attempt.seed, lab.settings))
+    text = fill_in(incident.ticket, incident.draw_values(attempt.seed, lab.settings))
     return f"Incident {incident.name}, level {incident.level}, seed {attempt.seed}\n\n{_wrap(text)}"
 
 
@@ -104,9 +104,9 @@ def give_hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     """Count one more hint, and return all hints so far."""
     with record.changing(lab.settings.paths) as attempts:
         attempts[-1].hints = count = min(attempt.hints + 1, len(incident.hints))
-    values = incident.drawn(attempt.seed, lab.settings)
+    values = incident.draw_values(attempt.seed, lab.settings)
     hints = [
-        f"Hint {number} of 3: {filled(text, values)}"
+        f"Hint {number} of 3: {fill_in(text, values)}"
         for number, text in enumerate(incident.hints, 1)
     ]
     return _wrap("\n\n".join(hints[:count]))
@@ -203,25 +203,25 @@ def give_up(lab: Lab, incident: Incident, attempt: Attempt) -> str:
 
 def _find_log_lines(lab: Lab, incident: Incident, attempt: Attempt) -> list[str]:
     """Return the lines in the nodes' logs that point to the cause."""
-    values = incident.drawn(attempt.seed, lab.settings)
+    values = incident.draw_values(attempt.seed, lab.settings)
     return [
         line
         for pattern in incident.logs
-        for line in load_outcome().find_log_lines(lab, filled(pattern, values))
+        for line in load_outcome().find_log_lines(lab, fill_in(pattern, values))
     ]
 
 
 def _close(lab: Lab, incident: Incident, *, solved: bool) -> str:
     """End the attempt, and record and return its debriefing, while the nodes have their logs."""
     attempt = _require_open_attempt(lab)
-    values = incident.drawn(attempt.seed, lab.settings)
+    values = incident.draw_values(attempt.seed, lab.settings)
     log_lines = attempt.logged or _find_log_lines(lab, incident, attempt)
     end = attempt.checks[-1] if solved else time.time()
     debriefing = Debriefing(
         incident=incident.name,
-        cause=_wrap(filled(incident.debriefing, values)),
+        cause=_wrap(fill_in(incident.debriefing, values)),
         log_lines=log_lines,
-        repair=filled(incident.repair, values),
+        repair=fill_in(incident.repair, values),
         timeline=make_timeline(attempt, end, solved=solved),
     )
     with record.changing(lab.settings.paths) as attempts:

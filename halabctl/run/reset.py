@@ -36,8 +36,8 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
 
     Raises UsageError for an unknown chapter, LabError when a chapter on the way fails.
     """
-    (name,) = chapters.possible([chapters.named(chapter)], lab.settings)
-    with clusters.one_command():
+    (name,) = chapters.select_runnable([chapters.resolve_name(chapter)], lab.settings)
+    with clusters.act_as_command():
         clusters.make_room(lab, f"halab reset {name}", line)
         build_to_end_of(lab, chapter_choice.up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
@@ -54,7 +54,7 @@ def build_to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> N
     try:
         _build(lab, way, line)
     except KeyboardInterrupt:
-        if clusters.made_by_this_command(lab):
+        if clusters.is_made_by_this_command(lab):
             with suppress(HalabError):
                 lab.down()
         raise

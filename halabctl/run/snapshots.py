@@ -105,7 +105,7 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     lab.each(lambda node: node.define())
     progress_events.report_step("booting the nodes")
     lab.up(line)
-    chapter_manifests = chapters.way_to(done[-1].stem)
+    chapter_manifests = chapters.list_manifests_up_to(done[-1].stem)
     # The chapter's own code may have the hooks `booted` and `restored`.
     code_file = chapter_manifests[-1].code
     code = manifests.import_course_module(code_file) if code_file.exists() else None

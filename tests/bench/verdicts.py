@@ -39,7 +39,7 @@ def measure(chapter: str) -> Run:
 
 def download(chapter: str) -> int:
     """The bytes of the packages that were downloaded for a chapter."""
-    name = chapter_packages.name_of(chapters.all_manifests()[chapter])
+    name = chapter_packages.name_repository(chapters.all_manifests()[chapter])
     return sum(file.stat().st_size for file in (Image(load()).folder / "repo" / name).glob("*.deb"))
 
 
@@ -50,7 +50,7 @@ def main() -> int:
     parser.add_argument("--record", action="store_true", help="write the result and its page")
     chosen = parser.parse_args()
     try:
-        names = [chapters.named(one) for one in chosen.chapters] or ON_CONTAINERS
+        names = [chapters.resolve_name(one) for one in chosen.chapters] or ON_CONTAINERS
     except UsageError as error:
         parser.error(error.one_line)
     if os.geteuid():

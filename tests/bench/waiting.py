@@ -36,7 +36,7 @@ def stops(
 
     No exercise follows the last cells. An exercise without checks runs like any other cell.
     """
-    found = [one for one in exercises.in_notebook(notebook, chapter) if one.checks]
+    found = [one for one in exercises.parse_exercises(notebook, chapter) if one.checks]
     blank = {one.cell: one for one in found}
     checked = {f"check-{one.name}": one for one in found}
     cells: list[NotebookNode] = []
@@ -87,5 +87,5 @@ def times(chapter: str, kernel: AsyncKernelManager) -> Times:
 
 
 if __name__ == "__main__":
-    with clusters.one_command(), ExitStack() as kernels:
+    with clusters.act_as_command(), ExitStack() as kernels:
         print(times(sys.argv[1], chain.start_kernel(kernels)).model_dump_json())

@@ -96,7 +96,7 @@ def test_after_a_reload_an_open_question_blocks_nothing(desk):
 def test_after_a_stopped_switch_everything_says_where_the_cluster_is(desk, live):
     cell = start_first_cell(desk)
     reply(desk, "yes")
-    eventually(lambda: not bookmarks.read(live.settings.paths).reached, within="boot")
+    eventually(lambda: not bookmarks.read(live.settings.paths).last_chapter, within="boot")
     desk.menu("Kernel", "Interrupt Kernel")
     expect(desk.ended(cell)).to_contain_text(f"Nothing is lost: {KEPT}")
     expect(desk.live.locator("#kept")).to_contain_text(KEPT)

@@ -12,7 +12,7 @@ from tests.browser.desk import START
 from tests.chromium import violations
 from tests.unit.halabctl.jupyter.test_first_page import grade, incidents, replayed
 
-FAR_DOWN = [step for step in outlines.steps("07-fencing") if step.is_required][-1]
+FAR_DOWN = [step for step in outlines.read_steps("07-fencing") if step.is_required][-1]
 
 
 def test_points_and_incidents_appear_without_a_restart(served):

@@ -8,7 +8,7 @@ import pytest
 from nbformat.v4 import new_code_cell, new_notebook
 from playwright.sync_api import expect
 
-from halab.course.own_answers import fingerprint
+from halab.course.own_answers import compute_fingerprint
 from tests.browser.desk import SOON, Desk
 from tests.live.hand_ins import save, solved
 from tests.unit.halabctl.jupyter.test_first_page import grade
@@ -203,7 +203,7 @@ def test_a_fetch_replaces_its_cell_only_if_nobody_has_typed_there(desk, notebook
         desk.page.keyboard.press("Control+End")
         desk.page.keyboard.insert_text(typed)
     flag.touch()
-    fetched = f"%{fetch} --fetched {fingerprint('fetched', 'web')}\nfetched"
+    fetched = f"%{fetch} --fetched {compute_fingerprint('fetched', 'web')}\nfetched"
 
     def sources() -> list[str]:
         return [one.source for one in nbformat.read(path, 4).cells[1:] if one.source]

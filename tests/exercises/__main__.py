@@ -183,7 +183,7 @@ def main() -> int:
     """Try the exercises that the command line asks for. Returns the exit status."""
     parser = argparse.ArgumentParser()
     # A cell that only copies and reloads a file is tried with the exercise that edits the file.
-    known = [one for one in exercises.known().values() if one.checks or one.kind == "practice"]
+    known = [one for one in exercises.read_all().values() if one.checks or one.kind == "practice"]
     parser.add_argument("names", nargs="+", choices=[one.name for one in known])
     names = parser.parse_args().names
     lab, good = current(), True
@@ -195,5 +195,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    with clusters.one_command():  # or each reset would keep a copy
+    with clusters.act_as_command():  # or each reset would keep a copy
         sys.exit(main())

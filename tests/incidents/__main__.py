@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from halab.core.command import build_python_command
 from halab.core.settings import load
-from halab.course.incident_files import catalogue, filled, find
+from halab.course.incident_files import fill_in, find, read_catalogue
 from tests.sampling import ON_CONTAINERS, sample
 from tests.sweep import Sweep
 from tools import inputs
@@ -47,7 +47,7 @@ def on_first_node(lab, commands):
 
 def repair(name, seed):
     incident = find(name)
-    return filled(incident.repair, incident.drawn(seed, load()))
+    return fill_in(incident.repair, incident.draw_values(seed, load()))
 
 
 def expect(status, done):
@@ -96,13 +96,13 @@ def work(lab, names, seed):
 
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.incidents")
-    parser.add_argument("names", nargs="*", choices=[[], *catalogue()])
+    parser.add_argument("names", nargs="*", choices=[[], *read_catalogue()])
     parser.add_argument("--labs", type=int, default=2)
     parser.add_argument("--seed", type=int, default=random.randrange(10_000))
     parser.add_argument("--sample", action="store_true", help="one, chosen by the last commit")
     parser.add_argument("--again", action="store_true", help="begin a sweep: repeat them all")
     asked = parser.parse_args()
-    names = asked.names or [name for name in catalogue() if find(name).after in ON_CONTAINERS]
+    names = asked.names or [name for name in read_catalogue() if find(name).after in ON_CONTAINERS]
     if asked.sample:
         names = sample([name for name in names if find(name).after == "07-fencing"], 1)
     elif asked.again:

@@ -57,7 +57,7 @@ CHAPTERS = [name for name in manifests.read_all() if name[:2] not in ("08", "09"
 BRINGS_BACK = re.compile(r'run the cell of the exercise "([\w-]+)"')
 #: Begins the line with which a journey asks `lead` for a stop.
 GO_ON = "after a stop, go on with "
-COMMAND = clusters.new_command()
+COMMAND = clusters.make_command_id()
 #: The journey of `make test`. It skips the cells that are only for show, and keeps no disks.
 QUICK = "quick"
 
@@ -92,7 +92,7 @@ class Walk:
         if journey == QUICK:
             cells = [cell for cell in cells if FOR_SHOW not in cell.metadata.get("tags", [])]
         self.cells = {cell.id: cell.source for cell in cells if cell.cell_type == "code"}
-        self.exercises = {one.cell: one for one in exercises.in_notebook(notebook, chapter)}
+        self.exercises = {one.cell: one for one in exercises.parse_exercises(notebook, chapter)}
 
     def run(self, stopped_at: str = "") -> list[str]:
         """Run the chapter, or its rest after a stop, and return its faults. Raises Stop."""
@@ -141,7 +141,7 @@ class Walk:
         for first in outlines.read(self.chapter).first_cells:
             done = self.must_work(first.cell)
         way = [one for one in interruptions.linked(done.markdown) if one.chapter == self.chapter]
-        rest = outlines.steps(self.chapter)[list(self.cells).index(cell) :]
+        rest = outlines.read_steps(self.chapter)[list(self.cells).index(cell) :]
         good = bool(way) and not any(one.changes and one.number < way[0].number for one in rest)
         self.tell(f"before {cell}, halab leads to {way[0].cell if way else 'no cell'}", done, good)
         if not good:
@@ -331,7 +331,7 @@ def main() -> int:
         if current().host.inside:
             route = planned.get(name) or routes.drawn(int(name))
             # As one command, or chapter 01 would keep a copy of each journey's cluster.
-            with clusters.one_command(asked.led or COMMAND):
+            with clusters.act_as_command(asked.led or COMMAND):
                 faults = travel(name, route, chapters, asked)
         else:
             faults = lead(name, asked)

@@ -40,7 +40,7 @@ def look_around(after):
 
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.journeys.orders")
-    parser.add_argument("chapters", nargs="+", type=chapters.named)
+    parser.add_argument("chapters", nargs="+", type=chapters.resolve_name)
     parser.add_argument("--answers", type=int, help="draw other answers than ours with this seed")
     parser.add_argument("--look-around", action="store_true")
     asked = parser.parse_args()

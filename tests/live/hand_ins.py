@@ -85,8 +85,8 @@ def blank(chapter: str, variant: Variant | None = None) -> NotebookNode:
 def solved(chapter: str, variant: Variant | None = None, **answers: str) -> NotebookNode:
     """A chapter with our solutions; `answers` replace some of them, by the exercise's name."""
     notebook = blank(chapter, variant)
-    complete = student_edition.read(chapter, Variant.in_notebook(notebook).node_name)
-    found = {one.cell: one for one in exercises.in_notebook(complete, chapter)}
+    complete = student_edition.read(chapter, Variant.from_notebook(notebook).node_name)
+    found = {one.cell: one for one in exercises.parse_exercises(complete, chapter)}
     sources = {cell.id: cell.source for cell in complete.cells}
     for cell in notebook.cells:
         if cell.id in found:
@@ -157,18 +157,22 @@ def a_syntax_error(folder: Path) -> None:
 @sample(c01=16, c02=24, c03=14, c04=23, c05=28)
 def on_a_cluster_of_their_own(folder: Path) -> None:
     for chapter in CHAPTERS:
-        save(solved(chapter, Variant.of("on-a-cluster-of-their-own")), folder, chapter)
+        save(solved(chapter, Variant.for_student("on-a-cluster-of-their-own")), folder, chapter)
 
 
 @sample(c05=28)
 def only_the_last_chapter_handed_in(folder: Path) -> None:
-    save(solved(CHAPTERS[-1], Variant.of("only-the-last-chapter-handed-in")), folder, CHAPTERS[-1])
+    save(
+        solved(CHAPTERS[-1], Variant.for_student("only-the-last-chapter-handed-in")),
+        folder,
+        CHAPTERS[-1],
+    )
 
 
 @sample(c06=31, c07=44)
 def drills_and_fencing(folder: Path) -> None:
     for chapter in ("06-drills", "07-fencing"):
-        save(solved(chapter, Variant.of("drills-and-fencing")), folder, chapter)
+        save(solved(chapter, Variant.for_student("drills-and-fencing")), folder, chapter)
 
 
 @sample(c01=16, c02=24, c03=14, c04=23, c05=28)

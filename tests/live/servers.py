@@ -30,7 +30,7 @@ STATE = "crm_mon -1 --inactive; systemctl --failed; journalctl --priority warnin
 def offer(live: Live, record: manifests.Manifest) -> None:
     """Let apt on the nodes know the packages of a record, as a mirror of Debian would."""
     chapter_packages.fetch(Image(live.settings).folder, live.settings, record)
-    live.within(lambda: optional_packages.offer(live.lab, record))
+    live.within(lambda: optional_packages.add_apt_source(live.lab, record))
 
 
 class Servers:

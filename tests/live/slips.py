@@ -45,7 +45,7 @@ class HandIn:
 
 
 def list_required(chapter):
-    return [exercise for exercise in exercises.of_chapter(chapter) if not exercise.optional]
+    return [exercise for exercise in exercises.list_in_chapter(chapter) if not exercise.optional]
 
 
 def leave_blank(exercise):
@@ -55,7 +55,7 @@ def leave_blank(exercise):
 
 def answer_all_with_true(chapter):
     answers = {}
-    for exercise in exercises.of_chapter(chapter):
+    for exercise in exercises.list_in_chapter(chapter):
         answers[exercise.name] = re.sub(
             rf"(?s){exercises.BEGIN}.*{exercises.END}", "true", exercise.text
         )

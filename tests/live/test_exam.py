@@ -20,12 +20,12 @@ STUDENTS = ("s5", "s2", "s1")
 
 
 def specification(student):
-    return exam.specification(Settings(**Variant.of(student).model_dump()))
+    return exam.specification(Settings(**Variant.for_student(student).model_dump()))
 
 
 def graded(student, solution, tmp_path):
     """Check -> points, as `halab grade` gives them to a student's edition with this answer."""
-    variant = Variant.of(student)
+    variant = Variant.for_student(student)
     first = f"{variant.node_name}01"
     notebook = student_edition.read(NAME, variant.node_name)
     # The time of a cell is short for both parts on a busy machine.
@@ -57,7 +57,9 @@ def test_a_reference_solution_gets_full_points(student, tool, tmp_path):
 def test_a_solution_for_another_draw_does_not(tmp_path):
     mine, other = STUDENTS[:2]
     copied = exam.reference(specification(other), "crm")
-    copied = copied.replace(Variant.of(other).node_name, Variant.of(mine).node_name)
+    copied = copied.replace(
+        Variant.for_student(other).node_name, Variant.for_student(mine).node_name
+    )
     assert sum(graded(mine, copied, tmp_path).values()) == 0
 
 

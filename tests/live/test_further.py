@@ -55,4 +55,4 @@ def test_our_answers_get_full_points(name, tool, tmp_path):
     (report,) = (tmp_path / "out").rglob("report.json")
     checks = json.loads(report.read_text())["chapters"][0]["checks"]
     assert [(one["id"], one["message"]) for one in checks if one["verdict"] != "passed"] == []
-    assert sum(one["points"] for one in checks) == chapters.stated_points(name)
+    assert sum(one["points"] for one in checks) == chapters.read_stated_points(name)

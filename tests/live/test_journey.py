@@ -47,7 +47,7 @@ def ran() -> Iterator[tuple[Live, Result, Path]]:
 
 def checked_in(chapters: list[str]) -> set[str]:
     """The exercises of these chapters, without the practices."""
-    known = exercises.known()
+    known = exercises.read_all()
     return {name for name, one in known.items() if one.chapter in chapters and one.checks}
 
 
@@ -121,7 +121,7 @@ def test_the_checks_notice_a_blank_exercise_and_pass_its_solution(
 ) -> None:
     """The commit chooses the exercise."""
     live = new_lab().up("--empty")
-    known = [name for name, one in exercises.known().items() if one.chapter in CHAPTERS]
+    known = [name for name, one in exercises.read_all().items() if one.chapter in CHAPTERS]
     command = [sys.executable, "-m", "tests.exercises", *sample(known, 1)]
     done = live.halab("exec", "--root", "--", *command, timeout=900)
     assert done.ok, done.stdout + done.stderr

@@ -43,7 +43,7 @@ def test_editions_submit_preview_grades_a_latecomer_an_override_and_the_workshee
     ):
         student = f"{login}@example.org"
         forgets = {"nat": "%%host\nyour_answer_is_missing"} if login == "cdunn" else {}
-        notebook = hand_ins.solved(hand_ins.ONE, Variant.of(student), **forgets)
+        notebook = hand_ins.solved(hand_ins.ONE, Variant.for_student(student), **forgets)
         nbformat.write(notebook, folder / f"{hand_ins.ONE}.ipynb")
         file = tmp_path / f"{login}.zip"
         way = "--check" if forgets else "--no-replay"

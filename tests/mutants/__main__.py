@@ -24,7 +24,7 @@ from pathlib import Path
 from rich.console import Console
 
 from halab.core.errors import HalabError
-from halab.course.prerequisites import reached
+from halab.course.prerequisites import count_finished_chapters
 from halab.grading.finding import DEFECT
 from halab.grading.report import Check, Report
 from halab.lab.lab import Lab, current
@@ -152,7 +152,7 @@ def main() -> int:
     if asked_stages:
         (stage,) = asked_stages
     else:
-        stage = min(max(f"{reached(lab):02d}", FIRST), stages()[-1])
+        stage = min(max(f"{count_finished_chapters(lab):02d}", FIRST), stages()[-1])
 
     for _ in range(asked.healthy):
         not_passed = other_than_passed(graded(lab, stage))

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from halab.core import manifests
 from halab.core.paths import CHECKS
 from halab.course import incident
-from halab.course.incident_files import filled, find
+from halab.course.incident_files import fill_in, find
 from halab.lab import incident_record as record
 from halabctl.run.incident_service import make_script
 from tests.mutants import holder, mutant, spare
@@ -19,10 +19,10 @@ def fault_of(lab, name, victim=None):
     one, victim = find(name), victim or spare(lab)
     roles = {"ACTIVE": holder(lab).name, "SPARE": victim.name}
     roles["THIRD"] = next(node.name for node in lab if node.name not in roles.values())
-    values = one.drawn(0, lab.settings) | roles
+    values = one.draw_values(0, lab.settings) | roles
     lab.node(roles["THIRD"]).check_output("bash", input=make_script(one.fault, values))
     yield
-    lab.nodes[0].check_output("bash", input=make_script(filled(one.repair, values), values))
+    lab.nodes[0].check_output("bash", input=make_script(fill_in(one.repair, values), values))
 
 
 @contextmanager

@@ -112,7 +112,7 @@ def arguments() -> argparse.Namespace:
         "--stage",
         nargs="+",
         choices=stages(),
-        default=[stage for stage in stages() if chapters.named(stage) in ON_CONTAINERS],
+        default=[stage for stage in stages() if chapters.resolve_name(stage) in ON_CONTAINERS],
         help="only the mutants of these stages; by default, of all that run on containers",
     )
     parser.add_argument(

@@ -214,7 +214,7 @@ def test_a_later_listing_does_not_show_an_answer(site, name, answer):
 
 
 def test_the_solutions_of_the_exam_and_of_the_drawn_incidents_are_left_out(site, pages):
-    for exercise in exercises.known().values():
+    for exercise in exercises.read_all().values():
         if exercise.kind in ("exam", "incident"):
             words = pages[f"notebooks/{exercise.chapter}.html"].words
             assert f"--exercise {exercise.name}" not in words

@@ -11,7 +11,7 @@ from nbformat.v4 import new_markdown_cell, new_notebook
 
 from halab.core.errors import UsageError
 from halab.course import chapters
-from halab.course.variant import adapted
+from halab.course.variant import rename_nodes_in_notebook
 from halabctl.editions import student_edition
 from halabctl.editions.merging import stamped
 from halabctl.editions.upgrade import upgrade
@@ -114,7 +114,7 @@ def test_an_unknown_diagram_or_cell_changes_nothing(chapter):
 
 
 def test_an_edition_with_other_names_has_the_same_diagram(chapter):
-    made = student_edition.student_chapter(adapted(chapter, "vega"), "02-corosync")
+    made = student_edition.student_chapter(rename_nodes_in_notebook(chapter, "vega"), "02-corosync")
     assert made.cells[1].source == cells.source("token")
 
 

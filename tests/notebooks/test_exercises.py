@@ -29,7 +29,7 @@ def read(path: Path) -> nbformat.NotebookNode:
 
 
 CHAPTERS = sorted(NOTEBOOKS.glob("[0-9]*.ipynb"))
-EXERCISES = [e for path in CHAPTERS for e in exercises.in_notebook(read(path), path.stem)]
+EXERCISES = [e for path in CHAPTERS for e in exercises.parse_exercises(read(path), path.stem)]
 CHECKED = [e for e in EXERCISES if e.checks and e.kind != "incident"]
 INCIDENTS = [e for e in EXERCISES if e.kind == "incident"]
 PRACTICES = [e for e in EXERCISES if e.kind == "practice"]

@@ -19,7 +19,7 @@ HARMFUL = re.compile(
 @every_chapter
 def test_the_outline_has_the_cells_of_a_students_copy(name):
     copy = student_edition.student_chapter(student_edition.read(name), name)
-    steps = outlines.steps(name)
+    steps = outlines.read_steps(name)
     assert [one.cell for one in steps] == [c.id for c in copy.cells if c.cell_type == "code"]
     assert {one.anchor for one in steps} <= {cell.id for cell in copy.cells}
     assert outlines.read(name).first_cells
@@ -27,12 +27,12 @@ def test_the_outline_has_the_cells_of_a_students_copy(name):
 
 @every_chapter
 def test_cells_that_change_something_have_the_tag_and_real_follow_ups(name):
-    for step in outlines.steps(name):
+    for step in outlines.read_steps(name):
         assert step.changes or " --shadow " in step.source or not HARMFUL.search(step.source), (
             step.cell
         )
         assert step.starts_over == ("start_over(" in step.source)
-        found = outlines.follow_ups(step)
+        found = outlines.list_follow_ups(step)
         names = {one.cell for one in found} | {one.exercise.name for one in found if one.exercise}
         assert names.issuperset(step.then), step.cell
 
@@ -53,7 +53,7 @@ def test_a_section_needs_only_the_variables_of_the_first_cells(name):
 @every_chapter
 def test_a_solved_copy_without_the_tags_merges(name):
     fresh = student_edition.student_chapter(student_edition.read(name), name)
-    solutions = {one.cell: one.solution for one in exercises.of_chapter(name)}
+    solutions = {one.cell: one.solution for one in exercises.list_in_chapter(name)}
     old = merging.stamped(fresh)
     for cell in old.cells:
         cell.source = solutions.get(cell.id, cell.source)

@@ -109,8 +109,8 @@ def forked_checker(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def three_chapters(monkeypatch: pytest.MonkeyPatch) -> None:
     """JupyterLab lays out only chapters 01 to 03, which saves a second at each start."""
-    monkeypatch.setattr(chapters, "possible", lambda names, settings: names[:3])
-    monkeypatch.setattr(chapters, "on_machines", lambda name: False)
+    monkeypatch.setattr(chapters, "select_runnable", lambda names, settings: names[:3])
+    monkeypatch.setattr(chapters, "needs_virtual_machines", lambda name: False)
 
 
 @pytest.fixture(params=RELEASES)

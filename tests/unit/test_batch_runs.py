@@ -62,9 +62,9 @@ def test_lost_points_fail_a_batch_run_after_the_score(outputs, monkeypatch, clie
 
 def test_only_the_reports_of_batch_runs_end_with_their_lab(outputs, monkeypatch):
     for name in ("01", "02"):
-        checking.own_report(name).touch()
+        checking.prepare_report_path(name).touch()
     monkeypatch.setattr(questions, "is_interactive", lambda: True)
-    folder = checking.own_report("02").parent
+    folder = checking.prepare_report_path("02").parent
     folder.with_name("link").symlink_to(folder)
     batch_reports.remove("link")
     assert (folder / "01.json").exists()
@@ -98,10 +98,10 @@ def test_a_cell_of_vs_code_is_known_by_its_metadata_or_its_text(monkeypatch):
     def running(code, **metadata):
         metadata["cellId"] = "vscode-notebook-cell:/work/06-drills.ipynb#W1sZmlsZQ%3D%3D"
         request = {"content": {"code": code}, "metadata": metadata}
-        monkeypatch.setattr(questions, "execute_request", lambda: request)
-        return questions.running_cell()
+        monkeypatch.setattr(questions, "get_execute_request", lambda: request)
+        return questions.get_running_cell_id()
 
     monkeypatch.setattr(exercises.this_kernel, "chapter", "06-drills")
-    cell = next(one for one in questions._notebooks()["06-drills"].cells if one.id == "06-27")
+    cell = next(one for one in questions._read_notebooks()["06-drills"].cells if one.id == "06-27")
     assert running("my answer", **cell.metadata) == running(cell.source) == cell.id
     assert running("halab.predict(mine=1)") == ""

@@ -39,7 +39,7 @@ def test_a_check_needs_only_checks_that_come_before_it_in_its_chapter(
                 )
 
 
-@pytest.mark.parametrize("exercise", exercises.known().values(), ids=lambda one: one.name)
+@pytest.mark.parametrize("exercise", exercises.read_all().values(), ids=lambda one: one.name)
 def test_the_first_hint_has_no_command_of_the_solution(
     exercise: Exercise, modules: dict[str, ModuleType]
 ) -> None:
@@ -53,7 +53,7 @@ def test_the_first_hint_has_no_command_of_the_solution(
         assert [part for part in commands if " " in part and part in answer] == [], name
 
 
-@pytest.mark.parametrize("exercise", exercises.known().values(), ids=lambda one: one.name)
+@pytest.mark.parametrize("exercise", exercises.read_all().values(), ids=lambda one: one.name)
 def test_an_exercise_names_no_check_before_one_that_it_needs(
     exercise: Exercise, modules: dict[str, ModuleType]
 ) -> None:

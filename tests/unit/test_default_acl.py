@@ -30,6 +30,6 @@ def test_jupyterlab_starts_in_a_new_folder(tmp_path):
 
 
 def test_a_new_edition_and_its_settings_are_accepted(tmp_path):
-    write_student(tmp_path / "class/ada", Variant.of("ada"))
+    write_student(tmp_path / "class/ada", Variant.for_student("ada"))
     refuse_untrusted(tmp_path / "class/ada", "notebooks")
     assert b"subnet" in read_config(tmp_path / "class/ada/halab.toml")

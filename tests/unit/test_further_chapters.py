@@ -83,10 +83,12 @@ def test_stretches_cover_all_events_without_a_gap():
 
 def test_a_lab_that_cannot_run_a_chapter_is_told_why_and_leaves_it_out():
     older = Settings(release="bookworm")
-    assert chapters.possible(FURTHER, older) == [name for name in FURTHER if name[:2] != "12"]
+    assert chapters.select_runnable(FURTHER, older) == [
+        name for name in FURTHER if name[:2] != "12"
+    ]
     with pytest.raises(UsageError, match="cannot run 12-database: it needs release=trixie"):
-        chapters.possible(["12-database"], older)
-    assert chapters.possible(FURTHER, Settings()) == FURTHER
+        chapters.select_runnable(["12-database"], older)
+    assert chapters.select_runnable(FURTHER, Settings()) == FURTHER
 
 
 def test_a_chapter_that_rebuilds_has_packages_which_mark_its_begin():

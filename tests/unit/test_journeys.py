@@ -11,7 +11,7 @@ from tests.journeys import routes
 #: These chapters have mostly wrong answers, and not for every exercise.
 ONLY_SLIPS = {"10-operations", "11-load-balancing", "12-database", "15-storage"}
 COMPLETE = set(routes.chapters()) - ONLY_SLIPS
-EXERCISES = [one for one in exercises.known().values() if one.chapter in COMPLETE and one.checks]
+EXERCISES = [one for one in exercises.read_all().values() if one.chapter in COMPLETE and one.checks]
 #: All right answers to these leave the same cluster.
 ONE_STATE = {"rejoin", "favourite", "clear", "gap", "agent"}
 

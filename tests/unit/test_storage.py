@@ -78,13 +78,13 @@ def test_a_damaged_header_invents_no_timeout(dump):
 
 def test_the_command_for_the_second_lab_gives_one_that_can_run_the_chapter(monkeypatch):
     with pytest.raises(UsageError, match="it needs engine=vm, nodes=2, disks=true") as refused:
-        chapters.possible([NAME], Settings())
+        chapters.select_runnable([NAME], Settings())
     assert "QEMU" in refused.value.fix and "Without KVM" in refused.value.fix
     *variables, _, command = shlex.split(re.search("`(.*)`", refused.value.fix)[1])
     for variable in variables:
         monkeypatch.setenv(*variable.split("="))
     assert command == "lab" and load().name != Settings.model_fields["name"].default
-    assert chapters.possible([NAME], load()) == [NAME]
+    assert chapters.select_runnable([NAME], load()) == [NAME]
 
 
 def test_a_run_gives_it_a_lab_of_its_own_and_runs_nothing_beside_it():

@@ -23,7 +23,7 @@ TIME_LIMIT = 3 * 3600
 @pytest.fixture
 def live():
     with labs() as make:
-        one = make(**chapters.demanded_settings(NAME))
+        one = make(**chapters.collect_demanded_settings(NAME))
         ok(one, "up", "--empty")
         yield one
 
@@ -63,7 +63,7 @@ def test_the_student_edition_gets_full_points_from_a_teacher_with_containers(tmp
     expect(0, command("storage", "grade", str(tmp_path / "in"), *options, timeout=TIME_LIMIT))
     (report,) = (tmp_path / "out").rglob("report.json")
     checks = json.loads(report.read_text())["chapters"][0]["checks"]
-    assert sum(one["points"] for one in checks) == chapters.stated_points(NAME)
+    assert sum(one["points"] for one in checks) == chapters.read_stated_points(NAME)
 
 
 def test_the_commands_for_real_servers_pass_the_checks(live, monkeypatch):

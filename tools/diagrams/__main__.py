@@ -18,7 +18,7 @@ def main(arguments: list[str]) -> None:
     """Do what the command line asks for. Raises UsageError."""
     if len(arguments) == 3:
         chapter, name, after = arguments
-        path = chapters.path(chapters.named(chapter))
+        path = chapters.path(chapters.resolve_name(chapter))
         notebook = nbformat.read(path, as_version=4)
         cells.place(notebook, path.name[:2], name, after)
         nbformat.write(notebook, path)

@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
-from halab.course.variant import undo_renamed
+from halab.course.variant import restore_default_names
 from halabctl.classroom.gradebooks.overriding import Grade
 
 #: The folder in the results that has a page for each exercise.
@@ -55,7 +55,9 @@ def collect_answers(grades: list[Grade]) -> list[ClassAnswers]:
             for exercise in chapter.exercises:
                 key = chapter.name, exercise.name
                 # Answers that differ only in an edition's names for the nodes are equal.
-                text = undo_renamed(part.answers.get(exercise.name, ""), part.variant.node_name)
+                text = restore_default_names(
+                    part.answers.get(exercise.name, ""), part.variant.node_name
+                )
                 text = "\n".join(line.rstrip() for line in text.splitlines() if line.strip())
                 group = by_exercise.setdefault(key, ClassAnswers(*key)).answers[text]
                 group[grade.entry.student] = exercise.verdict

@@ -223,7 +223,7 @@ def _parse_override(student: str, line: dict[str, str], max_points: dict[str, fl
         raise ValueError(f'"{line["points"]}" is not a number of points from 0 to 999')
     if line["points"].startswith("+"):
         raise ValueError("a line sets points, and adds none; write the sum")
-    chapter = chapters.named(line["chapter"].lower()) if line.get("chapter") else ""
+    chapter = chapters.resolve_name(line["chapter"].lower()) if line.get("chapter") else ""
     if points is not None and line.get("comment", "").partition(",")[0].isdigit():
         raise ValueError("its comment begins with a number; write points like 12.5")
     if max_points and points is not None:

@@ -71,7 +71,7 @@ def _grade_chapters(lab: GradingLab, job: Job, outcome: Outcome) -> None:
     for chapter in job.notebooks:
         print(chapter, flush=True)
         usable = _select_same_settings(passed, chapter)
-        continues_cluster = previous in usable and chapters.goes_on(chapter, previous)
+        continues_cluster = previous in usable and chapters.can_follow(chapter, previous)
         is_own_cluster = continues_cluster or grading_lab.rebuild_own_cluster(
             lab, chapter, usable, held_back
         )
@@ -123,7 +123,7 @@ def _check_chapter(
 
 def _select_same_settings(passed: dict[str, str], chapter: str) -> dict[str, str]:
     """Return the passed notebooks whose lab has the settings that this chapter demands."""
-    lacking = partial(chapters.lacking_settings, settings=load())
+    lacking = partial(chapters.find_lacking_settings, settings=load())
     return {name: text for name, text in passed.items() if lacking(name) == lacking(chapter)}
 
 

@@ -52,7 +52,7 @@ def rebuild_own_cluster(
     It has not if there are none, or if one now lacks points. Their checks run too, because these
     leave traces, such as a reboot. Their grades stay.
     """
-    earlier_chapters = chapters.leading_to(chapter, passed)
+    earlier_chapters = chapters.list_predecessors(chapter, passed)
     if earlier_chapters:
         begin_in_new_lab(lab, earlier_chapters[0])
     for name in earlier_chapters:
@@ -90,7 +90,7 @@ def fetch_packages(lab: GradingLab, chapter: str) -> None:
     A confined notebook cannot ask for them, and a failed download must cost no points.
     """
     manifest = chapters.all_manifests()[chapter]
-    if chapter_packages.wanted(manifest):
+    if chapter_packages.has_extra_packages(manifest):
         image = Path(lab.host.record.image)
         chapter_packages.fetch(image, lab.host.settings, manifest, lambda text: None)
 
@@ -135,8 +135,8 @@ class GradingLab:
 
     def apply_chapter_settings(self, chapter: str) -> None:
         """Give the next lab the settings that a chapter demands."""
-        changes = chapters.lacking_settings(chapter, load())
-        self.env = self._default_env | chapters.as_variables(changes)
+        changes = chapters.find_lacking_settings(chapter, load())
+        self.env = self._default_env | chapters.make_environment(changes)
         self.host = Host(load().model_copy(update={"name": self.name, **changes}))
 
     def run(

@@ -92,7 +92,9 @@ def has_changed_start(before: Outcome, after: Outcome) -> bool:
     full_after = {chapter.name for chapter in after.chapters if chapter.is_full}
     changed = full_before ^ full_after
     return any(
-        chapters.leading_to(name, changed) for name in chapters.names() if name in after.parts
+        chapters.list_predecessors(name, changed)
+        for name in chapters.names()
+        if name in after.parts
     )
 
 

@@ -37,11 +37,11 @@ def find_required(notebook: NotebookNode, chapter: str, variant: Variant) -> lis
 
     The exam and the incidents have none.
     """
-    all_exercises = exercises.of_chapter(chapter)
+    all_exercises = exercises.list_in_chapter(chapter)
     if any(exercise.kind in END_STATE_KINDS for exercise in all_exercises):
         return []
     answered = answered_cells.of(deepcopy(notebook), chapter, variant).answered
-    reloads = exercises.reloads(chapter)
+    reloads = exercises.find_reloads(chapter)
     required_exercises = []
     for exercise in all_exercises:
         if exercise.optional:

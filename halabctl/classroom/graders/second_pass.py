@@ -203,6 +203,6 @@ def _override_parameters(notebook: nbformat.NotebookNode, given: list[str]) -> N
 
 def _extract_solutions(complete: nbformat.NotebookNode) -> dict[str, str]:
     """Return the id of each cell with a solution -> its text, without a teacher's hidden tests."""
-    hidden = solution_markers.part("HIDDEN TESTS", "MARK SCHEME")
+    hidden = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME")
     solutions = student_edition.solutions_in(complete)
     return {cell_id: hidden.sub("", text) for cell_id, text in solutions.items()}

@@ -268,7 +268,7 @@ def summarize(file: HandInFile) -> NotebookSummary:
     """Summarize a notebook. Raises StudentError if it is none, or no chapter of this course."""
     data = file.read()
     notebook = copies.read_copy(data)
-    variant = Variant.in_notebook(notebook)
+    variant = Variant.from_notebook(notebook)
     chapter = copies.identify_chapter(notebook, variant.node_name)
     given = answered_cells.untouched(notebook, chapter, variant.node_name)
     withheld = copies.upgrade_old_edition(notebook, chapter, variant).withheld
@@ -293,8 +293,10 @@ def summarize(file: HandInFile) -> NotebookSummary:
 
 def _find_optional_exercises(chapter: str, code: list[NotebookNode]) -> set[str]:
     """Return the exercises that may stay blank. The reload after a file's edit may not."""
-    optional = {exercise.name for exercise in exercises.of_chapter(chapter) if exercise.optional}
-    reloads = exercises.reloads(chapter, [cell.source for cell in code])
+    optional = {
+        exercise.name for exercise in exercises.list_in_chapter(chapter) if exercise.optional
+    }
+    reloads = exercises.find_reloads(chapter, [cell.source for cell in code])
     return optional - {exercise.name for exercise in reloads.values()}
 
 

@@ -84,7 +84,7 @@ def make_copy(data: bytes) -> Copy:
     Raises StudentError when `data` is not a notebook, or not a chapter of this course.
     """
     handed_in = read_copy(data)
-    variant = Variant.in_notebook(handed_in)
+    variant = Variant.from_notebook(handed_in)
     return _fit_into_release(handed_in, identify_chapter(handed_in, variant.node_name), variant)
 
 
@@ -179,7 +179,7 @@ def _sanitize(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
         kind = "code" if is_exercise(cell) else cell.cell_type
         fields = {"id": cell.id, "cell_type": kind, "source": cell.source, "metadata": metadata}
         cells.append(fields | {"outputs": str(cell.get("outputs"))})
-    about = Variant.in_notebook(notebook).model_dump() | {"stamp": stamp and stamp.model_dump()}
+    about = Variant.from_notebook(notebook).model_dump() | {"stamp": stamp and stamp.model_dump()}
     return nbformat.from_dict({"cells": cells, "metadata": {"halab": about}})
 
 

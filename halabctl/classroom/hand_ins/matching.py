@@ -181,7 +181,7 @@ def _index_editions(editions: dict[str, Variant]) -> dict[str, set[str]]:
     """Return the settings of an edition, as TOML -> the students who may have that edition."""
     owners: dict[str, set[str]] = defaultdict(set)
     for id, edition in editions.items():
-        for variant in (edition, Variant.of(id), Variant(node_name=edition.node_name)):
+        for variant in (edition, Variant.for_student(id), Variant(node_name=edition.node_name)):
             owners[variant.toml].add(id)
     return owners
 
@@ -327,15 +327,15 @@ def _find_edition(student: Student, choice: Choice) -> Variant:
     """Return a student's edition. `halab student` may have made it from another of the ids."""
     used = [notebook.variant for notebook, _ in choice.candidates if notebook.variant != Variant()]
     if not used:
-        return Variant.of(student.id)
+        return Variant.for_student(student.id)
     ids = [student.id, *student.logins, *(login.partition("@")[0] for login in student.logins)]
     ids += [id.removeprefix("#") for id in ids]
-    for variant in map(Variant.of, ids):
+    for variant in map(Variant.for_student, ids):
         # A notebook without metadata tells only the nodes' name.
         if variant in used or Variant(node_name=variant.node_name) in used:
             return variant
     for number in filter(str.isdigit, ids):  # a spreadsheet may have dropped leading zeros
         for width in range(len(number), LONGEST_NUMBER + 1):
-            if (variant := Variant.of(number.zfill(width))) in used:
+            if (variant := Variant.for_student(number.zfill(width))) in used:
                 return variant
-    return Variant.of(student.id)
+    return Variant.for_student(student.id)

@@ -36,7 +36,7 @@ def main(link: socket.socket, folder: Path) -> None:
     (folder / "kernel.json").write_text(json.dumps(connection))
     # An installed halab writes its verdicts below the working directory.
     usable = IN_CHECKOUT or any(os.access(asked["cwd"] + end, os.W_OK) for end in ("", "/runs"))
-    os.environ.pop(clusters.COMMAND, None)
+    os.environ.pop(clusters.COMMAND_VARIABLE, None)
     usable = usable and os.path.isdir(asked["cwd"])
     env = os.environ | {batch_runs.RELAYED: batch_runs.PARALLEL if asked.get("parallel") else "1"}
     if asked.get("nbgrader"):

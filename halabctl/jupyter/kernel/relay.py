@@ -82,7 +82,7 @@ def main() -> None:
 
 def _command(*options: str) -> list[str]:
     """The kernel's command, for root. As a command of halab, it takes no cluster over."""
-    variables = os.environ | {clusters.COMMAND: clusters.new_command()}
+    variables = os.environ | {clusters.COMMAND_VARIABLE: clusters.make_command_id()}
     settings = [f"{name}={value}" for name, value in variables.items() if name.startswith(PREFIX)]
     inside = build_python_command("halabctl.jupyter.kernel.lab_kernel")
     return ["env", *settings, *build_python_command("halab", "exec", *options, "--", *inside)]

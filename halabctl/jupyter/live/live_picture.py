@@ -81,7 +81,7 @@ class PictureHandler(BaseHTTPRequestHandler):
             now = self.server.poller.now() | {"incident": live_incident.clock(paths)}
             now |= {"pages": self.server._visitor.strip(now), "busy": is_busy(paths), "key": _KEY}
             if all(node["state"] == "not made" for node in now["nodes"] or ()):
-                aside = whose_cluster.left_aside(paths)
+                aside = whose_cluster.find_cluster_left_aside(paths)
                 now["way_back"] = aside.how_to_get_back if aside else ""
             self._send("application/json", json.dumps(now).encode(), OWN)
         elif self.path == "/ticket":

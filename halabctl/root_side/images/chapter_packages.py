@@ -14,7 +14,7 @@ from halab.core.files import write_text
 from halab.core.manifests import Manifest
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
-from halab.course.optional_packages import name_of, wanted
+from halab.course.optional_packages import has_extra_packages, name_repository
 from halabctl.root_side.images import mirror_access
 from halabctl.root_side.images.builder import build_once
 from halabctl.root_side.package_server import OWN
@@ -58,8 +58,8 @@ def fetch(
     Several labs may do so at once: they take turns. Needs root, and the machine's own network.
     Raises ImageError.
     """
-    target = image / "repo" / name_of(manifest)
-    if not wanted(manifest) or target.exists():
+    target = image / "repo" / name_repository(manifest)
+    if not has_extra_packages(manifest) or target.exists():
         return
 
     def download(work: Path, held: int) -> None:

@@ -9,7 +9,7 @@ from halab.core import manifests
 from halab.core.errors import HalabError, MachineLacks
 from halab.core.files import write_text
 from halab.core.process import pidfd_open
-from halab.course.optional_packages import FAILED, SERVED
+from halab.course.optional_packages import FAILURE_SUFFIX, SERVED_VARIABLE
 from halabctl.root_side.images import chapter_packages
 lazy from halab.host.lab_host import Host
 
@@ -19,7 +19,7 @@ def serve(host: Host) -> None:
 
     It ends with the calling process, also if that one becomes another program first.
     """
-    os.environ[SERVED] = "1"
+    os.environ[SERVED_VARIABLE] = "1"
     caller = pidfd_open(os.getpid())
     if child := os.fork():
         os.close(caller)
@@ -55,6 +55,6 @@ def _answer(host: Host, request: Path) -> None:
         chapter_packages.fetch(Path(host.record.image), host.settings, manifest)
     except Exception as error:  # whatever it is, a notebook waits for it, and we have no terminal
         reason = error.one_line if isinstance(error, HalabError) else repr(error)
-        write_text(request.with_suffix(FAILED), reason)
+        write_text(request.with_suffix(FAILURE_SUFFIX), reason)
     finally:
         request.unlink(missing_ok=True)

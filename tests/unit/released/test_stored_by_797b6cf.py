@@ -238,7 +238,7 @@ def test_every_answer_in_a_zip_of_halab_submit_is_graded(tmp_path):
     (ada,) = search.find_hand_ins([path])
     names = ["01-environment", "02-corosync"]
     prepared = job_of(ada, names)
-    assert (prepared.student, prepared.variant) == ("ada", Variant.of("ada"))
+    assert (prepared.student, prepared.variant) == ("ada", Variant.for_student("ada"))
     with zipfile.ZipFile(path) as archive:
         for name in names:
             own = answers(json.loads(archive.read(f"{name}.ipynb")))

@@ -90,7 +90,7 @@ def test_the_settings_of_0_1(tmp_path):
 def test_the_settings_of_an_edition_are_still_those_of_its_student(tmp_path):
     found = settings_in("halab-0.2.toml", tmp_path)
     assert (found.node_name, found.token_timeout) == ("hadar", 1100)
-    assert (DATA / "halab-0.2.toml").read_text() == Variant.of("ada").toml
+    assert (DATA / "halab-0.2.toml").read_text() == Variant.for_student("ada").toml
 
 
 def test_a_report_of_0_1_keeps_every_field():
@@ -105,7 +105,7 @@ def test_a_hand_in_and_its_results_of_0_2(tmp_path):
     unpack("class-0.2", tmp_path)
     (ada,) = search.find_hand_ins([tmp_path / "hand-ins"])
     prepared = job_of(ada, ["01-environment"])
-    assert prepared.variant == Variant.of("ada")
+    assert prepared.variant == Variant.for_student("ada")
     assert "masquerade" in prepared.notebooks["01-environment"]
     assert chapters.MISSING not in prepared.notebooks["01-environment"]
     assert Results(tmp_path / "results").outcomes["ada"].points == 16

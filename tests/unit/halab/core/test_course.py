@@ -50,11 +50,11 @@ def test_its_record_reaches_every_table(add, settings):
         "05-apache/page"
     )
     assert Image(load()).script == plain
-    assert chapter_packages.wanted(chapters.all_manifests()["50-toy"])
+    assert chapter_packages.has_extra_packages(chapters.all_manifests()["50-toy"])
     with pytest.raises(UsageError, match="at least 5 nodes"):
         chapter_choice.require_nodes(["50-toy"], 3)
     with pytest.raises(UsageError, match="has_screen"):
-        chapters.possible(["50-toy"], load())
+        chapters.select_runnable(["50-toy"], load())
 
 
 @pytest.mark.parametrize(

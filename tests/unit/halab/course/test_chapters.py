@@ -56,7 +56,7 @@ def test_an_unknown_chapter_is_refused_with_the_list_of_chapters(which: str) -> 
 
 def test_an_unknown_chapter_is_refused_with_a_guess() -> None:
     with pytest.raises(UsageError, match='did you mean "03-pacemaker"'):
-        chapters.named("pacemaker")
+        chapters.resolve_name("pacemaker")
 
 
 def test_a_range_that_is_the_wrong_way_round_is_refused() -> None:
@@ -73,7 +73,7 @@ def test_two_nodes_are_too_few_for_a_chapter_in_which_one_dies(monkeypatch) -> N
 
 
 def test_a_lab_of_its_own_can_run_all_chapters(settings: Settings) -> None:
-    assert chapters.possible(NAMES, settings) == NAMES
+    assert chapters.select_runnable(NAMES, settings) == NAMES
 
 
 @pytest.mark.parametrize(
@@ -87,25 +87,25 @@ def test_other_labs_leave_out_what_they_cannot_run(
     settings: Settings, changed: dict, why: str
 ) -> None:
     other = settings.model_copy(update=changed)
-    assert chapters.possible(NAMES, other) == NAMES[1:]
+    assert chapters.select_runnable(NAMES, other) == NAMES[1:]
     with pytest.raises(UsageError, match=f"cannot run 01-environment: it needs {why}"):
-        chapters.possible(NAMES[:1], other)
+        chapters.select_runnable(NAMES[:1], other)
 
 
 def test_the_first_cell_says_what_a_chapter_is_about() -> None:
     text = "# 9. Storage\n\n**Goal.** One disk.\nMore.\n\n**What you need.** Time. And **two**."
     notebook = new_notebook(cells=[new_markdown_cell(text)])
-    assert chapters.facts("09-storage", notebook) == chapters.Facts(
+    assert chapters.read_overview("09-storage", notebook) == chapters.Overview(
         "09-storage", "9. Storage", "One disk.", "Time. And **two**.", 0
     )
     notebook.cells[0].source = "# Bare"
-    assert chapters.facts("bare", notebook) == chapters.Facts("bare", "Bare", "", "", 0)
+    assert chapters.read_overview("bare", notebook) == chapters.Overview("bare", "Bare", "", "", 0)
 
 
 def test_text_and_exercises_say_how_long_a_chapter_takes() -> None:
     cells = [new_markdown_cell("word " * 1000)]
     cells += [new_code_cell(metadata={"halab": {"exercise": str(k)}}) for k in range(3)]
-    assert chapters.facts("x", new_notebook(cells=cells)).minutes == 25
+    assert chapters.read_overview("x", new_notebook(cells=cells)).minutes == 25
 
 
 def test_an_installed_package_runs_no_chapters_where_others_may_put_modules(

@@ -35,7 +35,7 @@ def verdicts(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
 
 
 def tried(name: str) -> bool:
-    return exercises.tried(name, checking.current().settings)
+    return exercises.has_attempt(name, checking.current().settings)
 
 
 def test_an_exercise_that_depends_on_a_broken_one_names_it(verdicts: dict[str, str]) -> None:
@@ -105,7 +105,7 @@ def test_an_exercise_shows_no_points(kind: str, scored: bool, monkeypatch) -> No
     passed = Check(id=f"{ONE}/names", title="names", verdict="passed", points=2, max_points=2)
     report = SimpleNamespace(chapter=lambda name: Chapter(name=name, checks=[passed]))
     monkeypatch.setattr(checking.client, "grade", lambda *words, only: report)
-    monkeypatch.setattr(checking, "own_report", str)
+    monkeypatch.setattr(checking, "prepare_report_path", str)
     graded = GRADE(ONE, replace(exercises.find("hosts"), kind=kind))
     for table in (str(graded), graded._repr_html_()):
         assert ("points" in table, "2/2" in table) == (scored, scored)
@@ -139,7 +139,7 @@ def test_an_exercise_shows_no_points_of_the_checks_it_needs(monkeypatch, points)
 
 
 @pytest.mark.parametrize(
-    "name", [one.name for one in exercises.known().values() if one.optional and one.checks]
+    "name", [one.name for one in exercises.read_all().values() if one.optional and one.checks]
 )
 def test_of_the_optional_exercises_only_incidents_show_points(monkeypatch, name):
     exercise = exercises.find(name)
@@ -165,5 +165,5 @@ def test_checks_that_a_node_without_power_has_skipped_blame_nobody(verdicts, mon
 def test_any_other_skipped_check_gives_its_own_reason():
     message = "could not be checked: corosync does not run"
     skipped = Check(id="a", title="a", verdict="skipped", message=message)
-    error = checking._fell_short("chapter 02", Chapter(name=ONE, checks=[skipped]), "")
+    error = checking._make_failure_error("chapter 02", Chapter(name=ONE, checks=[skipped]), "")
     assert str(error).startswith("halab could not check chapter 02: corosync does not run")

@@ -35,15 +35,15 @@ def chapter(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[nbforma
     notebook = new_notebook(cells=cells)
     nbformat.write(notebook, tmp_path / "02-corosync.ipynb")
     monkeypatch.setattr(chapters, "NOTEBOOKS", tmp_path)
-    exercises.known.cache_clear()
+    exercises.read_all.cache_clear()
     yield notebook
-    exercises.known.cache_clear()
+    exercises.read_all.cache_clear()
 
 
 def test_an_exercise_names_its_checks_and_the_cell_after_which_they_can_pass(
     chapter: nbformat.NotebookNode,
 ) -> None:
-    (one,) = exercises.in_notebook(chapter, "02-corosync")
+    (one,) = exercises.parse_exercises(chapter, "02-corosync")
     assert (one.name, one.cell, one.after, one.checks) == (
         "echo",
         "say",
@@ -56,7 +56,7 @@ def test_without_a_named_cell_the_checks_run_after_the_exercise(
     chapter: nbformat.NotebookNode,
 ) -> None:
     del chapter.cells[1].metadata["halab"]["after"]
-    assert exercises.in_notebook(chapter, "02-corosync")[0].after == "say"
+    assert exercises.parse_exercises(chapter, "02-corosync")[0].after == "say"
 
 
 def test_a_solution_is_the_whole_cell_without_the_markers(chapter: nbformat.NotebookNode) -> None:
@@ -141,7 +141,7 @@ def test_points_are_a_number_even_when_a_check_fails(
 def test_any_marker_is_an_exercise_or_an_error_that_names_the_cell(about: object) -> None:
     cell = new_code_cell(SOLVED, id="say", metadata={"halab": about})
     try:
-        exercises.in_notebook(new_notebook(cells=[cell]), "02-corosync")
+        exercises.parse_exercises(new_notebook(cells=[cell]), "02-corosync")
     except UsageError as error:
         assert "cell say of 02-corosync" in str(error)
 

@@ -3,8 +3,8 @@
 import pytest
 
 from halab.course import chapters, exercises
-from halab.course.own_answers import fingerprint, is_answer
-from halab.course.variant import Variant, renamed
+from halab.course.own_answers import compute_fingerprint, is_answer
+from halab.course.variant import Variant, rename_nodes
 from halabctl.editions import answered_cells
 from tests.live.hand_ins import blank, solved
 
@@ -12,7 +12,7 @@ from tests.live.hand_ins import blank, solved
 @pytest.mark.parametrize("chapter", chapters.names())
 def test_each_solution_is_an_answer_and_nothing_that_we_hand_out(chapter):
     cells = {cell.id: cell.source for cell in blank(chapter, Variant(node_name="web")).cells}
-    for one in exercises.of_chapter(chapter):
+    for one in exercises.list_in_chapter(chapter):
         assert is_answer(one.solution, one)
         for text in (chapters.MISSING, "", "# later"):
             assert not is_answer(cells[one.cell].replace(chapters.MISSING, text), one, "web")
@@ -22,8 +22,10 @@ def test_each_solution_is_an_answer_and_nothing_that_we_hand_out(chapter):
 @pytest.mark.parametrize(("added", "blanks"), [("", ["link"]), ("\n # x", ["link"]), ("x", [])])
 def test_a_fetched_file_is_an_answer_once_it_is_changed(added, blanks):
     chapter, variant = "13-membership", Variant(node_name="web")
-    text = renamed("node {\n  name: pacemaker01\n}\n", "web")
-    head = f"%%node web01 --file /etc/x --exercise link --fetched {fingerprint(text, 'web')}"
+    text = rename_nodes("node {\n  name: pacemaker01\n}\n", "web")
+    head = (
+        f"%%node web01 --file /etc/x --exercise link --fetched {compute_fingerprint(text, 'web')}"
+    )
     notebook = solved(chapter, variant, link=f"{head}\n{text}{added}")
     assert answered_cells.of(notebook, chapter, variant).blank == blanks
 
@@ -38,7 +40,7 @@ def test_our_given_line_does_not_begin_a_chapter():
 
 
 def test_new_indentation_changes_a_fetched_file():
-    digest = fingerprint("a: 1\nb: 2", "pacemaker")
+    digest = compute_fingerprint("a: 1\nb: 2", "pacemaker")
     head = f"%%node a --file /etc/x --fetched {digest}"
     assert not is_answer(f"{head}\na: 1\nb: 2 ", None)
     assert is_answer(f"{head}\na: 1\n  b: 2", None)

@@ -17,7 +17,7 @@ from halabctl.editions import answered_cells, cell_matching, examination
 
 @pytest.fixture
 def one():
-    return next(one for one in exercises.known().values() if one.kind == "practice")
+    return next(one for one in exercises.read_all().values() if one.kind == "practice")
 
 
 @pytest.fixture

@@ -29,7 +29,9 @@ def looked(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
     results = [Prerequisite(f"stage {k}", partial(look, k)) for k in range(1, 5)]
     monkeypatch.setattr(prerequisites, "PREREQUISITES", results)
-    monkeypatch.setattr(prerequisites, "result_of", lambda one: results[int(one.name[:2]) - 1])
+    monkeypatch.setattr(
+        prerequisites, "make_prerequisite", lambda one: results[int(one.name[:2]) - 1]
+    )
     monkeypatch.setattr(begin.mutual_ssh, "allow", lambda lab: None)
     monkeypatch.setattr(begin, "current", lambda *_, **__: Lab(settings))
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.01")
@@ -88,7 +90,9 @@ def test_a_missing_result_is_named_with_the_ways_out(looked: list[int]) -> None:
 
 @pytest.mark.parametrize("state", [NodeState.ABSENT, NodeState.PAUSED])
 def test_halab_up_is_offered_only_for_nodes_that_exist(looked, monkeypatch, state):
-    monkeypatch.setattr(prerequisites, "result_of", lambda _: Prerequisite("nodes", lambda _: [1]))
+    monkeypatch.setattr(
+        prerequisites, "make_prerequisite", lambda _: Prerequisite("nodes", lambda _: [1])
+    )
     monkeypatch.setattr(Node, "state", state)
     with pytest.raises(NotThere) as caught:
         begin.begin("05-apache")
@@ -98,7 +102,7 @@ def test_halab_up_is_offered_only_for_nodes_that_exist(looked, monkeypatch, stat
 def test_the_results_up_to_the_first_missing_one_are_reached(
     looked: list[int], settings: Settings
 ) -> None:
-    assert prerequisites.reached(Lab(settings)) == 2
+    assert prerequisites.count_finished_chapters(Lab(settings)) == 2
     assert looked == [1, 2, 3]
 
 
@@ -107,7 +111,7 @@ def test_a_lab_with_all_results_has_reached_the_last(
 ) -> None:
     results = [Prerequisite("one", lambda lab: {}), Prerequisite("two", lambda lab: {})]
     monkeypatch.setattr(prerequisites, "PREREQUISITES", results)
-    assert prerequisites.reached(Lab(settings)) == 2
+    assert prerequisites.count_finished_chapters(Lab(settings)) == 2
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ def registered(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, object]]:
     """The predictions that reach the lab."""
     found: list[dict[str, object]] = []
     monkeypatch.setattr(questions.prediction, "predict", lambda *_, **said: found.append(said))
-    monkeypatch.setattr(questions, "running_cell", lambda: CELL)
+    monkeypatch.setattr(questions, "get_running_cell_id", lambda: CELL)
     return found
 
 
@@ -38,7 +38,7 @@ def test_a_prediction_must_answer_the_questions_of_its_cell(
 def test_the_right_names_and_other_cells_are_accepted(
     cell: str, registered: list[dict[str, object]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(questions, "running_cell", lambda: cell)
+    monkeypatch.setattr(questions, "get_running_cell_id", lambda: cell)
     said = {"seconds": 10, "holder": "nobody", "quorum": True}
     if cell != CELL:
         said = {"anything": 1}
@@ -47,8 +47,8 @@ def test_the_right_names_and_other_cells_are_accepted(
 
 
 def test_a_cell_with_a_magic_asks_nothing() -> None:
-    assert questions._names("%%time\nhalab.predict(seconds=1)") == ()
-    assert questions._names("guess = halab.predict(seconds=1, quorum=True)") == (
+    assert questions._parse_question_names("%%time\nhalab.predict(seconds=1)") == ()
+    assert questions._parse_question_names("guess = halab.predict(seconds=1, quorum=True)") == (
         "seconds",
         "quorum",
     )
@@ -56,4 +56,4 @@ def test_a_cell_with_a_magic_asks_nothing() -> None:
 
 def test_without_a_notebook_no_cell_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
-    assert questions.running_cell() == ""
+    assert questions.get_running_cell_id() == ""

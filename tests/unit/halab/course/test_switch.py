@@ -33,8 +33,8 @@ def lab(settings, monkeypatch):
     for folder in (settings.paths.progress, settings.paths.records):
         folder.mkdir(parents=True, exist_ok=True)
     monkeypatch.setattr(questions, "is_interactive", lambda: True)
-    monkeypatch.setattr(questions, "running_cell", lambda: "first")
-    monkeypatch.setattr(whose_cluster, "_declined", [])
+    monkeypatch.setattr(questions, "get_running_cell_id", lambda: "first")
+    monkeypatch.setattr(whose_cluster, "_declined_offers", [])
     monkeypatch.setattr(Node, "state", "running")
     monkeypatch.setattr(Node, "run", lambda *_: pytest.fail("the record should decide"))
     bookmarks.write(settings.paths, Bookmark(chapter=ELEVEN, cell="11-14"))
@@ -48,14 +48,16 @@ def opens(lab, monkeypatch, capsys):
     def run(chapter, answer):
         ran = []
         monkeypatch.setattr("builtins.input", lambda question: answer)
-        _switch.ask(lab, outlines.read(chapter), lambda *words, quiet: ran.append(" ".join(words)))
+        _switch.offer_fitting_cluster(
+            lab, outlines.read(chapter), lambda *words, quiet: ran.append(" ".join(words))
+        )
         return SimpleNamespace(said=capsys.readouterr().out, ran=ran)
 
     return run
 
 
 def in_the_way(lab, chapter):
-    standing = whose_cluster.Standing(lab, outlines.read(chapter))
+    standing = whose_cluster.ClusterAssessment(lab, outlines.read(chapter))
     return standing.whose if standing.blocks_cells else ""
 
 
@@ -104,7 +106,7 @@ def test_a_late_answer_is_about_a_cluster_that_has_gone_so_halab_asks_again(lab,
         return "yes"
 
     monkeypatch.setattr("builtins.input", late)
-    _switch.ask(lab, outlines.read(TWELVE), lambda *words, quiet: 0)
+    _switch.offer_fitting_cluster(lab, outlines.read(TWELVE), lambda *words, quiet: 0)
     assert len(asked) == 2 and bookmarks.read(lab.settings.paths) == other
 
 
@@ -167,7 +169,7 @@ def test_only_the_chapters_own_cluster_lowers_its_points(
     monkeypatch.setattr(checking, "current", lambda: lab)
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: report(points).keep(path))
     report(12).save(path := tmp_path / "report.json")
-    shown, note = checking._grade_into(path, outlines.read(SIXTEEN), None)
+    shown, note = checking._grade_and_save(path, outlines.read(SIXTEEN), None)
     assert (shown.chapters[0].points, Report.load(path).chapters[0].points) == (points, kept)
     assert (f"has {mark.whose}. The first page keeps your 12 of 22" in note) == (kept != points)
 
@@ -188,13 +190,13 @@ def test_a_chapter_that_our_solutions_have_done_earns_nothing(
     bookmarks.write(lab.settings.paths, mark)
     monkeypatch.setattr(checking, "current", lambda: lab)
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: report.keep(path))
-    _, note = checking._grade_into(path := tmp_path / "report.json", outlines.read("05"), None)
+    _, note = checking._grade_and_save(path := tmp_path / "report.json", outlines.read("05"), None)
     assert path.exists() == counts and ("earns you no points" in note) != counts
 
 
 def test_a_no_to_a_later_chapter_is_one_sentence_and_no_complaint(lab, opens, monkeypatch):
     bookmarks.write(lab.settings.paths, Bookmark(chapter=FOUR, cell="04-32"))
-    monkeypatch.setattr(whose_cluster.Standing, "can_begin", lambda _: False)
+    monkeypatch.setattr(whose_cluster.ClusterAssessment, "can_begin", lambda _: False)
     with pytest.raises(asking.Declined) as caught:
         opens("06-drills", "no")
     assert str(caught.value).endswith(f"this lab still has your cluster of chapter {FOUR}")
@@ -206,7 +208,7 @@ def test_a_stopped_switch_says_where_the_cluster_is(lab, monkeypatch, capsys):
 
     monkeypatch.setattr("builtins.input", lambda question: "yes")
     with pytest.raises(KeyboardInterrupt):
-        _switch.ask(lab, outlines.read(TWELVE), stopped)
+        _switch.offer_fitting_cluster(lab, outlines.read(TWELVE), stopped)
     assert f"your cluster of chapter {ELEVEN} is kept" in capsys.readouterr().out
 
 
@@ -214,11 +216,11 @@ def test_a_stopped_switch_says_where_the_cluster_is(lab, monkeypatch, capsys):
 def test_after_a_stopped_switch_the_place_and_every_cell_lead_back(lab, opens, monkeypatch, state):
     paths = lab.settings.paths
     keep(lab, 1, bookmarks.read(paths))
-    before = whose_cluster.place(paths)
+    before = whose_cluster.find_place(paths)
     bookmarks.forget(paths)
     saved_clusters.maker_mark(paths).write_text("reset")
     monkeypatch.setattr(Node, "state", state)
-    place, where = whose_cluster.place(paths), f"your cluster of chapter {ELEVEN} is kept"
+    place, where = whose_cluster.find_place(paths), f"your cluster of chapter {ELEVEN} is kept"
     assert (place.chapter, place.step) == (ELEVEN, before.step) and where in place.way_back
     assert where in in_the_way(lab, ELEVEN) and where in in_the_way(lab, TWELVE)
     assert opens(ELEVEN, "yes").ran == ["restore 1"]
@@ -227,7 +229,7 @@ def test_after_a_stopped_switch_the_place_and_every_cell_lead_back(lab, opens, m
 def test_a_finished_reset_leads_to_its_own_chapter(lab):
     keep(lab, 1, bookmarks.read(lab.settings.paths))
     bookmarks.write(lab.settings.paths, Bookmark(made_for="01-environment"))
-    assert whose_cluster.place(lab.settings.paths).way_back == ""
+    assert whose_cluster.find_place(lab.settings.paths).way_back == ""
 
 
 def test_a_cluster_whose_boot_was_stopped_leads_to_the_first_cell(lab):
@@ -265,7 +267,7 @@ def test_only_a_failure_on_a_whole_cluster_takes_progress_away(
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: four(verdict).keep(path))
     four("passed").save(tmp_path / f"{passed_in}.json")
     exercise = None if checked == FOUR else exercises.find("stickiness")
-    _, note = checking._grade_into(tmp_path / f"{checked}.json", outlines.read(FOUR), exercise)
+    _, note = checking._grade_and_save(tmp_path / f"{checked}.json", outlines.read(FOUR), exercise)
     kept = {Report.load(path).exit_code for path in tmp_path.glob("04-*.json")}
     assert (kept == {0}) == bool(reason) == bool(note) and reason in note
 

@@ -12,7 +12,7 @@ from halab.core import manifests
 from halab.core.paths import CHECKS
 from halab.core.settings import Settings
 from halab.course import begin, text_layout
-from halab.course.incident_files import catalogue, filled
+from halab.course.incident_files import fill_in, read_catalogue
 from halab.lab.incident_results import GAVE_UP, Event, Timeline
 from halabctl.cli import incident_commands as command
 from halabctl.migrations import debriefings
@@ -25,9 +25,9 @@ TIMELINE = manifests.import_course_module(CHECKS / "incidents/incident_timeline.
 
 @pytest.mark.parametrize("width", [40, 80])
 def test_the_texts_of_all_incidents_fit_and_keep_their_words(width):
-    for one in catalogue().values():
+    for one in read_catalogue().values():
         for text in (one.ticket, *one.hints, one.debriefing):
-            text = filled(text, one.drawn(1, Settings()))
+            text = fill_in(text, one.draw_values(1, Settings()))
             plain = text_layout.lay_out_prose(service._wrap(text)).plain(width)
             assert plain.split() == text.split()
             assert all(len(line) <= width or " " not in line for line in plain.splitlines())

@@ -44,7 +44,7 @@ def kept(*marks, results=7):
 
 
 def offer(number, present, *others, **about):
-    return whose_cluster.offer(outlines.read(number), present, kept(*others, **about))
+    return whose_cluster.choose_offer(outlines.read(number), present, kept(*others, **about))
 
 
 @pytest.mark.parametrize("first", FITS)
@@ -69,12 +69,12 @@ def test_after_a_reset_its_chapter_starts_over_without_a_question(number):
 @pytest.mark.parametrize("number", ["10", "11", "12", "13", "16"])
 def test_the_newest_own_end_of_the_chapter_before_is_copied(number):
     end = after("07")
-    assert offer(number, after("14"), end, end, after("09")) == Offer(2, end, copies=True)
+    assert offer(number, after("14"), end, end, after("09")) == Offer(2, end, is_copy=True)
 
 
 def test_an_end_counts_if_either_the_bookmark_or_the_nodes_could_not_tell():
-    assert offer("11", after("14"), after("07"), results=0).copies
-    assert offer("11", after("14"), after("07", cell="unknown")).copies
+    assert offer("11", after("14"), after("07"), results=0).is_copy
+    assert offer("11", after("14"), after("07", cell="unknown")).is_copy
 
 
 def test_an_unfinished_or_broken_cluster_is_no_start_and_neither_is_one_of_ours():
@@ -90,7 +90,7 @@ def test_an_unfinished_chapter_before_gets_no_offer_so_that_its_student_hears_wh
 
 def test_the_puzzles_keep_their_cluster_when_a_branch_begins():
     both = after("07", visits=[NAMES["16"]])
-    assert offer("11", both) == Offer(PRESENT, both, copies=True)
+    assert offer("11", both) == Offer(PRESENT, both, is_copy=True)
     assert offer("16", after("11"), both) == Offer(1, both)
     assert offer("07", after("06", visits=[NAMES["16"]])) is None
 

@@ -49,7 +49,7 @@ def run(monkeypatch):
     def run(code):
         made = []
         request = {"content": {"code": code, "allow_stdin": True}}
-        monkeypatch.setattr(questions, "execute_request", lambda: request)
+        monkeypatch.setattr(questions, "get_execute_request", lambda: request)
         shell.payload_manager.write_payload = made.append
         shell.run_cell(code).raise_error()
         assert not any(one["replace"] for one in made)  # the student may have typed meanwhile

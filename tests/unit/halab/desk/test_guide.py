@@ -9,7 +9,7 @@ from IPython.core.interactiveshell import InteractiveShell
 from halab.core.errors import CommandFailed
 from halab.course import begin, bookmarks, exercises, outlines, prerequisites, questions
 from halab.course.bookmarks import Bookmark
-from halab.course.whose_cluster import Standing
+from halab.course.whose_cluster import ClusterAssessment
 from halab.desk import _directions, _guide, _variables, cell_errors
 from halab.drills.prediction import Prediction
 from halab.host import saved_clusters
@@ -58,14 +58,14 @@ def student(settings, monkeypatch):
     one = Student(Lab(settings))
     monkeypatch.setattr(exercises.this_kernel, "chapter", "")
     monkeypatch.setattr(questions, "is_interactive", lambda: True)
-    monkeypatch.setattr(questions, "running_cell", lambda: one.cell)
+    monkeypatch.setattr(questions, "get_running_cell_id", lambda: one.cell)
     monkeypatch.setattr(_directions, "display", one.reads)
     monkeypatch.setattr("builtins.input", one.answers)
     monkeypatch.setattr(Node, "state", "running")
     monkeypatch.setattr(Node, "placed", True)
-    monkeypatch.setattr(prerequisites, "how_to_start", lambda *_: "")
-    monkeypatch.setattr(prerequisites, "_owner", lambda _: None)
-    monkeypatch.setattr(prerequisites, "_missing", lambda *_: {})
+    monkeypatch.setattr(prerequisites, "explain_how_to_start", lambda *_: "")
+    monkeypatch.setattr(prerequisites, "find_owning_chapter", lambda _: None)
+    monkeypatch.setattr(prerequisites, "find_missing", lambda *_: {})
     monkeypatch.setattr(Node, "answers", True)
     monkeypatch.setattr(Node, "run", lambda _, test: SimpleNamespace(ok="stonith-enabled" in test))
     return one
@@ -73,10 +73,10 @@ def student(settings, monkeypatch):
 
 def test_a_new_kernel_names_the_next_exercise(student):
     assert "is connected" in student.opens(FOUR)
-    assert not begin._goes_on(student.lab, FOUR)
+    assert not begin._is_resuming(student.lab, FOUR)
     for cell in ("04-23", "04-28a", "04-07", "04-tidy"):  # the last two only look around
         student.runs(cell)
-    assert begin._goes_on(student.lab, FOUR) and not begin._goes_on(student.lab, FIVE)
+    assert begin._is_resuming(student.lab, FOUR) and not begin._is_resuming(student.lab, FIVE)
     assert 'Go on with the exercise "rejoin"' in student.opens(FOUR)
 
 
@@ -84,7 +84,7 @@ def test_a_boot_leads_back_to_the_cell_whose_fault_it_has_ended(student):
     student.is_at(FOUR, "04-29")
     saved_clusters.boot_mark(student.paths).write_text("tomorrow")
     cut = outlines.find(FOUR, "04-23")
-    assert bookmarks.read(student.paths).next_step(student.paths) == cut
+    assert bookmarks.read(student.paths).find_next_step(student.paths) == cut
     for _ in range(2):
         assert f'Go on with the section "{cut.section}"' in student.opens(FOUR)
     assert "virsh" in cut.source and cut.section
@@ -175,7 +175,7 @@ def test_no_chapter_begins_with_a_failed_cell_or_on_an_unready_cluster(student, 
     student.opens(FIVE)
     student.runs("05-07", "1 / 0")
     assert bookmarks.read(student.paths).cell == "04-29"
-    monkeypatch.setattr(prerequisites, "_missing", lambda *_: {"address": None})
+    monkeypatch.setattr(prerequisites, "find_missing", lambda *_: {"address": None})
     assert student.runs("05-03b") and student.runs("05-07")
     assert bookmarks.read(student.paths).cell == "04-29"
 
@@ -192,7 +192,7 @@ def test_follow_ups_outlive_a_failure_and_the_next_chapters_start(student):
 
 def test_no_follow_up_wipes_a_database():
     def after(cell):
-        return [one.cell for one in outlines.follow_ups(outlines.find("12-database", cell))]
+        return [one.cell for one in outlines.list_follow_ups(outlines.find("12-database", cell))]
 
     assert after("12-09") == [] and after("12-28") == ["12-power-back", "12-31", "12-33"]
 
@@ -239,9 +239,9 @@ def test_our_earlier_chapters_stay_ours_when_a_chapter_starts_over(student, mark
     bookmarks.write(student.paths, mark)
     student.answer = "yes"
     student.opens(FIVE)
-    assert student.runs(next(one.cell for one in outlines.steps(FIVE) if one.starts_over))
-    assert Standing(student.lab, outlines.read(FOUR)).is_ours
-    assert not Standing(student.lab, outlines.read(FIVE)).is_ours
+    assert student.runs(next(one.cell for one in outlines.read_steps(FIVE) if one.starts_over))
+    assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_ours
+    assert not ClusterAssessment(student.lab, outlines.read(FIVE)).is_ours
 
 
 def test_going_back_on_the_puzzles_cluster_names_no_chapter_that_the_student_skipped(student):
@@ -258,5 +258,5 @@ def test_a_run_leaves_a_chapter_as_ours_only_with_our_notebooks(student, chapter
     bookmarks.write(student.paths, Bookmark(built=FOUR))
     with patch.object(chain.saved_clusters, "maker", return_value="a run"):
         chain.Run._record(SimpleNamespace(lab=student.lab, notebooks=notebooks), chapter)
-    assert Standing(student.lab, outlines.read(FOUR)).is_ours
-    assert Standing(student.lab, outlines.read(chapter)).is_ours == (not notebooks)
+    assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_ours
+    assert ClusterAssessment(student.lab, outlines.read(chapter)).is_ours == (not notebooks)

@@ -47,7 +47,7 @@ def test_chapters_that_are_not_graded_are_left_out() -> None:
 
 
 def test_the_roster_completes_a_variant_whose_metadata_an_editor_removed() -> None:
-    own, roster = Variant.of("alice"), [Student("alice", frozenset())]
+    own, roster = Variant.for_student("alice"), [Student("alice", frozenset())]
     edition = student_edition.student_chapter(student_edition.read(ONE, own.node_name), ONE)
     edition.metadata = {}
     stripped = HandInFile(PurePosixPath("a.ipynb"), nbformat.writes(edition).encode)

@@ -66,7 +66,7 @@ def test_an_unknown_fault_is_refused_without_a_lab() -> None:
 
 def test_a_drill_names_what_it_needs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(drill_command, "current", lambda: inside_of(tmp_path))
-    monkeypatch.setattr(prerequisites, "reached", lambda lab: 4)
+    monkeypatch.setattr(prerequisites, "count_finished_chapters", lambda lab: 4)
     LabPaths(tmp_path).locks.mkdir()
     done = halab("drill", "power-cut")
     assert done.exit_code == UsageError.exit_code

@@ -37,7 +37,7 @@ from tests.unit.halabctl.cli.invoke import halab
 from tests.unit.halabctl.root_side.broker import test_cluster_keeper
 from tests.unit.halabctl.root_side.broker.test_cluster_keeper import build, disks
 
-OUR_INCIDENTS = cache(incident_files.catalogue)
+OUR_INCIDENTS = cache(incident_files.read_catalogue)
 WRITE_PAGE = page.write
 adapter_of = cache(TypeAdapter)
 
@@ -495,10 +495,10 @@ def test_the_copies_of_a_killed_reset_never_become_a_students_cluster(engine, re
     ok("down")
     engine.kept_disks = lambda: [name]
     engine.restore_disks = lambda name: (paths.nodes / "pacemaker01").write_text("half")
-    clusters.broker_of(current()).ask("restore_disks", name=name)
+    clusters.make_broker_client(current()).ask("restore_disks", name=name)
     if restarts:
         saved_clusters.stopped(paths).touch()
-        clusters.broker_of(current()).ask("resume_cluster", dict)
+        clusters.make_broker_client(current()).ask("resume_cluster", dict)
         assert not disks(engine)
     ok("restore")
     assert (disks(engine), kept(engine)) == (["mine"] * 3, [])

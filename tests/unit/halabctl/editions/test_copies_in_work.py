@@ -166,14 +166,14 @@ def test_a_damaged_copy_is_named_and_stays(course):
 
 
 def test_an_edition_keeps_its_names_and_its_settings(course):
-    variant = Variant.of("ada")
+    variant = Variant.for_student("ada")
     made = student_edition.student_chapter(student_edition.read(NAME, variant.node_name), NAME)
     made.metadata["halab"] |= variant.model_dump()
     nbformat.write(made, course.copy)
     course.correct("01-09", "-w", "--write")
     course.open()
     assert "--write" in course.source("01-09") and variant.node_name in course.source("01-13")
-    assert Variant.in_notebook(nbformat.read(course.copy, as_version=4)) == variant
+    assert Variant.from_notebook(nbformat.read(course.copy, as_version=4)) == variant
 
 
 @pytest.mark.parametrize(("written", "answer"), [(0, "older"), (999, "older"), (None, "newer")])

@@ -60,7 +60,7 @@ def with_cell(chapter, below, source):
 
 @pytest.mark.parametrize("chapter", lengthy_except(WITH_TAGS, FOUR))
 def test_a_solved_hand_in_with_names_of_its_own_skips_the_tagged_cells(chapter):
-    notebook = graded(solved(chapter, Variant.of("alice")))
+    notebook = graded(solved(chapter, Variant.for_student("alice")))
     assert skipped(notebook) == [one.id for one in tagged(chapter)]
 
 

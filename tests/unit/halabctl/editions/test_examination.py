@@ -288,7 +288,7 @@ def test_the_editions_own_folder_gives_the_same_chapter_even_without_ids(desk, m
     monkeypatch.setenv("HALAB_COURSE", str(desk.out / ".course"))
     assert not desk.open_lab() and desk.text() == before
     assert "Only your teacher" in exercises.find("motd").solution
-    assert chapters.stated_points("50-motd") == 3
+    assert chapters.read_stated_points("50-motd") == 3
 
 
 def test_a_damaged_chapter_harms_neither_a_copy_nor_another_chapter(desk):
@@ -305,8 +305,10 @@ def test_two_chapters_may_name_an_exercise_alike(desk, settings):
     assert exercises.find("hosts").chapter == "01-environment"
     assert exercises.find("hosts", "50-motd").checks == ("50-motd/warning",)
     settings.paths.progress.mkdir(parents=True)
-    exercises.keep_attempt("hosts", settings, "50-motd")
-    assert exercises.tried("hosts", settings, "50-motd") and not exercises.tried("hosts", settings)
+    exercises.record_attempt("hosts", settings, "50-motd")
+    assert exercises.has_attempt("hosts", settings, "50-motd") and not exercises.has_attempt(
+        "hosts", settings
+    )
 
 
 def test_names_may_have_digits_capitals_and_underscores_and_each_case_counts(real):

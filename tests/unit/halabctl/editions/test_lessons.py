@@ -14,7 +14,7 @@ from halabctl.editions import lessons, merging, student_edition
 from halabctl.run import chain
 
 NAME = "01-first"
-REQUIRED = [record.name for record in chapters.way_to("07-fencing")]
+REQUIRED = [record.name for record in chapters.list_manifests_up_to("07-fencing")]
 
 
 @pytest.fixture

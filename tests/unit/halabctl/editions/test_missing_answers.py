@@ -24,9 +24,9 @@ NOTE = 'checks of this exercise, but your answer to "resolver" is missing from t
 @pytest.fixture(autouse=True)
 def new_kernel():
     """Forget the cells that other tests ran. Clear in place, because two modules share `RAN`."""
-    hand_in_note.RAN.clear()
+    hand_in_note.CELL_RUN_TIMES.clear()
     yield
-    hand_in_note.RAN.clear()
+    hand_in_note.CELL_RUN_TIMES.clear()
 
 
 def save(folder, name=ONE, *, answer="", added_at=None, nodes="pacemaker"):
@@ -63,13 +63,13 @@ def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
         tmp_path / "mine.ipynb",
     )
     path.write_text(json.dumps(notebook))
-    for one in exercises.of_chapter(chapter):
+    for one in exercises.list_in_chapter(chapter):
         note = missing_answers.note(tmp_path, chapter, [one.name])
         assert (f'"{one.name}"' in note) == (one.kind != "practice")
         next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
         path.write_text(json.dumps(notebook))
         note = missing_answers.note(tmp_path, chapter, [one.name])
-        reload = exercises.reloads(chapter).get(one.name)  # typed in a terminal, it seems
+        reload = exercises.find_reloads(chapter).get(one.name)  # typed in a terminal, it seems
         assert f'"{reload.name}" is missing' in note if reload else not note
 
 
@@ -114,29 +114,29 @@ def test_a_backup_does_not_stand_in_for_an_unreadable_chapter(tmp_path, text):
 
 def test_an_answer_that_ran_but_is_not_saved_yet_is_not_missing(tmp_path):
     save(tmp_path)
-    hand_in_note.remember(SimpleNamespace(raw_cell=ANSWER))
+    hand_in_note.record_cell_run(SimpleNamespace(raw_cell=ANSWER))
     assert not note(tmp_path)
 
 
 @pytest.mark.lengthy
 def test_a_kernel_tells_the_notes_process_which_cells_it_ran(tmp_path):
     save(tmp_path)
-    hand_in_note.remember(SimpleNamespace(raw_cell=ANSWER))
-    assert not hand_in_note.note(tmp_path, ONE, ["resolver"])
+    hand_in_note.record_cell_run(SimpleNamespace(raw_cell=ANSWER))
+    assert not hand_in_note.describe_missing_answers(tmp_path, ONE, ["resolver"])
 
 
 def test_a_kernel_starts_no_process_for_a_saved_answer(tmp_path, monkeypatch):
     save(tmp_path, answer=ANSWER)
     monkeypatch.setattr(hand_in_note, "run_here", None)
-    assert not hand_in_note.note(tmp_path, ONE, ["resolver"])
+    assert not hand_in_note.describe_missing_answers(tmp_path, ONE, ["resolver"])
 
 
 def test_a_skipped_optional_exercise_is_not_missing_from_a_chapter():
     lonely = exercises.find("lonely")
     checks = [Check(id=id, title="x", verdict="passed") for id in lonely.checks]
     graded = Chapter(name=lonely.chapter, checks=checks)
-    assert hand_in_note.passed(graded) == []
-    assert hand_in_note.passed(graded, lonely) == ["lonely"]
+    assert hand_in_note.list_passed_exercises(graded) == []
+    assert hand_in_note.list_passed_exercises(graded, lonely) == ["lonely"]
 
 
 @pytest.mark.parametrize("person", [True, False])
@@ -144,8 +144,8 @@ def test_only_a_person_gets_a_note(tmp_path, monkeypatch, person):
     save(tmp_path)
     monkeypatch.setattr(checking, "get_ipython", lambda: SimpleNamespace(starting_dir=tmp_path))
     monkeypatch.setattr(checking.questions, "is_interactive", lambda: person)
-    assert (NOTE in checking._missing_answer(table(), None)) == person
-    assert not checking._missing_answer(table("failed"), None)
+    assert (NOTE in checking._describe_missing_answers(table(), None)) == person
+    assert not checking._describe_missing_answers(table("failed"), None)
 
 
 def test_the_first_page_follows_the_last_check_and_the_notebook(settings, tmp_path, monkeypatch):

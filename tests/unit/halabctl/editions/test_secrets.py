@@ -195,7 +195,7 @@ def test_a_rendered_code_cell_hides_nothing_either(magic):
 
 
 def test_indented_html_is_no_quoted_code():
-    assert "SECRET" not in hidden_content.without_comments("%%html\n\n    <!-- SECRET -->")
+    assert "SECRET" not in hidden_content.remove_comments("%%html\n\n    <!-- SECRET -->")
 
 
 def test_unknown_metadata_of_a_cell_stays_behind():
@@ -208,7 +208,7 @@ def test_unknown_metadata_of_a_cell_stays_behind():
     "text", ["`<!-- a -->`", "```xml\n<!-- a -->\n```", "A:\n\n    <!-- a -->"]
 )
 def test_quoted_xml_keeps_its_comments(text):
-    assert hidden_content.without_comments(text) == text
+    assert hidden_content.remove_comments(text) == text
 
 
 def test_a_helper_that_students_lack_gives_a_warning(desk, capsys):

@@ -77,7 +77,7 @@ def test_a_new_student_sees_the_parts_with_their_times_and_points(overview):
 
 def test_the_second_lab_leads_to_its_chapter(overview, settings, tmp_path):
     second = settings.model_copy(
-        update={"name": "chapter-15", **chapters.demanded_settings("15-storage")}
+        update={"name": "chapter-15", **chapters.collect_demanded_settings("15-storage")}
     )
     text = Overview(second, tmp_path).text()
     assert "with [15. Storage" in text and "second lab" not in text

@@ -186,7 +186,7 @@ def test_notes_in_a_page_stay_or_get_one_named_copy(tmp_path, settings, monkeypa
     page.write_text(mine := page.read_text() + "my note")
     start()
     assert page.read_text() == mine and not copies(tmp_path)
-    monkeypatch.setattr(jupyterlab, "renamed", lambda text, _: text + "news")
+    monkeypatch.setattr(jupyterlab, "rename_nodes", lambda text, _: text + "news")
     monkeypatch.setattr(jupyterlab, "render", lambda *_, notes, **__: f"news {notes}")
     start()
     assert name == "welcome.md" or "-old-1.md" in (tmp_path / "welcome.md").read_text()

@@ -181,9 +181,9 @@ def test_the_nodes_ask_a_name_server_that_other_machines_can_reach(
 
 def test_chapter_01_is_left_out_for_it_switches_the_network_off(system: Settings) -> None:
     names = chapters.names()
-    assert chapters.possible(names, system) == [*names[1:5], "16-placement"]
+    assert chapters.select_runnable(names, system) == [*names[1:5], "16-placement"]
     with pytest.raises(UsageError, match="host = system"):
-        chapters.possible(names[:1], system)
+        chapters.select_runnable(names[:1], system)
 
 
 @pytest.mark.parametrize("given", [{"engine": "lxc"}, {"engine": "vm", "uplink": True}])

@@ -104,9 +104,9 @@ def test_no_check_touches_the_cluster_of_a_hand_in(world, settings):
 
 
 def test_a_notebook_shows_the_checks_of_all_answers_before_the_cell(world, monkeypatch, capsys):
-    monkeypatch.setattr(checking, "own_report", lambda name: None)
+    monkeypatch.setattr(checking, "prepare_report_path", lambda name: None)
     world.verdicts = WRONG
-    checking.name_cause("05-28a", exercises.find("nat"))
+    checking.show_cause_of_failure("05-28a", exercises.find("nat"))
     assert ANSWERED in world.asked[0] and LATER not in world.asked[0]
     assert "0 of 1 checks passed" in capsys.readouterr().out
 

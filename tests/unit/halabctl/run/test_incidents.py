@@ -30,11 +30,11 @@ from halabctl.run import incident_service as service
 from tests import listing
 from tests.sweep import Sweep
 
-ALL = files.catalogue()
+ALL = files.read_catalogue()
 EXAMPLE = re.search(r"```toml\n(.*?)```", (CHECKS.parent / "docs/incidents.md").read_text(), re.S)[
     1
 ]
-CLASS = [Settings(**Variant.of(f"student{k}").model_dump()) for k in range(60)]
+CLASS = [Settings(**Variant.for_student(f"student{k}").model_dump()) for k in range(60)]
 
 
 def chapter(number):
@@ -50,10 +50,10 @@ def test_there_are_enough_on_three_levels_in_all_areas():
 
 @pytest.mark.parametrize("one", ALL.values(), ids=ALL)
 def test_an_incident_is_complete_and_was_proved(one):
-    values = one.drawn(1, Settings())
+    values = one.draw_values(1, Settings())
     for text in (one.ticket, *one.hints, one.debriefing):
-        assert not re.search(r"\$[A-Z{]", files.filled(text, values))
-    for text in (one.fault, one.trigger, one.symptom, files.filled(one.repair, values)):
+        assert not re.search(r"\$[A-Z{]", files.fill_in(text, values))
+    for text in (one.fault, one.trigger, one.symptom, files.fill_in(one.repair, values)):
         subprocess.run(["bash", "-n"], input=service.make_script(text, values), check=True)
     assert one.logs and (one.outage or one.symptom)
     assert not Sweep("incident").left([one.name]), "run `make incidents`"
@@ -67,20 +67,20 @@ def test_a_ticket_names_no_document_that_a_student_would_search_in_vain(one):
 
 def test_a_seed_repeats_its_draw_and_others_vary_it():
     one = ALL["odesa"]
-    draws = [one.drawn(seed, Settings()) for seed in range(40)]
-    assert draws[7] == one.drawn(7, Settings())
+    draws = [one.draw_values(seed, Settings()) for seed in range(40)]
+    assert draws[7] == one.draw_values(7, Settings())
     assert all(len({draw[role] for role in ("ACTIVE", "SPARE", "THIRD")}) == 3 for draw in draws)
     assert len({(draw["SPARE"], draw["LINE"]) for draw in draws}) == 9
 
 
 def test_a_lab_of_two_has_every_role():
-    draw = ALL["trieste"].drawn(1, Settings(nodes=2))
+    draw = ALL["trieste"].draw_values(1, Settings(nodes=2))
     assert draw["ACTIVE"] != draw["SPARE"] == draw["THIRD"]
 
 
 def test_only_known_variables_are_filled_in():
     text = "kill $$; echo $NODE ${NODE}x $node $(date) ${SUBNET#*/}"
-    assert files.filled(text, {"NODE": "a"}) == "kill $$; echo a ax $node $(date) ${SUBNET#*/}"
+    assert files.fill_in(text, {"NODE": "a"}) == "kill $$; echo a ax $node $(date) ${SUBNET#*/}"
 
 
 @pytest.fixture
@@ -113,7 +113,7 @@ def test_a_teacher_adds_the_example_of_the_docs(own, encoding):
 def test_a_wrong_file_is_named_with_its_mistake(own, name, text, said):
     (own / f"{name}.toml").write_text(text)
     with pytest.raises(UsageError, match=rf"\.toml.*{said}"):
-        files.catalogue()
+        files.read_catalogue()
 
 
 def test_a_damaged_file_gives_an_incident_or_a_message(own):
@@ -123,7 +123,7 @@ def test_a_damaged_file_gives_an_incident_or_a_message(own):
         damaged = EXAMPLE[:start] + draw.choice(["", "[", "\ncauses = 1\n"]) + EXAMPLE[start + 3 :]
         (own / "mine.toml").write_text(damaged)
         try:
-            outcomes.add(type(files._read(own / "mine.toml", {})))
+            outcomes.add(type(files._read_incident(own / "mine.toml", {})))
         except UsageError as error:
             assert "mine.toml" in str(error)
             outcomes.add(UsageError)
@@ -167,8 +167,8 @@ def test_the_incidents_with_a_fenced_node_are_practice_and_credit_a_report():
 
 
 def test_the_draws_of_an_edition_never_change():
-    settings = Settings(**Variant.of("ada").model_dump())
-    assert [chapter("08").drawn(settings, name) for name in chapter("08").POOLS] == [
+    settings = Settings(**Variant.for_student("ada").model_dump())
+    assert [chapter("08").draw_values(settings, name) for name in chapter("08").POOLS] == [
         ("esbjerg", 8656),
         ("malaga", 3333),
         ("durban", 2879),
@@ -192,7 +192,7 @@ def test_a_class_gets_different_exams():
 @pytest.mark.parametrize("name", ["08-incidents", "09-exam"])
 def test_the_committed_solutions_are_those_of_the_default_edition(name):
     notebook = nbformat.read(NOTEBOOKS / f"{name}.ipynb", as_version=4)
-    found = {one.name: one.solution for one in exercises.in_notebook(notebook, name)}
+    found = {one.name: one.solution for one in exercises.parse_exercises(notebook, name)}
     wanted = student_edition.draw_solutions(name, Settings())
     assert {key: text.partition("\n")[2] for key, text in found.items()} == wanted
 
@@ -230,7 +230,7 @@ def opened(settings, monkeypatch):
     with record.changing(settings.paths) as found:
         found.append(record.Attempt(name="odesa", seed=1, started=0, logged=["a line"]))
     monkeypatch.setattr(service, "current", lambda: SimpleNamespace(settings=settings))
-    return files.filled(ALL["odesa"].repair, ALL["odesa"].drawn(1, settings)).splitlines()[0]
+    return files.fill_in(ALL["odesa"].repair, ALL["odesa"].draw_values(1, settings)).splitlines()[0]
 
 
 def test_a_student_who_gives_up_sees_the_repair(opened, settings):
@@ -419,7 +419,7 @@ def test_a_check_without_a_verdict_is_neither_a_failure_nor_a_pass(course, setti
 @pytest.mark.parametrize("asked_again", [False, True])
 def test_only_a_verdict_costs_points_in_chapter_08(course, settings, monkeypatch, asked_again):
     checks = listing.modules()["08-incidents"]
-    monkeypatch.setattr(checks.chapter_08, "drawn", lambda *_: ("odesa", 1))
+    monkeypatch.setattr(checks.chapter_08, "draw_values", lambda *_: ("odesa", 1))
     verdict, course.verdict = course.verdict, LabError("overloaded")
     with pytest.raises(LabError):
         service.answer("check", "", "0")

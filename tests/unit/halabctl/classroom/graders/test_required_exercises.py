@@ -25,7 +25,7 @@ def test_optional_exercises_are_left_out_and_a_blank_has_no_answer():
 
 
 def test_an_answer_keeps_the_names_of_the_students_nodes():
-    variant = Variant.of("alice")
+    variant = Variant.for_student("alice")
     assert f"%%node {variant.node_name}01" in required_in(solved(FOUR, variant))["address"].answer
 
 

@@ -190,8 +190,8 @@ def notes(notebooks):
 
 
 def test_without_metadata_only_the_names_of_the_nodes_tell_the_edition():
-    name = Variant.of("s01").node_name
-    twin = next(f"t{k}" for k in range(999) if Variant.of(f"t{k}").node_name == name)
+    name = Variant.for_student("s01").node_name
+    twin = next(f"t{k}" for k in range(999) if Variant.for_student(f"t{k}").node_name == name)
     texts = {id: without_metadata(answered(id, edition="s01")) for id in ("s01", "s02")}
     assert notes(texts) == [[], [f"{ONE} has the node names of the edition of s01"]]
     texts[twin] = without_metadata(answered(twin, edition=twin))

@@ -13,7 +13,7 @@ from nbformat.v4 import new_code_cell, new_markdown_cell, new_output
 
 from halab.core.errors import StudentError
 from halab.course import chapters
-from halab.course.exercises import in_notebook
+from halab.course.exercises import parse_exercises
 from halabctl.classroom.hand_ins.copies import make_copy
 from halabctl.editions import student_edition
 from halabctl.editions.cell_matching import released_copy
@@ -28,7 +28,7 @@ def solved() -> NotebookNode:
     """The student's edition of a chapter with an answer to every exercise."""
     complete = student_edition.read(CHAPTER)
     edition = student_edition.student_chapter(complete, CHAPTER)
-    answers = {exercise.cell: exercise.solution for exercise in in_notebook(complete, CHAPTER)}
+    answers = {exercise.cell: exercise.solution for exercise in parse_exercises(complete, CHAPTER)}
     for cell in edition.cells:
         cell.source = answers.get(cell.id, cell.source)
     return edition

@@ -46,7 +46,7 @@ def test_comments_of_the_course_and_of_a_fetched_file_are_nobodys():
 
 
 def test_a_class_gets_the_notes():
-    bens = Variant.of("ben")
+    bens = Variant.for_student("ben")
     answer = f"%%host\n# {LONG}\nping {bens.virtual_ip}"
     own = edited(ONE, "hosts", "added below", answer)
     in_edition = json.loads(own)

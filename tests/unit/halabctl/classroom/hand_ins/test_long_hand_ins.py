@@ -21,7 +21,7 @@ def chapter_with(source="", output="") -> bytes:
 
 def test_the_commonest_name_in_a_long_log_is_that_of_the_nodes():
     log = "mira01 joined\n" + "vega01 corosync: token lost\n" * 170_000
-    assert Variant.in_notebook(new_notebook(cells=[new_code_cell(log)])).node_name == "vega"
+    assert Variant.from_notebook(new_notebook(cells=[new_code_cell(log)])).node_name == "vega"
 
 
 @pytest.mark.lengthy

@@ -282,7 +282,9 @@ def test_each_member_gets_the_files_of_the_team(plan, group, folder):
     assert [(one.number, one.notes) for one in entries] == [("501", []), ("502", []), ("503", [])]
     assert entries[0].upload == "Anna Berg_501_assignsubmission_file"
     attempts = [planned[id].candidates[0].attempt for id in ("aberg", "cdunn")]
-    assert [(one.variant, one.problems) for one in attempts] == [(Variant.of("cdunn"), [])] * 2
+    assert [(one.variant, one.problems) for one in attempts] == [
+        (Variant.for_student("cdunn"), [])
+    ] * 2
 
 
 def test_a_teachers_own_roster_may_name_the_teams(plan):

@@ -184,7 +184,7 @@ def roster_path(term):
 
 
 def test_the_stand_ins_have_the_points_of_the_course():
-    assert {name: chapters.stated_points(name) for name in WORTH} == WORTH
+    assert {name: chapters.read_stated_points(name) for name in WORTH} == WORTH
 
 
 # -- each chapter has its own result ---------------------------------------------------------------

@@ -43,7 +43,7 @@ def image(tmp_path):
 
 def fetched(image, record=RECORD):
     chapter_packages.fetch(image, load(), record)
-    folder = image / "repo" / chapter_packages.name_of(record)
+    folder = image / "repo" / chapter_packages.name_repository(record)
     debs = sorted(path.name.removesuffix("_all.deb") for path in folder.glob("*.deb"))
     assert (folder / "Packages").read_text().count("Package: ") == len(debs)
     return debs

@@ -56,7 +56,7 @@ def test_a_chapter_gets_what_the_image_lacks_once(image, settings):
     lines = []
     for _ in range(2):
         chapter_packages.fetch(image, settings, RECORD, lines.append)
-    folder = image / "repo" / chapter_packages.name_of(RECORD)
+    folder = image / "repo" / chapter_packages.name_repository(RECORD)
     assert sorted(path.name for path in folder.iterdir()) == ["Packages", "haproxy_1_all.deb"]
     index = (folder / "Packages").read_text()
     assert f"Size: {(folder / 'haproxy_1_all.deb').stat().st_size}\n" in index
@@ -72,14 +72,14 @@ def test_a_failed_download_leaves_nothing_and_says_what_to_do(image, settings):
 
 def test_other_packages_get_another_repository():
     other = RECORD.model_copy(update={"packages": ("nginx",)})
-    assert chapter_packages.name_of(other) != chapter_packages.name_of(RECORD)
+    assert chapter_packages.name_repository(other) != chapter_packages.name_repository(RECORD)
 
 
 def test_without_a_download_the_chapter_does_not_begin(settings, monkeypatch):
-    monkeypatch.delenv(optional_packages.SERVED, raising=False)
+    monkeypatch.delenv(optional_packages.SERVED_VARIABLE, raising=False)
     node = SimpleNamespace(run=lambda *_: SimpleNamespace(ok=False))
     with pytest.raises(MachineLacks, match="halab image --chapter 11"):
-        optional_packages.offer(SimpleNamespace(settings=settings, nodes=[node]), RECORD)
+        optional_packages.add_apt_source(SimpleNamespace(settings=settings, nodes=[node]), RECORD)
 
 
 SERVER = """
@@ -95,12 +95,12 @@ sys.stdin.read()
 
 
 def test_a_request_is_served_as_long_as_the_command_runs(image, settings):
-    request = optional_packages._request(settings, RECORD)
+    request = optional_packages._request_file(settings, RECORD)
     request.parent.mkdir(parents=True)
     with subprocess.Popen([sys.executable, "-c", SERVER, image], stdin=subprocess.PIPE):
         request.touch()
         eventually(lambda: not request.exists(), within=60)
-    assert (image / "repo" / chapter_packages.name_of(RECORD) / "Packages").exists()
+    assert (image / "repo" / chapter_packages.name_repository(RECORD) / "Packages").exists()
     time.sleep(0.2)
     request.touch()
     time.sleep(1)
@@ -110,13 +110,13 @@ def test_a_request_is_served_as_long_as_the_command_runs(image, settings):
 @pytest.fixture
 def notebook(image, settings, monkeypatch):
     """Give a function that begins a chapter in a lab whose command serves requests."""
-    monkeypatch.setenv(optional_packages.SERVED, "1")
-    monkeypatch.setattr(optional_packages, "LONGEST", 30)
+    monkeypatch.setenv(optional_packages.SERVED_VARIABLE, "1")
+    monkeypatch.setattr(optional_packages, "DOWNLOAD_TIMEOUT", 30)
     settings.paths.progress.mkdir(parents=True)
     node = SimpleNamespace(run=lambda *_: SimpleNamespace(ok=any(image.glob("repo/*/Packages"))))
     lab = SimpleNamespace(settings=settings, nodes=[node], each=lambda action: None)
     with subprocess.Popen([sys.executable, "-c", SERVER, image], stdin=subprocess.PIPE):
-        yield lambda record: optional_packages.offer(lab, record)
+        yield lambda record: optional_packages.add_apt_source(lab, record)
 
 
 def test_a_notebook_gets_the_reason_of_a_failed_download_and_can_try_again(image, notebook):
@@ -125,7 +125,7 @@ def test_a_notebook_gets_the_reason_of_a_failed_download_and_can_try_again(image
         notebook(RECORD)
     (image.parent / "apt-get").write_text(APT)
     notebook(RECORD)
-    assert (image / "repo" / chapter_packages.name_of(RECORD) / "Packages").exists()
+    assert (image / "repo" / chapter_packages.name_repository(RECORD) / "Packages").exists()
 
 
 def test_a_request_for_an_unknown_chapter_is_answered_too(notebook):
@@ -135,7 +135,7 @@ def test_a_request_for_an_unknown_chapter_is_answered_too(notebook):
 
 def test_a_slow_download_is_not_called_a_failed_one(image, notebook, monkeypatch):
     (image.parent / "apt-get").write_text("#!/bin/sh\nsleep 2; exit 100\n")
-    monkeypatch.setattr(optional_packages, "LONGEST", 0.5)
+    monkeypatch.setattr(optional_packages, "DOWNLOAD_TIMEOUT", 0.5)
     with pytest.raises(MachineLacks, match="has not ended yet"):
         notebook(RECORD)
 
