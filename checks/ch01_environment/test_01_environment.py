@@ -9,7 +9,7 @@ from socket import AF_INET
 
 import pytest
 
-from halab.access.http import listens
+from halab.access.http import is_listening
 from halab.core.errors import LabError
 from halab.grading.expect import Finding, hinted, require, require_on_every_node, require_soon
 from halab.lab.lab import Lab
@@ -462,7 +462,7 @@ def _require_outside_server(lab: Lab, port: int) -> None:
 
 def _require_server(address: object, port: int) -> None:
     """Raise LabError unless the lab's server answers, so that no node gets the blame."""
-    if not listens(address, port):
+    if not is_listening(address, port):
         raise LabError(
             f"the lab's server at {address}, port {port}, does not answer", fix="halab up"
         )

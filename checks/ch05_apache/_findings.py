@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from halab.access.http import listens
+from halab.access.http import is_listening
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.core.command import quote
@@ -63,7 +63,7 @@ def explain_page(lab: Lab, named: object) -> Finding:
         sentence = f"The page at {address} names {named}, but {node.name} holds the address."
     if is_diagnosis_running(lab):
         return Finding(sentence, "follow a request: what does a client ask, and what the monitor?")
-    if listens(lab.virtual_ip, 80):
+    if is_listening(lab.virtual_ip, 80):
         return apache_findings.explain_wrong_page(node, sentence)
     blocked = traffic.explain_filter(node, traffic.WEB, sentence)
     return blocked or apache_findings.explain_not_listening(node, sentence)

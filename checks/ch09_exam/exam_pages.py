@@ -5,7 +5,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 
 from halab.access import network_guard
-from halab.access.http import LARGEST
+from halab.access.http import MAX_PAGE_BYTES
 from halab.cluster import effective
 from halab.core import answers
 from halab.core.errors import HalabError
@@ -32,12 +32,12 @@ def served(lab: Lab, spec: Specification, timeout: float) -> list[str] | None:
     """The nodes that a client's page names; None if it gets no page within `timeout` seconds."""
 
     def get() -> tuple[bool, list[str]]:
-        network_guard.before_connecting(spec.address)
+        network_guard.require_reachable(spec.address)
         client = HTTPConnection(str(spec.address), spec.port, timeout=seconds(timeout))
         with suppress(OSError, HTTPException), closing(client):
             client.request("GET", "/")
             response = client.getresponse()
-            page = response.read(LARGEST).decode("latin-1")
+            page = response.read(MAX_PAGE_BYTES).decode("latin-1")
             return response.status == 200, names_in(lab, page)
         return False, []
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from threading import Event
 
-from halab.access.http import ask, listens
+from halab.access.http import ask, is_listening
 from halab.cluster import pacemaker
 from halab.core import progress_events
 from halab.core.errors import StudentError
@@ -121,7 +121,7 @@ def restart_each(
 
 
 def _is_closed(node: Node) -> bool:
-    return not listens(node.address, 8080)
+    return not is_listening(node.address, 8080)
 
 
 def _serves_again(probe: Probe, node: Node) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-from halab.access.http import ask, listens
+from halab.access.http import ask, is_listening
 from halab.cluster import pacemaker
 from halab.core import progress_events
 from halab.core.timeouts import WAITS
@@ -72,14 +72,14 @@ def at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings:
     for node in lab:
         if node.name == holder:
             continue
-        if listens(node.address, 80, WAITS["fact"]):
+        if is_listening(node.address, 80, WAITS["fact"]):
             places[node.name] = str(node.address)
         else:
             hidden.append(node)
     with ExitStack() as copies:
         for node in lab:
             runs = copies.enter_context(next_start.haproxy_copy(node))
-            if runs and listens(node.address, next_start.PORT, WAITS["fact"]):
+            if runs and is_listening(node.address, next_start.PORT, WAITS["fact"]):
                 places[COPY.format(node.name)] = f"{node.address}:{next_start.PORT}"
         found = test(places)
     if found or not hidden:

@@ -46,7 +46,7 @@ class _WithoutPassword(Connection):
 
 
 def connect(host: object, user: str, patience: str | float) -> Connection:
-    network_guard.before_connecting(host)
+    network_guard.require_reachable(host)
     return _WithoutPassword(user, str(host), "app", timeout=seconds(patience), ssl_context=False)
 
 
@@ -86,7 +86,7 @@ class Writer:
         self._thread = Thread(target=self._write, daemon=True)
 
     def __enter__(self) -> Writer:
-        network_guard.before_connecting(self.host)
+        network_guard.require_reachable(self.host)
         self._thread.start()
         return self
 

@@ -98,7 +98,7 @@ def serving(lab: Lab) -> Node:
 
 def order(lab: Lab, file: str, text: str, patience: float) -> bool:
     """Place one order. Returns whether the service has acknowledged it."""
-    network_guard.before_connecting(lab.virtual_ip)
+    network_guard.require_reachable(lab.virtual_ip)
     client = HTTPConnection(str(lab.virtual_ip), timeout=patience)
     try:
         client.request("POST", f"/{file}", text)

@@ -37,7 +37,7 @@ def get(node: Node, server: str, path: str, **query: object) -> Any:
     target = f"/api/{path}?{urlencode(query)}"
 
     def fetch() -> str:
-        network_guard.before_connecting(node.address)
+        network_guard.require_reachable(node.address)
         try:
             with closing(HTTPConnection(str(node.address), PORTS[server], seconds(10))) as client:
                 client.request("GET", target)

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 
-from halab.access.http import drops
+from halab.access.http import is_filtered
 from halab.cluster import effective, pacemaker
 from halab.core.errors import HalabError
 from halab.grading.expect import (
@@ -96,7 +96,7 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
                 node, lambda: apache_findings.explain_taken_port(node, listener)
             )
             return f"port 80 is taken by {listener}"
-        if drops(node.address, 80):
+        if is_filtered(node.address, 80):
             explain_unless_diagnosis(node, lambda: apache_findings.explain_lost_requests(node))
             return "it drops requests to port 80"
         answer = agents.try_apache(node, site)

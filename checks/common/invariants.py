@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from halab.access.http import listens
+from halab.access.http import is_listening
 from halab.cluster import corosync, pacemaker
 from halab.core.timeouts import eventually
 from halab.grading.expect import (
@@ -102,7 +102,7 @@ def test_runs_with_the_address(lab: Lab) -> None:
     def observe() -> dict[str, list[str]]:
         holders = holder_names(lab)
         runs = lab.each(lambda node: node.runs("apache2"))
-        answers = lab.each(lambda node: listens(node.address, 80))
+        answers = lab.each(lambda node: is_listening(node.address, 80))
         return {
             "Apache on": [name for name, is_running in runs.items() if is_running],
             "the address on": holders,

@@ -1,4 +1,4 @@
-"""Addresses: where a machine holds one, and what an observer saw of it."""
+"""Parse where a node holds an IP address, for the observers and for `Lab.sight`."""
 
 from enum import StrEnum
 from typing import NamedTuple
@@ -9,9 +9,8 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 class Place(NamedTuple):
     """Where a node holds an address.
 
-    `interface`: the interface's name.  `prefix`: the length of the network's prefix in bits.
-    `up`: is the interface switched on?  `again`: further places where the node holds the same
-    address.
+    `prefix` is the length of the network's prefix in bits, and `up` tells whether the interface is
+    up. `again` lists further places where the node holds the same address.
     """
 
     interface: str
@@ -20,10 +19,10 @@ class Place(NamedTuple):
     again: tuple[Place, ...] = ()
 
     def __str__(self) -> str:
-        here = f"/{self.prefix} on {self.interface}"
+        text = f"/{self.prefix} on {self.interface}"
         if not self.up:
-            here += ", which is down"
-        return " and ".join([here, *map(str, self.again)])
+            text += ", which is down"
+        return " and ".join([text, *map(str, self.again)])
 
 
 class _Address(BaseModel):
@@ -40,22 +39,22 @@ class _Link(BaseModel):
 
 
 def parse_addresses(text: str | bytes) -> dict[str, Place] | None:
-    """The addresses in the output of `ip -j -4 addr` (ip-address(8)); None for any other text."""
+    """Return address -> place from the output of `ip -j -4 addr`; None for any other text."""
     try:
         links = TypeAdapter(list[_Link]).validate_json(text)
     except ValidationError, UnicodeEncodeError:
         return None
-    found: dict[str, Place] = {}
+    places: dict[str, Place] = {}
     for link in links:
         if link.addr_info and not (link.ifname and "flags" in link.model_fields_set):
             return None
         for address in link.addr_info:
-            here = Place(link.ifname, address.prefixlen, "UP" in link.flags)
-            first = found.get(address.local)
-            if first:
-                here = first._replace(again=(*first.again, here))
-            found[address.local] = here
-    return found
+            place = Place(link.ifname, address.prefixlen, "UP" in link.flags)
+            earlier = places.get(address.local)
+            if earlier:
+                place = earlier._replace(again=(*earlier.again, place))
+            places[address.local] = place
+    return places
 
 
 class Sight(StrEnum):

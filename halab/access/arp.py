@@ -1,4 +1,4 @@
-"""Which network cards answer ARP for an address (RFC 826)? arping(8) asks on the wire."""
+"""Find the network cards that answer ARP for an address (RFC 826), with arping(8)."""
 
 from collections.abc import Callable
 
@@ -6,16 +6,19 @@ from halab.core.command import Result, quote
 from halab.core.errors import LabError
 
 
-def cards(
+def find_answering_macs(
     run: Callable[[str], Result], interface: str, address: object, *, first: bool = False
 ) -> set[str]:
-    """The hardware addresses that answer within a second; `first`: stop at the first answer.
+    """Return the MAC addresses that answer for an IP address within a second.
 
-    `run` runs a shell command, and `interface` is the one on which it asks. Raises LabError when
-    arping could not ask: it ends with status 1 then too, as without an answer, but prints why.
+    `run` runs a shell command on the machine that has the `interface`. With `first`, arping stops
+    at the first answer.
+
+    Raises LabError if arping could not ask. Its exit status is then 1, as when nobody answers, but
+    it also prints a reason.
     """
-    enough = "-C 1 " if first else ""
-    result = run(quote(f"arping -r -c 2 -W 0.2 -w 1 {enough}-i %s %s", interface, address))
+    count_option = "-C 1 " if first else ""
+    result = run(quote(f"arping -r -c 2 -W 0.2 -w 1 {count_option}-i %s %s", interface, address))
     reason = result.stderr.strip()
     if not result.ok and reason:
         raise LabError(f"arping could not ask for {address}: {reason}", fix="halab doctor")

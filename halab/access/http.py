@@ -1,4 +1,4 @@
-"""A client of the web service: does it answer, and with which node's page?"""
+"""An HTTP and TCP client that tests whether the service answers, and from which node."""
 
 import re
 import socket
@@ -11,13 +11,13 @@ from halab.core import answers
 from halab.core.timeouts import seconds
 
 #: How many bytes of an answer we read: a server may never stop sending.
-LARGEST = 1 << 20
-#: The name of a node, in its page.
-PAGE = re.compile(r"\b[a-z]{3,12}\d\d\b")
+MAX_PAGE_BYTES = 1 << 20
+#: The name of a node, such as `pacemaker01`. Each node's page contains its name.
+NODE_NAME = re.compile(r"\b[a-z]{3,12}\d\d\b")
 
 
 def ask(url: str, timeout: float = 0.5) -> str | None:
-    """The name of the node whose page is served at `url`; None without a good answer in time.
+    """Return the name of the node whose page is at `url`; None without a good answer in time.
 
     `timeout` is in seconds, times HALAB_TIMEOUT_SCALE.
     """
@@ -33,45 +33,47 @@ def fetch(url: str, timeout: float) -> tuple[str | None, bool]:
 
 
 def fetch_once(url: str, timeout: float) -> tuple[str | None, bool]:
-    place = urlsplit(url)
-    network_guard.before_connecting(place.hostname)
+    """Request the page as `fetch` does, but bypass the recording of answers."""
+    parts = urlsplit(url)
+    network_guard.require_reachable(parts.hostname)
     try:
-        with closing(HTTPConnection(place.netloc, timeout=seconds(timeout))) as client:
-            client.request("GET", place.path)
+        with closing(HTTPConnection(parts.netloc, timeout=seconds(timeout))) as client:
+            client.request("GET", parts.path)
             response = client.getresponse()
-            text = response.read(LARGEST).decode(errors="replace")
+            text = response.read(MAX_PAGE_BYTES).decode(errors="replace")
             if response.length:  # the page is cut off, or too large
                 return None, False
     except OSError, HTTPException:
         return None, False
-    found = PAGE.search(text) if response.status == 200 else None
-    return (found.group() if found else None), True
+    node_name = NODE_NAME.search(text) if response.status == 200 else None
+    return (node_name.group() if node_name else None), True
 
 
-def listens(address: object, port: int, timeout: float = 0.5) -> bool:
-    """Does that TCP port accept a connection within `timeout` (s, times HALAB_TIMEOUT_SCALE)?"""
+def is_listening(address: object, port: int, timeout: float = 0.5) -> bool:
+    """Tell whether a TCP port accepts a connection within `timeout` seconds, which are scaled."""
     return answers.ask(
-        lambda: _error_of_connecting(address, port, timeout) is None,
+        lambda: _try_connect(address, port, timeout) is None,
         bool,
         *("connect", str(address), str(port)),
     )
 
 
-def drops(address: object, port: int, timeout: float = 2) -> bool:
-    """Does that TCP port neither accept nor refuse a connection, as behind a firewall?
+def is_filtered(address: object, port: int, timeout: float = 2) -> bool:
+    """Tell whether a TCP port neither accepts nor refuses a connection, as behind a firewall.
 
     `timeout` is in seconds, times HALAB_TIMEOUT_SCALE.
     """
 
     def get() -> bool:
-        error = _error_of_connecting(address, port, timeout)
+        error = _try_connect(address, port, timeout)
         return error is not None and not isinstance(error, ConnectionRefusedError)
 
     return answers.ask(get, bool, "wait for", str(address), str(port))
 
 
-def _error_of_connecting(address: object, port: int, timeout: float) -> OSError | None:
-    network_guard.before_connecting(address)
+def _try_connect(address: object, port: int, timeout: float) -> OSError | None:
+    """Connect to a TCP port, and return the error, or None if it worked."""
+    network_guard.require_reachable(address)
     try:
         with socket.create_connection((str(address), port), seconds(timeout)):
             return None

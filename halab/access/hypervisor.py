@@ -59,7 +59,7 @@ class Hypervisor:
         return self._link
 
     def domain(self, name: str) -> libvirt.virDomain | None:
-        """The domain of that name, or None. Raises LabError."""
+        """Return the domain of that name, or None. Raises LabError."""
         link = self.link
         try:
             return link.lookupByName(name)
@@ -71,7 +71,7 @@ class Hypervisor:
             raise LabError(f"libvirt cannot look up {name}: {error}", fix="halab up") from None
 
     def state(self, name: str) -> NodeState:
-        """Every state but `unknown`; `absent` is a domain that is not defined."""
+        """Return a domain's state, which is `absent` if it is not defined. Raises LabError."""
         domain = self.domain(name)
         try:
             return STATES[domain.state()[0]] if domain else NodeState.ABSENT
@@ -82,12 +82,12 @@ class Hypervisor:
             raise LabError(message, fix="halab up") from None
 
     def uuids(self) -> dict[str, str]:
-        """Name -> UUID of every defined domain."""
+        """Return name -> UUID for every defined domain."""
         domains = self.link.listAllDomains()
         return {domain.name(): domain.UUIDString() for domain in domains}
 
     def names(self) -> list[str]:
-        """The names of all defined domains, sorted."""
+        """Return the names of all defined domains, sorted."""
         return sorted(self.uuids())
 
     def define(self, xml: str) -> None:
@@ -100,28 +100,28 @@ class Hypervisor:
 
     def start(self, name: str) -> None:
         """Start a domain, unless it is running already. Raises LabError."""
-        self._on(name, "start", lambda domain: domain.create(), NodeState.RUNNING)
+        self._apply(name, "start", lambda domain: domain.create(), NodeState.RUNNING)
 
     def destroy(self, name: str) -> None:
         """Cut a domain's power, unless it is off already. Raises LabError."""
-        self._on(name, "power off", lambda domain: domain.destroy(), NodeState.SHUT_OFF)
+        self._apply(name, "power off", lambda domain: domain.destroy(), NodeState.SHUT_OFF)
 
     def undefine(self, name: str) -> None:
         """Remove the definition of a domain, if there is one. Raises LabError."""
         flags = UNDEFINE_FLAGS if self.uri.startswith("qemu") else 0
         if self.domain(name):
-            self._on(name, "undefine", lambda domain: domain.undefineFlags(flags))
+            self._apply(name, "undefine", lambda domain: domain.undefineFlags(flags))
 
     def suspend(self, name: str) -> None:
         """Pause a running domain. Raises LabError."""
-        self._on(name, "suspend", lambda domain: domain.suspend())
+        self._apply(name, "suspend", lambda domain: domain.suspend())
 
     def resume(self, name: str) -> None:
         """Let a paused domain run again. Raises LabError."""
-        self._on(name, "resume", lambda domain: domain.resume())
+        self._apply(name, "resume", lambda domain: domain.resume())
 
     def screenshot(self, name: str) -> bytes:
-        """A picture of the domain's first screen, in the driver's format (QEMU: PPM).
+        """Return a picture of the domain's first screen, in the driver's format (QEMU: PPM).
 
         Raises LabError.
         """
@@ -132,23 +132,23 @@ class Hypervisor:
             stream.recvAll(lambda _, data, __: parts.append(data), None)
             stream.finish()
 
-        self._on(name, "photograph the screen of", receive)
+        self._apply(name, "photograph the screen of", receive)
         return b"".join(parts)
 
     def pid(self, name: str) -> int | None:
-        """The pid, in the lab host, of the process that runs the domain; None when it is off."""
+        """Return the lab host's pid of the process that runs a domain; None if it is off."""
         domain = self.domain(name)
-        number = domain.ID() if domain else -1
-        return number if number > 0 else None
+        domain_id = domain.ID() if domain else -1  # the LXC driver uses the pid as the id
+        return domain_id if domain_id > 0 else None
 
-    def _on(
+    def _apply(
         self,
         name: str,
         verb: str,
         action: Callable[[libvirt.virDomain], object],
         wanted: NodeState | None = None,
     ) -> None:
-        """Do something to a domain.
+        """Apply `action` to a domain. `verb` names the action in an error.
 
         An error does not count when the domain is in the state `wanted` afterwards: it was in that
         state already, or got there meanwhile.

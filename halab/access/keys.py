@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import serialization as form
+from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from halab.core.errors import LabError
@@ -28,30 +28,30 @@ class Keys:
     @property
     def user(self) -> Path:
         """The owner's private key."""
-        return self._key("id_ed25519")
+        return self._ensure_key("id_ed25519")
 
     def user_public(self) -> str:
-        """The owner's public key, as a line for `authorized_keys`. Raises LabError."""
-        return _public(self.user)
+        """Return the owner's public key, as a line for `authorized_keys`. Raises LabError."""
+        return _read_public_key(self.user)
 
     def host(self, node: Identity) -> str:
-        """The private host key of a node, in OpenSSH format."""
-        return _read(self._key(f"{node.name}.host"))
+        """Return the private host key of a node, in OpenSSH format."""
+        return _read_key(self._ensure_key(f"{node.name}.host"))
 
     def private_key(self, node: Identity) -> Path:
-        """The private key with which halab logs in to this node."""
+        """Return the path of the private key with which halab logs in to this node."""
         return node.machine.key if node.machine else self.user
 
     def known_hosts(self, nodes: tuple[Identity, ...]) -> Path:
-        """The file with which ssh and paramiko verify the nodes. Raises LabError."""
-        text = "".join(self._known(node) for node in nodes)
+        """Update the `known_hosts` file for these nodes, and return its path. Raises LabError."""
+        text = "".join(self._format_known_host(node) for node in nodes)
         path = self.folder / "known_hosts"
-        if path.is_symlink() or not path.is_file() or _read(path) != text:
+        if path.is_symlink() or not path.is_file() or _read_key(path) != text:
             try:
                 # Atomically: another process may read it now.
                 write_text(path, text, mode=0o600, owner=self._owner)
             except OSError as error:
-                raise _unwritable(self.folder, error) from None
+                raise _make_write_error(self.folder, error) from None
         return path
 
     @property
@@ -60,17 +60,20 @@ class Keys:
         folder = self.folder.stat()
         return folder.st_uid, folder.st_gid
 
-    def _known(self, node: Identity) -> str:
+    def _format_known_host(self, node: Identity) -> str:
         if node.machine:
             return node.machine.known_hosts_line
-        key = _public(self._key(f"{node.name}.host"))
+        key = _read_public_key(self._ensure_key(f"{node.name}.host"))
         return f"{node.name},{node.address} {key}\n"
 
-    def _key(self, name: str) -> Path:
+    def _ensure_key(self, name: str) -> Path:
+        """Return the path of a private key, and generate the key if it does not exist."""
         path = self.folder / name
         if not os.path.lexists(path):
             private = Ed25519PrivateKey.generate().private_bytes(
-                form.Encoding.PEM, form.PrivateFormat.OpenSSH, form.NoEncryption()
+                serialization.Encoding.PEM,
+                serialization.PrivateFormat.OpenSSH,
+                serialization.NoEncryption(),
             )
             self._write(path, private)
         return path
@@ -84,15 +87,15 @@ class Keys:
                 os.fchown(file.fileno(), *self._owner)
                 os.link(file.name, path)
         except OSError as error:
-            raise _unwritable(self.folder, error) from None
+            raise _make_write_error(self.folder, error) from None
 
 
-def _unwritable(folder: Path, error: OSError) -> LabError:
+def _make_write_error(folder: Path, error: OSError) -> LabError:
     return LabError(f"keys cannot be written in {folder}: {error.strerror}", fix="halab up")
 
 
-def _read(path: Path) -> str:
-    """The text of a key's file. Raises LabError for a link, and for anything but a regular file."""
+def _read_key(path: Path) -> str:
+    """Return a key file's text. Raises LabError for a link, or anything but a regular file."""
     try:
         return read_text(path)
     except FileNotFoundError:  # the lab's keys go when the lab goes
@@ -102,19 +105,23 @@ def _read(path: Path) -> str:
         raise LabError(message, fix="halab down, then halab up") from None
 
 
-def _public(path: Path) -> str:
-    """The public line of the private key in a file. Raises LabError for a damaged file."""
+def _read_public_key(path: Path) -> str:
+    """Return the public key for a private key's file. Raises LabError if it is damaged."""
     try:
-        return public(_read(path))
+        return derive_public_key(_read_key(path))
     except ValueError, UnsupportedAlgorithm:
         message = f"{path} is damaged: it has no private key"
         raise LabError(message, fix="halab down, then halab up") from None
 
 
-def public(private: str) -> str:
-    """The public line (`ssh-ed25519 …`) of a private key in OpenSSH format.
+def derive_public_key(private: str) -> str:
+    """Return the public key (`ssh-ed25519 …`) for a private key in OpenSSH format.
 
     Raises ValueError, UnsupportedAlgorithm.
     """
-    key = form.load_ssh_private_key(private.encode(), password=None)
-    return key.public_key().public_bytes(form.Encoding.OpenSSH, form.PublicFormat.OpenSSH).decode()
+    key = serialization.load_ssh_private_key(private.encode(), password=None)
+    return (
+        key.public_key()
+        .public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
+        .decode()
+    )

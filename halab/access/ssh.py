@@ -32,7 +32,7 @@ logging.getLogger("paramiko").addHandler(logging.NullHandler())
 
 #: While a node boots or dies, each of these means "no answer".
 NO_ANSWER = (OSError, EOFError, paramiko.SSHException)
-CHUNK = 1 << 16
+CHUNK_BYTES = 1 << 16
 #: The program of sshd's subsystem of that name (Debian's openssh-sftp-server), for users who become
 #: root with sudo.
 SFTP = "/usr/lib/openssh/sftp-server"
@@ -40,20 +40,24 @@ SFTP = "/usr/lib/openssh/sftp-server"
 #: shell, which reads ~/.bashrc first, and a function there may be named `exec`, or even
 #: `/usr/bin/env`. In POSIX mode bash prefers its own `exec` to a function (Bash Reference Manual,
 #: 6.11), `exec` only looks for a file, and the backslash prevents an alias.
-BECOME = "POSIXLY_CORRECT=1; \\exec "
+EXEC_PREFIX = "POSIXLY_CORRECT=1; \\exec "
 #: The environment of halab's own commands, without anything from the login (PATH, BASH_ENV,
 #: CIB_file, exported functions).
-CLEAN = f"/usr/bin/env -i PATH={PATH} HOME=/root USER=root LOGNAME=root LC_ALL=C.UTF-8 TERM=dumb"
+CLEAN_ENVIRONMENT = (
+    f"/usr/bin/env -i PATH={PATH} HOME=/root USER=root LOGNAME=root LC_ALL=C.UTF-8 TERM=dumb"
+)
 BASH = "/bin/bash --noprofile --norc"
-#: Gives a node the host key again that the lab expects.
-FRESH = "halab down, then halab up"
-STATUS = "halab status"
+#: The exit statuses with which timeout(1) reports that it has ended or killed its command.
+TIMEOUT_STATUSES = (124, 137)
+#: The advice for a wrong key: new nodes get the keys that the lab expects.
+REBUILD_ADVICE = "halab down, then halab up"
+STATUS_COMMAND = "halab status"
 #: Seconds within which a running node accepts a connection, or opens a channel on one.
-PROMPT = 5.0
+CONNECT_SECONDS = 5.0
 #: A node without power sends nothing. Its silence ends a connection after 8 s (tcp(7)), while a
 #: running kernel acknowledges, however busy its programs are. Without NODELAY each command waits 40
 #: ms for the acknowledgement of its last small packet (RFC 896 against RFC 1122, 4.2.3.2).
-OPTIONS = (
+SOCKET_OPTIONS = (
     (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
     (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 2),
@@ -76,7 +80,7 @@ class Ssh:
         self._client: paramiko.SSHClient | None = None
 
     def connect(self, timeout: float) -> paramiko.Transport:
-        """The transport of a live connection; a new one is opened if need be.
+        """Return the transport of a live connection, and open a new one if necessary.
 
         `timeout` is in seconds. Raises Unreachable, HostKeyRefused; for an unusable private key
         UsageError, or LabError if it is the lab's own; HostDown outside the lab host.
@@ -86,7 +90,7 @@ class Ssh:
             return transport
         self.close()
         if not self.node.machine:
-            network_guard.before_connecting(self.node.address)
+            network_guard.require_reachable(self.node.address)
         client = paramiko.SSHClient()
         with open_file(self.known_hosts, os.O_RDONLY) as file:  # paramiko would follow a link
             client.load_host_keys(f"/proc/self/fd/{file.fileno()}")
@@ -95,37 +99,38 @@ class Ssh:
             client.connect(
                 str(self.node.address),
                 username=self.user,
-                pkey=self._own_key(),
-                sock=self._socket(timeout),
+                pkey=self._load_private_key(),
+                sock=self._open_socket(timeout),
                 timeout=timeout,
                 banner_timeout=timeout,
                 auth_timeout=timeout,
                 look_for_keys=False,
                 allow_agent=False,
             )
-        except NO_ANSWER as error:  # the other two are paramiko.SSHException, too
+        except NO_ANSWER as error:  # includes a wrong host key and a refused login
             client.close()
-            raise self._refused(error) from None
+            raise self._explain_refusal(error) from None
         self._client = client
         transport = client.get_transport()
         assert transport
         return transport
 
-    def _refused(self, error: Exception) -> LabError:
-        """The error for a connection that could not be opened."""
+    def _explain_refusal(self, error: Exception) -> LabError:
+        """Return the error that explains why a connection could not be opened."""
         name, reason = self.node.name, str(error) or type(error).__name__
         if isinstance(error, paramiko.BadHostKeyException):
             message = f"{name} shows a wrong host key: {reason}"
-            return HostKeyRefused(message, fix=self._fix("`host_key`", FRESH))
+            return HostKeyRefused(message, fix=self._advise("`host_key`", REBUILD_ADVICE))
         if isinstance(error, paramiko.AuthenticationException):
             message = f"{name} refuses user {self.user} with key {self.key}: {reason}"
-            return Unreachable(message, fix=self._fix("`user` and `key`", FRESH))
+            return Unreachable(message, fix=self._advise("`user` and `key`", REBUILD_ADVICE))
         if "not found in known_hosts" in reason:
             message = f"the host key of {name} is unknown: {reason}"
-            return HostKeyRefused(message, fix=self._fix("`host_key`", FRESH))
-        return Unreachable(f"{name} does not answer SSH: {reason}", fix=STATUS)
+            return HostKeyRefused(message, fix=self._advise("`host_key`", REBUILD_ADVICE))
+        return Unreachable(f"{name} does not answer SSH: {reason}", fix=STATUS_COMMAND)
 
-    def _own_key(self) -> paramiko.PKey:
+    def _load_private_key(self) -> paramiko.PKey:
+        """Load the private key with which we log in."""
         try:
             if self.node.machine:
                 return paramiko.PKey.from_path(self.key)
@@ -134,22 +139,22 @@ class Ssh:
             if not self.node.machine:  # the lab's own keys go when the lab goes
                 raise
             message = f"the private key {self.key} cannot be read: {error.strerror}"
-            raise UsageError(message, fix=self._fix("`key`", "")) from None
+            raise UsageError(message, fix=self._advise("`key`", "")) from None
         except Exception as error:  # paramiko raises many kinds for a damaged key
             message = f"{self.key} is not a private key without a passphrase: {error}"
             if not self.node.machine:
-                raise LabError(message, fix=FRESH) from None
+                raise LabError(message, fix=REBUILD_ADVICE) from None
             raise UsageError(message, fix="make one with ssh-keygen(1)") from None
 
-    def _fix(self, setting: str, otherwise: str) -> str:
-        """What to do about a refused connection: with an inventory, correct that setting in it."""
+    def _advise(self, setting: str, otherwise: str) -> str:
+        """Advise correcting this setting if the node is in an inventory, else `otherwise`."""
         if self.node.machine:
             return f"correct {setting} of the machine {self.node.address} in halab.toml"
         return otherwise
 
-    def _socket(self, timeout: float) -> socket.socket:
+    def _open_socket(self, timeout: float) -> socket.socket:
         link = socket.create_connection((str(self.node.address), 22), timeout)
-        for option in OPTIONS:
+        for option in SOCKET_OPTIONS:
             link.setsockopt(*option)
         return link
 
@@ -163,39 +168,39 @@ class Ssh:
         DeadlinePassed (then the command is ended on the node, too).
         """
         deadline = time.monotonic() + timeout
-        make_line = login_line if login else _line
-        with self.unreachable_error(f"`{command}`"):
+        make_line = build_login_line if login else _build_clean_line
+        with self.errors_as_unreachable(f"`{command}`"):
             channel = self.open_channel(deadline)
             # paramiko waits for ever until the node answers that it has started the command
-            guard = Timer(deadline - time.monotonic(), channel.close)
-            guard.start()
+            watchdog = Timer(deadline - time.monotonic(), channel.close)
+            watchdog.start()
             try:
                 channel.exec_command(make_line(self.root, command, timeout))
             except NO_ANSWER:
                 if time.monotonic() < deadline:
                     raise
-                raise self._late(command, timeout) from None
+                raise self._make_timeout_error(command, timeout) from None
             finally:
-                guard.cancel()
+                watchdog.cancel()
             return self._collect(channel, command, deadline, timeout, input)
 
     def put(self, data: bytes, path: str, mode: int) -> None:
         """Write a file atomically: a new file is renamed to `path`. Raises Unreachable, OSError."""
-        part = f"{path}.halab"
-        with self._sftp(f"writing {path}") as sftp:
-            sftp.open(part, "w").close()
-            sftp.chmod(part, 0o600)
+        temporary = f"{path}.halab"
+        with self._open_sftp(f"writing {path}") as sftp:
+            sftp.open(temporary, "w").close()
+            sftp.chmod(temporary, 0o600)
             try:
-                sftp.putfo(io.BytesIO(data), part)
-                sftp.chmod(part, mode)
-                sftp.posix_rename(part, path)
+                sftp.putfo(io.BytesIO(data), temporary)
+                sftp.chmod(temporary, mode)
+                sftp.posix_rename(temporary, path)
             except OSError:
-                sftp.remove(part)
+                sftp.remove(temporary)
                 raise
 
     def get(self, path: str) -> bytes:
         """Read a file. Raises FileNotFoundError, Unreachable."""
-        with self._sftp(f"reading {path}") as sftp, sftp.open(path) as file:
+        with self._open_sftp(f"reading {path}") as sftp, sftp.open(path) as file:
             return file.read()
 
     def close(self) -> None:
@@ -205,51 +210,51 @@ class Ssh:
             self._client = None
 
     @contextmanager
-    def unreachable_error(
+    def errors_as_unreachable(
         self, what: str, errors: tuple[type[Exception], ...] = NO_ANSWER
     ) -> Iterator[None]:
-        """Turn an error of the connection into Unreachable; `what` is what it was used for."""
+        """Turn a connection error in this block into Unreachable. `what` names the action."""
         try:
             yield
         except errors as error:
             self.close()
             reason = str(error) or type(error).__name__
             message = f"{self.node.name} did not answer during {what}: {reason}"
-            raise Unreachable(message, fix=STATUS) from None
+            raise Unreachable(message, fix=STATUS_COMMAND) from None
 
     @contextmanager
-    def _sftp(self, what: str) -> Iterator[paramiko.SFTPClient]:
-        with self.unreachable_error(what):
-            channel = self.open_channel(time.monotonic() + seconds(PROMPT))
-            channel.settimeout(seconds(PROMPT))
+    def _open_sftp(self, what: str) -> Iterator[paramiko.SFTPClient]:
+        with self.errors_as_unreachable(what):
+            channel = self.open_channel(time.monotonic() + seconds(CONNECT_SECONDS))
+            channel.settimeout(seconds(CONNECT_SECONDS))
             if self.root:
-                channel.exec_command(f"{BECOME}{self.root}{SFTP}")
+                channel.exec_command(f"{EXEC_PREFIX}{self.root}{SFTP}")
             else:
                 channel.invoke_subsystem("sftp")
             sftp = paramiko.SFTPClient(channel)
         try:
             # any other OSError is about the file
-            with self.unreachable_error(what, (TimeoutError, EOFError, paramiko.SSHException)):
+            with self.errors_as_unreachable(what, (TimeoutError, EOFError, paramiko.SSHException)):
                 yield sftp
         finally:
             channel.close()
 
     def open_channel(self, deadline: float) -> paramiko.Channel:
-        """A new channel, on a new connection if the old one died: the node may have lost power."""
+        """Open a channel, and reconnect once if the old connection has died with its node."""
 
-        def limit() -> float:
-            return max(min(deadline - time.monotonic(), seconds(PROMPT)), 0.1)
+        def get_timeout() -> float:
+            return max(min(deadline - time.monotonic(), seconds(CONNECT_SECONDS)), 0.1)
 
-        is_old = self._client is not None
+        had_connection = self._client is not None
         try:
-            return self.connect(limit()).open_session(timeout=limit())
+            return self.connect(get_timeout()).open_session(timeout=get_timeout())
         except NO_ANSWER:
             self.close()
-            if not is_old:
+            if not had_connection:
                 raise
-        return self.connect(limit()).open_session(timeout=limit())
+        return self.connect(get_timeout()).open_session(timeout=get_timeout())
 
-    def _late(self, command: str, timeout: float) -> DeadlinePassed:
+    def _make_timeout_error(self, command: str, timeout: float) -> DeadlinePassed:
         return DeadlinePassed(f"{self.node.name}: `{command}` did not end within {timeout:g} s")
 
     def _collect(
@@ -265,51 +270,51 @@ class Ssh:
         The streams share one window: each must be read as it comes, or a full one stops the other.
         """
         channel.settimeout(timeout)
-        pending = memoryview(input or b"")
+        unsent = memoryview(input or b"")
         stdout, stderr = bytearray(), bytearray()
         while not has_finished(channel):
-            left = deadline - time.monotonic()
-            if left <= 0:
+            seconds_left = deadline - time.monotonic()
+            if seconds_left <= 0:
                 channel.close()
-                raise self._late(command, timeout)
-            if pending and channel.send_ready():
-                sent = channel.send(bytes(pending[:CHUNK]))
-                pending = pending[sent:]
-            if input is not None and not pending:  # the command waits for the end of its input
+                raise self._make_timeout_error(command, timeout)
+            if unsent and channel.send_ready():
+                sent = channel.send(bytes(unsent[:CHUNK_BYTES]))
+                unsent = unsent[sent:]
+            if input is not None and not unsent:  # the command waits for the end of its input
                 channel.shutdown_write()
                 input = None
-            select.select([channel], [], [], 0.01 if pending else min(left, 0.5))
+            select.select([channel], [], [], 0.01 if unsent else min(seconds_left, 0.5))
             if channel.recv_ready():
-                stdout += channel.recv(CHUNK)
+                stdout += channel.recv(CHUNK_BYTES)
             if channel.recv_stderr_ready():
-                stderr += channel.recv_stderr(CHUNK)
+                stderr += channel.recv_stderr(CHUNK_BYTES)
         status = channel.recv_exit_status()
         channel.close()
-        if status in (124, 137) and time.monotonic() >= deadline - 0.1:
-            raise self._late(command, timeout)
-        if status == -1:
+        if status in TIMEOUT_STATUSES and time.monotonic() >= deadline - 0.1:
+            raise self._make_timeout_error(command, timeout)
+        if status == -1:  # paramiko's value if the server sent no exit status
             raise EOFError("connection lost")
         out, err = stdout.decode(errors="replace"), stderr.decode(errors="replace")
         return Result(self.node.name, command, status, out, err)
 
 
 def has_finished(channel: paramiko.Channel) -> bool:
-    """Has the command ended, and is all its output read?"""
+    """Tell whether the command has ended, and all its output has been read."""
     if channel.recv_ready() or channel.recv_stderr_ready():
         return False
     return bool(channel.closed or (channel.eof_received and channel.exit_status_ready()))
 
 
-def _line(root: str, command: str, timeout: float) -> str:
-    """The command line for sshd.
+def _build_clean_line(sudo_prefix: str, command: str, timeout: float) -> str:
+    """Return the command line for sshd that runs `command` in a clean environment.
 
-    `root` is a command that becomes root, with a space at its end, or empty. timeout(1) on the node
-    ends a command that outlives us, and a shell around it turns a signal into the status 128 + n.
+    `sudo_prefix` is a prefix that becomes root, with a space at its end, or empty. timeout(1) on the node
+    ends a command that outlives us, and the shell around it turns a signal into the status 128 + n.
     """
-    around = f'/usr/bin/timeout -k 1 {timeout:.3f} {BASH} -c "$1"; exit $?'
-    return f"{BECOME}{root}{CLEAN} {BASH} -c {shlex.quote(around)} halab {shlex.quote(command)}"
+    wrapper = f'/usr/bin/timeout -k 1 {timeout:.3f} {BASH} -c "$1"; exit $?'
+    return f"{EXEC_PREFIX}{sudo_prefix}{CLEAN_ENVIRONMENT} {BASH} -c {shlex.quote(wrapper)} halab {shlex.quote(command)}"
 
 
-def login_line(root: str, command: str, timeout: float) -> str:
-    """The same command line, in the environment that sshd and the login shell provide."""
-    return f"{root}timeout -k 1 {timeout:.3f} bash -c {shlex.quote(command)}; exit $?"
+def build_login_line(sudo_prefix: str, command: str, timeout: float) -> str:
+    """Return the command line for sshd that runs `command` in the environment of a login."""
+    return f"{sudo_prefix}timeout -k 1 {timeout:.3f} bash -c {shlex.quote(command)}; exit $?"

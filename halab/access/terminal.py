@@ -1,11 +1,11 @@
-"""Terminals of a program's own, joined to whoever types.
+"""Run a program on a pseudo-terminal of its own, which is joined to our stdin and stdout.
 
     python terminal.py PROGRAM ARGUMENT…
 
-runs a program on a terminal of its own, and joins that terminal to stdin and stdout. `virsh
-console` works on a terminal only (virsh(1)). A program that must not type on ours gets one, too.
-When stdin ends, the terminal is gone, and its program gets SIGHUP (pty(7)). This file imports
-nothing of halab, so that it starts quickly.
+`virsh console` needs this, because it only works on a terminal (virsh(1)). We also use it for a
+program that must not be able to type into the user's terminal. When stdin ends, the pseudo-terminal
+closes, and the program gets SIGHUP (pty(7)). This file imports nothing of halab, so that it starts
+quickly.
 """
 
 import os
@@ -17,31 +17,31 @@ import termios
 import tty
 
 
-def attach(other: int) -> None:
+def attach(descriptor: int) -> None:
     """Join this process's stdin and stdout to a descriptor, until one of the two ends."""
-    person = sys.stdin.fileno()
-    before = termios.tcgetattr(person) if os.isatty(person) else None
-    if before:
-        tty.setraw(person)
+    stdin = sys.stdin.fileno()
+    saved_modes = termios.tcgetattr(stdin) if os.isatty(stdin) else None
+    if saved_modes:
+        tty.setraw(stdin)
     try:
         while True:
-            ready, _, _ = select.select([person, other], [], [])
-            if other in ready and not _copy(other, sys.stdout.fileno()):
+            ready, _, _ = select.select([stdin, descriptor], [], [])
+            if descriptor in ready and not _copy(descriptor, sys.stdout.fileno()):
                 return
-            if person in ready and not _copy(person, other):
+            if stdin in ready and not _copy(stdin, descriptor):
                 return
     finally:
-        if before:
-            termios.tcsetattr(person, termios.TCSAFLUSH, before)
+        if saved_modes:
+            termios.tcsetattr(stdin, termios.TCSAFLUSH, saved_modes)
 
 
 def _copy(source: int, target: int) -> bool:
-    """Copy what is there. False when the source has ended, or the target."""
+    """Copy the available bytes, and return False if the source or the target has ended."""
     try:
         data = os.read(source, 4096)
-        left = data
-        while left:
-            left = left[os.write(target, left) :]
+        unwritten = data
+        while unwritten:
+            unwritten = unwritten[os.write(target, unwritten) :]
     except OSError:  # a terminal whose program has ended (pty(7)), or a closed pipe
         return False
     return bool(data)
@@ -49,7 +49,7 @@ def _copy(source: int, target: int) -> bool:
 
 def run(program: list[str]) -> int:
     """Run a program on a terminal as large as ours. Returns its exit status."""
-    size = _size()
+    size = _get_window_size()
     child, terminal = pty.fork()
     if child == 0:
         termios.tcsetwinsize(0, size)
@@ -57,18 +57,19 @@ def run(program: list[str]) -> int:
         os.execvp(program[0], program)
 
     def resize(*_: object) -> None:
-        termios.tcsetwinsize(terminal, _size())
+        termios.tcsetwinsize(terminal, _get_window_size())
 
     signal.signal(signal.SIGWINCH, resize)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # ours is repaired
+    # Exit through an exception, so that `attach` restores the modes of our terminal.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     attach(terminal)
     os.close(terminal)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     return status if status >= 0 else 128 - status
 
 
-def _size() -> tuple[int, int]:
-    """Our terminal's rows and columns; zeros, which mean unknown, when stdin is none."""
+def _get_window_size() -> tuple[int, int]:
+    """Return our terminal's rows and columns, or zeros if stdin is not a terminal."""
     try:
         return termios.tcgetwinsize(0)
     except termios.error:

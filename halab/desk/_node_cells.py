@@ -75,22 +75,25 @@ def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
     script = _long_cells.encoded(f"{WATCHER}\nexec {_long_cells.bash(text)} < /dev/null 2>&1")
     # The script goes through the input, because sshd's command line is too short for a long one.
     reader = f'LC_ALL=C read -r -N {len(script)} halab_script && eval "$halab_script"'
-    with node.ssh.unreachable_error("this cell"), node.ssh.open_channel(float("inf")) as channel:
+    with (
+        node.ssh.errors_as_unreachable("this cell"),
+        node.ssh.open_channel(float("inf")) as channel,
+    ):
         # With 0, timeout(1) sets no limit. It only makes the process group.
-        channel.exec_command(ssh.login_line(node.ssh.root, reader, 0))
+        channel.exec_command(ssh.build_login_line(node.ssh.root, reader, 0))
         with suppress(OSError):  # the login shell has ended, and its exit status says more
             channel.sendall(script)
         last_output, key_wait = time.monotonic(), seconds(KEY_WAIT)
         while not (finished := ssh.has_finished(channel)) and not ended.is_set():
             select.select([channel], [], [], 0.2)
             if channel.recv_ready():
-                append_with_limit(printed, channel.recv(ssh.CHUNK))
+                append_with_limit(printed, channel.recv(ssh.CHUNK_BYTES))
                 last_output = time.monotonic()
             still = time.monotonic() - last_output > key_wait
             if still and WAITING.search(printed[-20:].decode(errors="replace")):
                 break
             if channel.recv_stderr_ready():  # the login shell's, not the cell's
-                channel.recv_stderr(ssh.CHUNK)
+                channel.recv_stderr(ssh.CHUNK_BYTES)
         status = channel.recv_exit_status() if finished else TIMED_OUT
         if status == -1:
             raise EOFError("connection lost")

@@ -13,7 +13,7 @@ from urllib.parse import unquote, urljoin, urlsplit
 lazy import ssl
 
 from halab.access import network_guard
-from halab.access.http import LARGEST
+from halab.access.http import MAX_PAGE_BYTES
 from halab.core.errors import UsageError
 from halab.core.timeouts import seconds
 lazy from halab.lab.lab import Lab
@@ -87,7 +87,7 @@ class Target:
 
     def ask(self, timeout: float) -> Reply:
         """Send one request. A good answer is a connection, or a page with a status below 300."""
-        network_guard.before_connecting(self.address)
+        network_guard.require_reachable(self.address)
         try:
             if self.scheme == "tcp":
                 socket.create_connection((str(self.address), self.port), seconds(timeout)).close()
@@ -130,7 +130,7 @@ class Target:
             if response.status >= 300:
                 location = response.getheader("Location", "") if response.status < 400 else ""
                 return Reply(f"HTTP status {response.status}", redirect=location)
-            if self.expect and self.expect.encode() not in response.read(LARGEST):
+            if self.expect and self.expect.encode() not in response.read(MAX_PAGE_BYTES):
                 return Reply("a page without the expected text")
             return Reply()
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from halab.access.http import drops
+from halab.access.http import is_filtered
 from halab.drills.probe import Probe
 from halab.drills.target import Reply
 from halab.lab.lab import Lab
@@ -18,5 +18,7 @@ class AddressProbe(Probe):
 
     def _ask(self) -> Reply:
         return (
-            Reply("no reply", is_answer=False) if drops(self.address, 80, self.timeout) else Reply()
+            Reply("no reply", is_answer=False)
+            if is_filtered(self.address, 80, self.timeout)
+            else Reply()
         )

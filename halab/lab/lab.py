@@ -207,11 +207,11 @@ class Lab:
         stays as it was: a client outside the cluster goes on with the machine that it knew."""
         address, interface = address or self.virtual_ip, self.network.interface
         if not self.settings.capabilities.owns_network:
-            return arp.cards(self.host.run, interface, address)
+            return arp.find_answering_macs(self.host.run, interface, address)
         show = self.host.run("ip -json neigh show to %s dev %s", address, interface).stdout
         known = json.loads(show or "[]")
         try:
-            return arp.cards(self.host.run, interface, address)
+            return arp.find_answering_macs(self.host.run, interface, address)
         finally:
             for entry in known:
                 permanent = "PERMANENT" in entry["state"]  # no answer changes such an entry
@@ -258,7 +258,7 @@ def current(name: str | None = None, *, engine: str | None = None, nodes: int | 
         host.refuse_outdated()  # its JupyterLab starts kernels with today's code
         settings = host.record.load_settings()
     elif name is not None:
-        raise network_guard.outside()
+        raise network_guard.make_outside_error()
     elif _in_kernel():  # before a cell changes the lab, and then finds that it cannot reach it
         network_guard.require_lab_host(settings)
     for key, wanted in {"name": name, "engine": engine, "nodes": nodes}.items():

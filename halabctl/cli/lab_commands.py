@@ -318,7 +318,9 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
     Example: halab exec -- ipython
     """
     if not current().host.inside:
-        papermill_arguments.choose_lab(command, f"{network_guard.halab_command()} exec --up -- ")
+        papermill_arguments.choose_lab(
+            command, f"{network_guard.find_halab_command()} exec --up -- "
+        )
     if start and not current().host.inside and (code := _resume_inside(_started_host())):
         sys.exit(code)
     if not current().host.inside:

@@ -248,9 +248,9 @@ def repair(paths: LabPaths) -> None:
     switched = settings.bridge_type == "openvswitch"
     if switched and not _answers("ovs-appctl", "--timeout=5", "version"):
         daemons.openvswitch()
-    if not http.listens("127.0.0.1", 80):
+    if not http.is_listening("127.0.0.1", 80):
         daemons.packages(record.image)
-    if not all(http.listens(settings.outside_address, port) for port in (80, 53)):
+    if not all(http.is_listening(settings.outside_address, port) for port in (80, 53)):
         daemons.outside()
 
 

@@ -11,7 +11,7 @@ import pytest
 from IPython.core.interactiveshell import InteractiveShell
 
 from halab.access.addresses import Sight
-from halab.access.http import listens
+from halab.access.http import is_listening
 from halab.cluster import corosync, pacemaker
 from halab.core.errors import LabError, MachineLacks, UsageError
 from halab.core.timeouts import eventually
@@ -88,7 +88,7 @@ def _parted(lab: Lab, node: Node) -> None:
 def _unplugged(lab: Lab, node: Node) -> None:
     assert lab.network.faults([node.name]) == {node.name: "switched off"}
     assert lab.sight(node) is Sight.HELD
-    assert not listens(node.address, 22)
+    assert not is_listening(node.address, 22)
 
 
 def _bare(lab: Lab, node: Node) -> None:
@@ -249,7 +249,7 @@ def test_packets_are_delayed_or_the_fault_is_refused_without_netem(live: Live) -
         return
     with pytest.raises(Boom), faults.disturbed(node, delay=100):
         begun = time.monotonic()
-        assert listens(node.address, 22, timeout=1) and time.monotonic() - begun > 0.1
+        assert is_listening(node.address, 22, timeout=1) and time.monotonic() - begun > 0.1
         raise Boom
     assert "netem" not in live.lab.host.check_output("tc qdisc show dev %s", node.name)
 

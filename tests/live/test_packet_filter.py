@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from halab.access.http import listens
+from halab.access.http import is_listening
 from halab.core.timeouts import eventually
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -48,9 +48,9 @@ def test_one_way_is_dropped_with_the_netdev_family_and_nothing_stays(live: Live)
 def test_everybody_includes_the_lab_host(live: Live, outwards: bool) -> None:
     first, second, _ = live.lab.nodes
     with live.lab.network.dropping(([first.name], []) if outwards else ([], [first.name])):
-        assert not listens(first.address, 22)
+        assert not is_listening(first.address, 22)
         assert not second.run("ping -c 1 -W 1 %s", first.address).ok
-    eventually(lambda: listens(first.address, 22), within="daemon")
+    eventually(lambda: is_listening(first.address, 22), within="daemon")
 
 
 def test_a_fault_outlasts_another_one_but_not_heal(live: Live) -> None:

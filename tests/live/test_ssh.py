@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from halab.access.keys import Keys, public
+from halab.access.keys import Keys, derive_public_key
 from halab.grading.report import Report
 from tests.live.livelab import Live, newest
 
@@ -30,7 +30,7 @@ def machines(live: Live) -> Machines:
         {
             "address": str(node.address),
             "key": str(keys.user),
-            "host_key": public(keys.host(node)).strip(),
+            "host_key": derive_public_key(keys.host(node)).strip(),
             "power": shlex.join([sys.executable, str(POWER), live.name, node.name]),
         }
         for node in live.settings.identities

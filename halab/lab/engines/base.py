@@ -112,7 +112,7 @@ class Engine(ABC):
 
     def console_program(self, node: Identity) -> list[str]:
         """Return the program that opens the machine's console for `halab.access.console`."""
-        return console.program(self.hypervisor.uri, node.name)
+        return console.build_command(self.hypervisor.uri, node.name)
 
     def undefine(self, node: Identity) -> None:
         """Let libvirt forget the machine; safe when it knows none. Raises LabError."""

@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from halab.access import arp
 from halab.access.addresses import Place, parse_addresses
-from halab.access.http import listens
+from halab.access.http import is_listening
 from halab.access.keys import Keys
 from halab.core.capabilities import NodeState
 from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
@@ -68,7 +68,7 @@ class ExistingMachines(Engine):
             with suppress(HalabError):  # the machine may go down before it answers
                 self._link(node).run(CRASH, seconds(5))
             eventually(
-                lambda: not listens(node.address, 22),
+                lambda: not is_listening(node.address, 22),
                 within="daemon",
                 every=0.02,
                 what=f"{node.name} is silent",
@@ -110,7 +110,7 @@ class ExistingMachines(Engine):
         """True when the machine's kernel answers ARP. None: ARP could not be asked."""
         try:
             interface = ReadOnlyNetwork(self.host).interface
-            return bool(arp.cards(self.host.run, interface, node.address, first=True))
+            return bool(arp.find_answering_macs(self.host.run, interface, node.address, first=True))
         except HalabError:
             return None
 

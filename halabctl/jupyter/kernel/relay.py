@@ -103,7 +103,9 @@ def _start(stack: ExitStack, request: bytes) -> socket.socket:
     """Start the kernel, and its lab if need be. Returns its stdin. Raises HalabError."""
     settings, log = load(), stack.enter_context(TemporaryFile())  # noqa: SIM115
     given = [f"{k}={shlex.quote(v)} " for k, v in os.environ.items() if k.startswith(PREFIX)]
-    first = f"so first run `{''.join(given)}{network_guard.halab_command()} kernel` in a terminal"
+    first = (
+        f"so first run `{''.join(given)}{network_guard.find_halab_command()} kernel` in a terminal"
+    )
     if (service := Client(settings.folder / SOCKET)).answers:
         link = stack.enter_context(service.talk("kernel"))
     elif (sudo := _sudo()) is None:

@@ -205,7 +205,7 @@ def _check_network(settings: Settings, seen: dict[str, Facts]) -> None:
         held = parse_addresses(facts.get("addresses", "")) or {}
         if str(settings.virtual_ip) in held:  # on a machine that is admitted
             return
-    if arp.cards(ThisMachine().run, route["dev"], settings.virtual_ip):
+    if arp.find_answering_macs(ThisMachine().run, route["dev"], settings.virtual_ip):
         raise UsageError(
             f"the virtual IP {settings.virtual_ip} is taken: some machine answers ARP for it",
             fix="set another virtual_ip",

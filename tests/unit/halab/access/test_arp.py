@@ -17,7 +17,7 @@ def asked(
         lines.append(line)
         return Result("host", line, status, stdout, stderr)
 
-    return arp.cards(run, "br 0", "192.168.100.100", first=first), lines[0]
+    return arp.find_answering_macs(run, "br 0", "192.168.100.100", first=first), lines[0]
 
 
 def test_each_hardware_address_is_returned_once_in_lower_case() -> None:

@@ -15,8 +15,8 @@ WAYS = {
     "answers": lambda lab: lab.node(1).answers,
     "ssh": lambda lab: Ssh(lab.node(1).identity, "key", "known_hosts").connect(1),
     "page": lambda lab: http.ask(f"http://{lab.virtual_ip}/"),
-    "port": lambda lab: http.listens(lab.settings.outside_address, 80),
-    "firewall": lambda lab: http.drops(lab.node(2).address, 80),
+    "port": lambda lab: http.is_listening(lab.settings.outside_address, 80),
+    "firewall": lambda lab: http.is_filtered(lab.node(2).address, 80),
     "up": lambda lab: lab.up(),
     "remove": remove_nodes,
 }
@@ -44,11 +44,11 @@ def test_a_lab_in_the_machines_own_network_is_dialled(monkeypatch):
     monkeypatch.setenv("HALAB_ENGINE", "vm")
     monkeypatch.setenv("HALAB_HOST", "system")
     with pytest.raises(AssertionError, match="a unit test connects"):
-        http.listens(Settings().virtual_ip, 80)
+        http.is_listening(Settings().virtual_ip, 80)
 
 
 def test_existing_machines_are_dialled_from_their_lab_host(settings, monkeypatch):
     """That lab host has no mark, and its processes do not get HALAB_ENGINE."""
     monkeypatch.setenv("HALAB_INSIDE", settings.name)
     with pytest.raises(AssertionError, match="a unit test connects"):
-        http.listens(settings.virtual_ip, 80)
+        http.is_listening(settings.virtual_ip, 80)

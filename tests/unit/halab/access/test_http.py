@@ -36,7 +36,7 @@ def test_a_page_that_is_cut_off_is_no_answer() -> None:
 
 
 def test_an_answer_without_end_is_not_read_to_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http, "LARGEST", 10)
+    monkeypatch.setattr(http, "MAX_PAGE_BYTES", 10)
     assert fetch(PAGE) == (None, False)
     assert fetch(b"HTTP/1.0 200 OK\r\n\r\n" + b"x" * 99 + b" pacemaker02") == (None, True)
 
@@ -45,4 +45,4 @@ def test_an_answer_without_end_is_not_read_to_its_end(monkeypatch: pytest.Monkey
 @given(damaged_bytes(PAGE) | st.binary())
 def test_any_bytes_are_an_answer_or_none(answer: bytes) -> None:
     name, _ = fetch(answer)
-    assert name is None or http.PAGE.fullmatch(name)
+    assert name is None or http.NODE_NAME.fullmatch(name)

@@ -8,7 +8,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from hypothesis import given
 from hypothesis import strategies as st
 
-from halab.access.keys import Keys, public
+from halab.access.keys import Keys, derive_public_key
 from halab.core.errors import LabError
 from halab.core.settings import Settings
 from tests.damage import PROPERTY, damaged
@@ -80,12 +80,14 @@ def test_the_public_line_is_the_one_that_ssh_keygen_prints(keys: Keys) -> None:
     told = subprocess.run(
         ["ssh-keygen", "-y", "-f", str(keys.user)], capture_output=True, text=True, check=True
     ).stdout
-    assert told.split()[:2] == public(keys.user.read_text()).split()
+    assert told.split()[:2] == derive_public_key(keys.user.read_text()).split()
 
 
 def test_a_damaged_private_key_is_an_error() -> None:
     with pytest.raises(ValueError, match=r"(?i)key"):
-        public("-----BEGIN OPENSSH PRIVATE KEY-----\nnonsense\n-----END OPENSSH PRIVATE KEY-----\n")
+        derive_public_key(
+            "-----BEGIN OPENSSH PRIVATE KEY-----\nnonsense\n-----END OPENSSH PRIVATE KEY-----\n"
+        )
 
 
 def test_damaged_keys_are_named_with_the_way_out(keys: Keys, settings: Settings) -> None:
@@ -114,7 +116,7 @@ def test_a_damaged_file_of_known_hosts_is_written_anew(keys: Keys, settings: Set
 @given(st.data())
 def test_any_text_is_a_private_key_or_an_error(data: st.DataObject) -> None:
     with suppress(ValueError, UnsupportedAlgorithm):
-        public(data.draw(damaged(PRIVATE)))
+        derive_public_key(data.draw(damaged(PRIVATE)))
 
 
 @pytest.mark.parametrize("name", ["id_ed25519", "pacemaker01.host"])

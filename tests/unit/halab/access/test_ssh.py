@@ -70,27 +70,29 @@ def under_sshd(
 
 @pytest.mark.parametrize("what", RC)
 def test_nothing_in_roots_bashrc_replaces_a_program(folder: Path, what: str) -> None:
-    done = under_sshd(ssh._line("", "date +%s; exit 7", 10), folder, RC[what])
+    done = under_sshd(ssh._build_clean_line("", "date +%s; exit 7", 10), folder, RC[what])
     assert (done.returncode, done.stdout.strip().isdigit(), done.stderr) == (7, True, ""), done
 
 
 @pytest.mark.parametrize("what", ["a function that is exported", "a path"])
 def test_a_students_cell_sees_the_students_own_environment(folder: Path, what: str) -> None:
-    assert under_sshd(ssh.login_line("", "date", 10), folder, RC[what]).stdout == "fake\n"
+    assert under_sshd(ssh.build_login_line("", "date", 10), folder, RC[what]).stdout == "fake\n"
 
 
 def test_nothing_of_the_logins_environment_reaches_a_command(folder: Path) -> None:
     """CIB_file would make pacemaker's tools read a file instead of asking the cluster
     (cibadmin(8)).
     """
-    done = under_sshd(ssh._line("", "/usr/bin/env", 10), folder, "")
+    done = under_sshd(ssh._build_clean_line("", "/usr/bin/env", 10), folder, "")
     names = {line.partition("=")[0] for line in done.stdout.splitlines()}
     assert names == {"PATH", "HOME", "USER", "LOGNAME", "LC_ALL", "TERM", "PWD", "SHLVL", "_"}
     assert "PATH=/usr/sbin:/usr/bin:/sbin:/bin" in done.stdout.splitlines()
 
 
 def test_arguments_input_and_both_streams_go_through(folder: Path) -> None:
-    done = under_sshd(ssh._line("", "cat; echo \"it's\" '$HOME' >&2", 10), folder, "", input="in\n")
+    done = under_sshd(
+        ssh._build_clean_line("", "cat; echo \"it's\" '$HOME' >&2", 10), folder, "", input="in\n"
+    )
     assert (done.returncode, done.stdout, done.stderr) == (0, "in\n", "it's $HOME\n")
 
 
@@ -101,12 +103,13 @@ def test_arguments_input_and_both_streams_go_through(folder: Path) -> None:
 def test_a_signal_and_the_deadline_are_exit_statuses(
     folder: Path, command: str, status: int
 ) -> None:
-    assert under_sshd(ssh._line("", command, 0.3), folder, "").returncode == status
+    assert under_sshd(ssh._build_clean_line("", command, 0.3), folder, "").returncode == status
 
 
 def test_a_user_becomes_root_before_the_environment_is_made(folder: Path) -> None:
-    assert f"\\exec /usr/bin/sudo --non-interactive {ssh.CLEAN} " in ssh._line(
-        "/usr/bin/sudo --non-interactive ", "true", 1
+    assert (
+        f"\\exec /usr/bin/sudo --non-interactive {ssh.CLEAN_ENVIRONMENT} "
+        in ssh._build_clean_line("/usr/bin/sudo --non-interactive ", "true", 1)
     )
 
 
@@ -118,7 +121,7 @@ def test_a_damaged_key_of_the_lab_is_named_with_the_way_out(
     path = tmp_path_factory.getbasetemp() / "id_ed25519"
     path.write_bytes(data.draw(damaged_bytes(PRIVATE.encode()) | st.binary()))
     try:
-        Ssh(Settings().identities[0], path, path)._own_key()
+        Ssh(Settings().identities[0], path, path)._load_private_key()
     except LabError as error:
         assert str(path) in error.expected and error.fix == "halab down, then halab up"
 
@@ -128,6 +131,6 @@ def test_no_line_of_a_file_behind_a_link_reaches_an_error(tmp_path: Path, monkey
     (tmp_path / "link").symlink_to("secret")
     monkeypatch.setattr(ssh.network_guard, "before_connecting", lambda address: None)
     connection = Ssh(Settings().identities[0], tmp_path / "link", tmp_path / "link")
-    for read in (lambda: connection.connect(1), connection._own_key):
+    for read in (lambda: connection.connect(1), connection._load_private_key):
         with pytest.raises(OSError, match="symbolic links"):
             read()

@@ -140,7 +140,7 @@ def test_an_agent_that_hangs_is_told_without_its_command(settings: Settings) -> 
 def test_without_an_agent_it_restarts_at_once_and_says_so(
     settings: Settings, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(ssh, "listens", lambda address, port: False)
+    monkeypatch.setattr(ssh, "is_listening", lambda address, port: False)
     made, node = machines(settings), settings.identities[1]
     made._links[node.name] = link = Link(None)  # it does not answer any more
     made.power_off(node)
