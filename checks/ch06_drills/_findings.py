@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from dataclasses import dataclass
 
 from halab.cluster import corosync, effective, pacemaker
 from halab.cluster.pacemaker import Element
@@ -22,52 +23,77 @@ DEFAULTS = "crm configure show WebSite type:rsc_defaults type:property"
 TIMEOUTS = "corosync-cmapctl -g runtime.config.totem.token runtime.config.totem.consensus"
 REMOVE_ON_FAIL = "that option replaces the usual recovery, so remove it"
 RELOAD = "`token` in corosync.conf on every node, and reload corosync"
+#: What the scheduler must do with Apache after its first failure, and after its second.
+RESTARTED, MOVED = "restarted in place", "moved to another node"
+
+
+@dataclass(frozen=True)
+class OnFail:
+    """An option `on-fail`, with the place in the configuration that sets it."""
+
+    place: str
+    value: str
+
+    @property
+    def clause(self) -> str:
+        """The option in words that can follow "because"."""
+        return f"{self.place} has `on-fail={self.value}`"
 
 
 # -- the configuration -----------------------------------------------------------------------------
 
 
-def monitor(_: Node, wrong: dict[str, object]) -> Finding | None:
-    """Explain the first answer of `facts.check_monitors`. They come by resource."""
-    name, seen = next(iter(wrong.items()))
-    if not isinstance(seen, Problem):
+def monitor(_: Node, problems: dict[str, object]) -> Finding | None:
+    """Explain the first of `problems`, which has resource -> what is wrong with its monitor."""
+    resource, problem = next(iter(problems.items()))
+    if not isinstance(problem, Problem):
         return None
-    names = [one for one in wrong if wrong[one] == seen]
+    affected = [name for name in problems if problems[name] == problem]
+    verb = "have" if len(affected) > 1 else "has"
     return Finding(
-        f"{listed(names)} {'have' if names[1:] else 'has'} {seen}.",
-        seen.finding.hint,
-        f"`crm configure set {name}.monitor.interval 5s`; set `timeout` in the same way",
-        f"crm configure show {' '.join(names)} type:op_defaults",
+        f"{listed(affected)} {verb} {problem}.",
+        problem.finding.hint,
+        f"`crm configure set {resource}.monitor.interval 5s`; set `timeout` in the same way",
+        f"crm configure show {' '.join(affected)} type:op_defaults",
     )
 
 
-def on_fail(cib: Element, resource: str, operation: str) -> str:
-    """Where an operation has an `on-fail` other than `restart`, as a clause; else empty."""
+def on_fail(cib: Element, resource: str, operation: str) -> OnFail | None:
+    """Return the `on-fail` that applies to an operation, unless it is the usual `restart`."""
     path = f".//primitive[@id='{resource}']/operations/op[@name='{operation}']"
-    own = [op.get("on-fail") for op in cib.iterfind(f"{path}[@on-fail]")]
-    own += [pair.get("value") for pair in cib.iterfind(f"{path}//nvpair[@name='on-fail']")]
-    default = [pair.get("value") for pair in cib.iterfind(".//op_defaults//*[@name='on-fail']")]
-    place = f"the {operation} of {resource}" if own else "`op_defaults`"
-    for value in own or default:
+    values = [op.get("on-fail", "") for op in cib.iterfind(f"{path}[@on-fail]")]
+    values += [pair.get("value", "") for pair in cib.iterfind(f"{path}//nvpair[@name='on-fail']")]
+    place = f"the {operation} of {resource}"
+    if not values:
+        defaults = cib.iterfind(".//op_defaults//*[@name='on-fail']")
+        values, place = [pair.get("value", "") for pair in defaults], "`op_defaults`"
+    for value in values:
         if value != "restart":
-            return f"{place} has `on-fail={value}`"
-    return ""
+            return OnFail(place, value)
+    return None
 
 
 def _no_recovery(cib: Element, sentence: str) -> Finding | None:
     """The `on-fail` that keeps the cluster from restarting Apache, if there is one."""
-    if cause := on_fail(cib, "WebSite", "monitor"):
+    if option := on_fail(cib, "WebSite", "monitor"):
         command = "crm configure show WebSite type:op_defaults"
-        return Finding(add_cause(sentence, cause), REMOVE_ON_FAIL, command=command)
+        return Finding(add_cause(sentence, option.clause), REMOVE_ON_FAIL, command=command)
     return None
 
 
 def _constrained(node: Node, sentence: str) -> Finding | None:
     """Quote the location constraints of the service, if it has any."""
+    # crmsh wraps a long constraint with backslashes.
     lines = re.sub(r" \\\n\s*", " ", node.run(LOCATIONS).stdout).splitlines()
     cib = pacemaker.cib(node)
-    ids = {one for name in ("WebSite", "ClusterIP") for one in effective.locations(node, cib, name)}
-    quoted = [f"`{line}`" for line in lines if ids.intersection(line.split()[1:2])]
+    ids: set[str] = set()
+    for resource in ("WebSite", "ClusterIP"):
+        ids.update(effective.locations(node, cib, resource))
+    quoted = []
+    for line in lines:
+        words = line.split()  # location ID RESOURCE …
+        if len(words) > 1 and words[1] in ids:
+            quoted.append(f"`{line}`")
     if not quoted:
         return None
     return Finding(
@@ -96,7 +122,7 @@ def where_to_set(cib: Element, name: str, value: str) -> Cause:
 
 def threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
     """Explain what the scheduler would do with Apache after its first and its second failure."""
-    if first != "restarted in place":
+    if first != RESTARTED:
         sentence = f"After one failure, Apache must restart in place, but it would be {first}."
     else:
         sentence = f"After two failures, Apache must move, but it would be {second}."
@@ -241,10 +267,10 @@ def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
         times += [(f"When the service moved to {move.node}", one.nodes) for one in move.doubles]
     when, nodes = times[0]
     sentence = f"{when}, {listed(nodes)} held the virtual IP at the same time."
-    cause = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
-    if "=ignore`" in cause:
+    option = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
+    if option and option.value == "ignore":
         return Finding(
-            add_cause(sentence, cause),
+            add_cause(sentence, option.clause),
             f"{REMOVE_ON_FAIL}, and check that the stop succeeds within its `timeout`",
             command="crm configure show ClusterIP type:op_defaults",
         )
@@ -256,12 +282,13 @@ def _added_at_boot(node: Node) -> Finding:
     places = "/etc/rc.local /etc/network /etc/systemd /etc/cron* /var/spool/cron /usr/local/*bin"
     files = sorted(node.run(f"grep -rlIE %s {places}", pattern).stdout.splitlines())
     where = listed(files) if files else "its own units, /etc/rc.local and /etc/network"
+    command = "systemctl list-unit-files --state=enabled"
+    if files:
+        command = shlex.join(["cat", *files])
     return Finding(
         f"When {node.name} booted, it added the virtual IP, although another node held it.",
         f"only the cluster may add that address; look in {where}, and remove only what adds it",
-        command=shlex.join(["cat", *files])
-        if files
-        else "systemctl list-unit-files --state=enabled",
+        command=command,
     )
 
 
@@ -304,7 +331,7 @@ def prediction(one: Registered, most: float) -> Finding:
         difference = f"but token + consensus alone take {detection:.1f} s"
     else:
         difference = f"which exceeds token + consensus ({detection:.1f} s) by more than {most:g} s"
-    if seconds > 100 * detection:
+    if seconds > 100 * detection:  # so far off that the unit must be wrong
         hint = "corosync prints milliseconds, so convert its values to seconds"
     return Finding(
         f"You predicted a gap of {seconds:.1f} s, {difference}.",

@@ -21,6 +21,11 @@ __all__ = ["Ledger", "missing", "start_over", "trouble"]
 EXPERIMENTS = experiments.EXPERIMENTS
 #: A directive of a module that Debian's Apache does not load by default.
 FILE, LINE = "/etc/apache2/conf-enabled/frames.conf", "Header set X-Frame-Options DENY\n"
+#: The milliseconds that each node beyond the second adds to the token (corosync.conf(5)).
+TOKEN_COEFFICIENT = 650
+#: The numbers in the notebook's own solutions: a monitor's timeout in seconds, the effective token
+#: in ms, and the longer `token` in ms that the last exercise sets.
+USUAL_TIMEOUT, USUAL_EFFECTIVE_TOKEN, USUAL_LONGER_TOKEN = 20, 1650, 1350
 #: Succeeds on a node whose disk has work of this chapter.
 HAS_WORK = IN_CIB + "migration-threshold"
 
@@ -43,18 +48,20 @@ def start_over(lab: Lab) -> None:
 def solutions(settings: Settings) -> dict[str, str]:
     """Our answers for a lab that needs other numbers than the chapter's: a slow or a large one."""
     found = {}
-    timeout = max(settings.token // 1000, 1) * 20
-    if timeout != 20:
+    timeout = max(settings.token // 1000, 1) * USUAL_TIMEOUT
+    if timeout != USUAL_TIMEOUT:
         lines = []
         for option in ("interval 5s", f"timeout {timeout}s"):
             for resource in ("WebSite", "ClusterIP"):
                 lines.append(f"crm configure set {resource}.monitor.{option}")
         found["watch"] = "\n".join(lines)
-    effective_token = settings.token + 650 * (len(settings.identities) - 2)
-    if effective_token != 1650:
+    for_further_nodes = TOKEN_COEFFICIENT * (len(settings.identities) - 2)
+    effective_token = settings.token + for_further_nodes
+    if effective_token != USUAL_EFFECTIVE_TOKEN:
+        # In seconds: the token, a consensus of 1.2 times the token, and the task's time for work.
         found["gap"] = f"expected = {effective_token / 1000:g} + {effective_token * 0.0012:g} + 4"
-    token = 2 * settings.token - 650 * (len(settings.identities) - 2)
-    if token != 1350:
+    token = 2 * settings.token - for_further_nodes
+    if token != USUAL_LONGER_TOKEN:
         found["token"] = (
             f"sed -i 's/token: .*/token: {token}/' /etc/corosync/corosync.conf\n"
             "for node in $OTHERS; do scp /etc/corosync/corosync.conf $node:/etc/corosync/; done\n"

@@ -78,16 +78,21 @@ def _token_circulates(watch: Watch) -> bool:
 
 
 def _entered(
-    watch: Watch, fault: str, facts: Callable[[Watch], Facts], *, goes_on: bool = False
+    watch: Watch, fault: str, find_facts: Callable[[Watch], Facts], *, goes_on: bool = False
 ) -> Facts:
-    """Find these facts, and enter the drill in the ledger if the student has predicted one."""
-    found: Facts = {}
+    """Return `find_facts(watch)`, and enter the drill in the ledger if the student predicted it.
+
+    With `goes_on`, the cell is the second part of the drill `fault`.
+    """
+    facts: Facts = {}
     try:
-        found = facts(watch)
-        return found
+        facts = find_facts(watch)
+        return facts
     finally:  # the drill counts, even if a node could not be asked afterwards
-        if watch.guess and (goes_on or not found or found.keys() & watch.guess.said.keys()):
-            Ledger(watch.lab).enter(fault, watch.guess, watch.history, goes_on=goes_on)
+        if watch.guess:
+            is_about_this_drill = bool(facts.keys() & watch.guess.said.keys())
+            if goes_on or not facts or is_about_this_drill:
+                Ledger(watch.lab).enter(fault, watch.guess, watch.history, goes_on=goes_on)
 
 
 def _banned(watch: Watch) -> Facts:

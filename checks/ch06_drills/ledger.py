@@ -58,12 +58,17 @@ class Row:
     @property
     def mark(self) -> str:
         """✔ if it was right, ✘ for a broken bound, ≠ for a far estimate, a space for none."""
-        return {None: " ", True: "✔", False: "≠" if self.estimate else "✘"}[self.right]
+        if self.right is None:
+            return " "
+        if self.right:
+            return "✔"
+        return "≠" if self.estimate else "✘"
 
     def __str__(self) -> str:
-        bound = "no bound" if self.said is None else f"within {self.said:g} s"
         if self.estimate:
             bound = "no time" if self.said is None else f"about {self.said:g} s"
+        else:
+            bound = "no bound" if self.said is None else f"within {self.said:g} s"
         return (
             f"{self.mark} {self.fault}: predicted {bound}, "
             f"the gap was {self.gap:.1f} s, two holders for {self.double:.1f} s"

@@ -54,7 +54,7 @@ def power_cut(watch: Watch) -> Facts:
     }
 
 
-def power_on(watch: Watch) -> Facts:
+def power_on(watch: Watch[str | None]) -> Facts:
     """`prepared` is the node that served before."""
     why = "Stickiness keeps it there, which spares your users a second outage."
     return {"stays": Fact("Does the service stay?", watch.lab.holder() == watch.prepared, why)}
@@ -103,7 +103,8 @@ def partitioned(watch: Watch) -> Facts:
 
 def quorum_lost(watch: Watch) -> Facts:
     """Only the node that served has power."""
-    holds, why = watch.lab.holder() == watch.home, "The address is a resource like any other."
+    holds = watch.lab.holder() == watch.home
+    why = "The address is a resource like any other."
     return {
         "page": page(watch, "A node without quorum stops its resources."),
         "holds": Fact("Does the last node hold the address?", holds, why),
@@ -130,12 +131,12 @@ def killed_again(watch: Watch) -> Facts:
     }
 
 
-def stayed(watch: Watch, why: str) -> Facts:
+def stayed(watch: Watch[dict[int, int]], why: str) -> Facts:
     """`prepared` has how often each node had joined before the cell."""
     same = token_timeout.joins(corosync.cmap(watch.lab.node(1))) == watch.prepared
     return {"member": Fact("Has every node stayed a member?", same and is_whole(watch), why)}
 
 
-def short_pause(watch: Watch) -> Facts:
+def short_pause(watch: Watch[dict[int, int]]) -> Facts:
     """After a pause that the long token should forgive."""
     return stayed(watch, f"The others give a node up after {watch.detection_time:.2f} s.")

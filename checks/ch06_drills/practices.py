@@ -22,10 +22,11 @@ def in_standby(watch: Watch) -> tuple[bool, str]:
 
 def has_standby(lab: Lab) -> bool:
     """Whether `online` has anything to do."""
-    return any(pacemaker.status(node).standby for node in lab.nodes[:1] if node.answers)
+    first = lab.nodes[0]
+    return first.answers and bool(pacemaker.status(first).standby)
 
 
-def online_again(watch: Watch) -> tuple[bool, str]:
+def online_again(watch: Watch[bool]) -> tuple[bool, str]:
     """The goal of `online`."""
     if standby := pacemaker.status(watch.lab.node(1)).standby:
         return False, f"The cluster still lists {', '.join(standby)} as in standby."
@@ -42,10 +43,9 @@ def before_the_stop(lab: Lab) -> dict[str, str]:
     return {unit: _invocation(lab.node(1), unit) for unit in ("corosync", "pacemaker")}
 
 
-def restarted_cleanly(watch: Watch) -> tuple[bool, str]:
+def restarted_cleanly(watch: Watch[dict[str, str]]) -> tuple[bool, str]:
     """The goal of `services`."""
     node = watch.lab.node(1)
-    assert isinstance(watch.prepared, dict)
     for unit, before in watch.prepared.items():
         if not node.run("systemctl is-active %s", unit).ok:
             return False, f"{unit} does not run on {node.name}, so the cell must also start it."

@@ -147,10 +147,7 @@ def brought_back(lab: Lab, node: Node, peer: Node, settings: str) -> bool:
     `settings` are those of all nodes before it was away. Nothing on its disk is changed.
     """
     with suppress(HalabError):
-        if node_settings(peer) != settings:
-            peer.check_output(
-                "cibadmin --replace --scope nodes --xml-pipe", input=settings.encode()
-            )
+        restore_settings(peer, settings)
         if units.why_down(node):
             units.start(node)
         until.all_ready(lab)

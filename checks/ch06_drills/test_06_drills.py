@@ -96,7 +96,8 @@ def _limit(lab: Lab, cut: Injected) -> float:
 
 def _for_load(work: float) -> float:
     """The seconds that a busy machine gets on top of this work: at most as many again."""
-    return work * min(max(read_load_per_processor() - 1, 0), 1)
+    overload = max(read_load_per_processor() - 1, 0)
+    return work * min(overload, 1)
 
 
 def _longest_timeout(lab: Lab) -> int:
@@ -151,13 +152,10 @@ def test_watched(lab: Lab) -> None:
         known = effective.resources(node, pacemaker.cib(node), node.name)
         found: dict[str, object] = {}
         for name in ("ClusterIP", "WebSite"):
-            seen = (
-                check_monitors(known[name], INTERVAL, timeout)
-                if name in known
-                else "no such resource"
-            )
-            if seen is not True:
-                found[name] = seen
+            if name not in known:
+                found[name] = "no such resource"
+            elif (result := check_monitors(known[name], INTERVAL, timeout)) is not True:
+                found[name] = result
         if "WebSite" not in found:
             needs_met()
         return found
@@ -173,7 +171,7 @@ def test_watched(lab: Lab) -> None:
         command="crm configure show WebSite ClusterIP",
         says=_findings.monitor,
     )
-    # A drill tries Apache's monitor, but none tries that of the address.
+    # A drill tests Apache's monitor. None tests that of the address, so we ask the scheduler.
     first = lab.nodes[0]
     fresh = scheduler.all_restarted(scheduler.unplaced(pacemaker.cib(first)))
     require_recovery(scheduler.graph(first, fresh), "ClusterIP")
@@ -223,16 +221,17 @@ def test_threshold(lab: Lab, cib: Element) -> None:
         where = transition.after({"WebSite": home})["WebSite"]
         if not where:
             return "stopped"
-        return "restarted in place" if where == home else "moved to another node"
+        return _findings.RESTARTED if where == home else _findings.MOVED
 
-    want = {"after one failure": "restarted in place", "after two": "moved to another node"}
-    seen = {"after one failure": after(1), "after two": after(2)}
+    want = {"after one failure": _findings.RESTARTED, "after two": _findings.MOVED}
+    after_first, after_second = after(1), after(2)
+    seen = {"after one failure": after_first, "after two": after_second}
     require(
         seen == want,
         expected=describe(want),
         observed=seen,
         command=f"crm_simulate --live-check --simulate --op-inject {failure}",
-        says=lambda: _findings.threshold(lab.nodes[0], cib, *seen.values()),
+        says=lambda: _findings.threshold(lab.nodes[0], cib, after_first, after_second),
     )
     value = effective.meta(lab.nodes[0], "WebSite", "failure-timeout")
     forgotten = pacemaker.milliseconds(value) / 1000
@@ -500,7 +499,8 @@ def test_expected_gap(lab: Lab) -> None:
         says=lambda: "This lab has no prediction of the gap that a power cut has tested.",
     )
     margins = [one.margin or 0 for one in tried]
-    # A slow lab lengthens the token, and the consensus of 1.2 times that, but no written number.
+    # A slow lab has a longer token, and a consensus of 1.2 times that. The number that a student
+    # has written does not grow with them, so it may fall short by that much.
     longer = 2.2 * (lab.settings.token - lab.settings.token_timeout) / 1000
     require(
         any(-longer < margin <= 5 * _slowness(lab) for margin in margins),
@@ -522,9 +522,12 @@ def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
         tested = one.power_cut is not None and one.power_cut < began
         if one.margin is not None and (tested or not known):
             found.append(one)
-    # Chapters 04 and 05 predict a power cut, too. Older records do not say which one is ours.
+    # Chapters 04 and 05 predict a power cut, too, so we know this chapter's prediction by its
+    # questions. The records of older releases have no questions.
     ours = [one for one in found if {"twice", "stays"} <= set(one.questions)]
-    return ours[-1:] or [one for one in found if not one.questions]
+    if ours:
+        return [ours[-1]]
+    return [one for one in found if not one.questions]
 
 
 @pytest.mark.check(

@@ -3,7 +3,7 @@
 import re
 import shlex
 from collections.abc import Collection
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from halab.cluster import effective, pacemaker, redaction
@@ -24,8 +24,21 @@ from .fence_drill import Drill
 PROPERTIES = "crm configure show type:property"
 PRIMITIVES = "crm configure show type:primitive"
 RESTART = "`device.stop()` and then `device.start()` restore the chapter's configuration"
+#: Lists the unit files and drop-ins that have a `sleep`.
 SLEEPERS = "grep -rl '^[^#]*sleep' /etc/systemd/system /usr/lib/systemd/system/corosync.service"
+#: Prints the properties that decide whether a unit's `sleep` delays corosync.
 UNIT = "systemctl show --property=Type,WantedBy,RequiredBy,ExecStartPre,ExecStart,ExecStartPost %s"
+
+
+@dataclass(frozen=True)
+class StatusQuery:
+    """A request to the fence device `device` for the power state of the node `target`."""
+
+    device: str
+    target: str
+
+    def __str__(self) -> str:
+        return f"{self.device} for {self.target}"
 
 
 def _options(node: Node) -> dict[str, str]:
@@ -78,9 +91,10 @@ def open_key(node: Node, seen: bool | str) -> Finding:
     if seen == "no such file":
         return _no_key(node, key)
     mode, _, owner = str(seen).partition(" ")
-    what, has, needs, tool = ("mode", mode, "600", "chmod")
-    if owner != "root":
-        what, has, needs, tool = ("owner", owner, "root", "chown")
+    if owner == "root":
+        what, has, needs, tool = "mode", mode, "600", "chmod"
+    else:
+        what, has, needs, tool = "owner", owner, "root", "chown"
     return Finding(
         f"On {node.name}, {key} has the {what} {has}, but only root may read it.",
         f"anyone who has the key can switch off every node, so change its {what} to {needs}",
@@ -105,7 +119,10 @@ def no_device(node: Node, targets: list[str]) -> Finding:
         )
     sentence = f"On {node.name}, the fencer has no device that can fence {listed(targets)}."
     cib = pacemaker.cib(node)
-    able = [one for one in devices.values() if any(covers(one, name) for name in targets)]
+    able = []
+    for device in devices.values():
+        if any(covers(device, target) for target in targets):
+            able.append(device)
     for device in able:
         name, show = device.name, f"crm configure show {device.name}"
         if effective.meta(node, name, "target-role").lower() == "stopped":
@@ -141,16 +158,16 @@ def no_device(node: Node, targets: list[str]) -> Finding:
     if not able:
         names = listed(f"`{name}`" for one in devices.values() for name in one.hosts)
         sentence = f"No fence device names {listed(targets)}: your devices know only {names}."
-    has = "; ".join(
-        f"{name} has {listed(_quoted(one.params, 'pcmk_host.*') or ['no `pcmk_host_map`'])}"
-        for name, one in devices.items()
-    )
+    clauses = []
+    for name, device in devices.items():
+        host_parameters = _quoted(device.params, "pcmk_host.*") or ["no `pcmk_host_map`"]
+        clauses.append(f"{name} has {listed(host_parameters)}")
     step = "add a pair `NODE:MACHINE` to the map, or a plain name to the list"
     if any(device.hosts for device in able):
         step = "the name is there, so look at `pcmk_host_check` and at failures of the device"
     return Finding(
         sentence,
-        f"{step}; {has}",
+        f"{step}; {'; '.join(clauses)}",
         "the map is `NODE:MACHINE;NODE:MACHINE`, in quotes, because `;` ends a shell command",
         f"crm configure show {' '.join(devices)}; stonith_admin --list {targets[0]}",
     )
@@ -170,7 +187,8 @@ def covers(device: stonith.Device, node: str) -> bool:
 
 def setting(device: stonith.Device, action: str) -> str:
     """The name of the parameter that replaces an action."""
-    return name if (name := f"pcmk_{action}_action") in device.params else "action"
+    name = f"pcmk_{action}_action"
+    return name if name in device.params else "action"
 
 
 def unwatched(device: stonith.Device) -> Finding | str:
@@ -214,10 +232,10 @@ def wrong_machine(lab: Lab, device: stonith.Device, node: str) -> Finding:
     )
 
 
-def no_status(node: Node, wrong: dict[str, str]) -> Finding:
+def no_status(node: Node, wrong: dict[StatusQuery, str]) -> Finding:
     """Explain the first wrong answer; the keys are `DEVICE for NODE`."""
-    asked, answer = next(iter(wrong.items()))
-    name, _, target = asked.partition(" for ")
+    query, answer = next(iter(wrong.items()))
+    name, target = query.device, query.target
     device = stonith.read_devices(node).get(name)
     if device is None:
         return Finding(
@@ -250,7 +268,9 @@ def _wrong_parameter(lab: Lab, device: stonith.Device, target: str) -> Finding |
         return stonith.read_power_state(node, quick, target) == "on"
 
     names = [name for name in sorted(device.params) if not name.startswith("pcmk_")]
-    for name in names if names and not works(device.params) else []:
+    if not names or works(device.params):
+        return None
+    for name in names:
         if works({key: value for key, value in device.params.items() if key != name}):
             known = re.fullmatch(redaction.HARMLESS, name, re.VERBOSE)
             given = f"{name}={device.params[name]}" if known else name
@@ -273,7 +293,7 @@ def fencing_off(node: Node) -> Finding:
     cause = f"`{name}` is `{options[name]}`"
     sets = pacemaker.cib(node).findall(f".//crm_config/*/nvpair[@name='{name}']/..")
     hint = "you have a fence device now, so switch this cluster property on"
-    if sets[1:]:
+    if len(sets) > 1:
         ids = listed(f"`{one.get('id')}`" for one in sets)
         cause += f" in the one that wins among the property sets {ids}"
         hint = "switch it on in `cib-bootstrap-options`, which wins over the other sets"
@@ -457,12 +477,14 @@ def no_return(lab: Lab, drill: Drill, detection: float) -> Finding:
         f"The others need {detection:.1f} s to notice the loss of {drill.victim}, but after it was "
         f"fenced, its corosync started {drill.late:.1f} s into the boot."
     )
-    for unit, shown in _sleepers(lab.node(drill.victim)).items():
-        command = f"systemctl cat {shlex.quote(unit)}; systemctl is-enabled {shlex.quote(unit)}"
-        if cause := why_no_delay(unit, shown):
-            return cause.explain(sentence, command=command)
-        return Finding(sentence, command=command)
-    return Finding(sentence)
+    sleeping_units = _sleepers(lab.node(drill.victim))
+    if not sleeping_units:
+        return Finding(sentence)
+    unit, properties = next(iter(sleeping_units.items()))
+    command = f"systemctl cat {shlex.quote(unit)}; systemctl is-enabled {shlex.quote(unit)}"
+    if cause := why_no_delay(unit, properties):
+        return cause.explain(sentence, command=command)
+    return Finding(sentence, command=command)
 
 
 def slow_return(node: Node) -> Finding:

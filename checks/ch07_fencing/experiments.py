@@ -87,35 +87,35 @@ def _before_the_real_fence(lab: Lab) -> Before:
 # -- when it is over -------------------------------------------------------------------------------
 
 
-def _returned(watch: Watch) -> bool:
+def _returned(watch: Watch[Before]) -> bool:
     """A machine has lost its power, and is a member again. While it boots, we leave it alone."""
     nodes = [watch.lab.node(name) for name in lost_power(watch)]
     booting = [node for node in nodes if not node.runs("pacemakerd")]
     for node in booting:
-        node.close()  # its connection has died without a word
+        node.close()  # the power cut has left its SSH connection hanging
     return bool(nodes) and not booting and is_whole(watch)
 
 
-def _hurried(watch: Watch) -> bool:
+def _hurried(watch: Watch[Before]) -> bool:
     """As `_returned`, for an experiment whose lesson is not the delay at boot."""
     lost = lost_power(watch)
     peers = [node for node in watch.lab if node.name not in lost]
     for node in map(watch.lab.node, lost):
         if peers and node.placed and not node.runs("corosync") and node.runs("sshd"):
-            node.close()  # its connection has died without a word
+            node.close()  # the power cut has left its SSH connection hanging
             boot_delay.release(node, peers[0])
     return _returned(watch)
 
 
-def _timed_return(watch: Watch) -> bool:
-    seen, node = outcomes.before(watch), watch.lab.node(3)
-    if seen.back_after is None and node.runs("corosync"):
-        seen.back_after = watch.elapsed
+def _timed_return(watch: Watch[Before]) -> bool:
+    node = watch.lab.node(3)
+    if watch.prepared.back_after is None and node.runs("corosync"):
+        watch.prepared.back_after = watch.elapsed
         node.close()
     return _returned(watch)
 
 
-def _failed_over(watch: Watch) -> bool:
+def _failed_over(watch: Watch[Before]) -> bool:
     return watch.server not in (None, watch.home) and _hurried(watch)
 
 
@@ -166,7 +166,7 @@ EXPERIMENTS = {
     "corosync killed": Experiment(
         _look_on_the_first, over=_failed_over, facts=outcomes.killed, undo=remove_cores
     ),
-    # It continues, because in 0.6.0 it shares its prediction with the drill before it.
+    # In the notebooks of release 0.6.0, this cell shares its prediction with the one before it.
     "partition": Experiment(
         _before_the_partition,
         over=has_moved,

@@ -75,7 +75,9 @@ class Drill:
     @property
     def reported(self) -> bool:
         """Whether the cluster says that it has fenced the victim."""
-        return (self.victim, "success") in [(one.target, one.status) for one in self.events]
+        return any(
+            event.target == self.victim and event.status == "success" for event in self.events
+        )
 
     @property
     def unfenced(self) -> str:
@@ -316,22 +318,22 @@ def _cut_off(
         events = fencing.history(survivors[0], since)
         return any(event.target == name and event.status == "success" for event in events)
 
-    # The node cannot release what it holds; only its end helps. Its controller and its fencer run
-    # on.
+    # With its executor frozen, the node cannot stop its resources, so only fencing helps. Its
+    # controller and its fencer keep running.
     victim.check_output("kill -STOP $(pidof pacemaker-execd)")
     # Not faults.partition, which would repair the node: here it must come back by itself.
     with lab.network.dropping(([name], others), (others, [name])):
-        if missing := _missing(f"{name} is fenced", was_fenced) or _missing(
-            f"the machine of {name} is off or restarted",
-            lambda: name in restarted(machines.samples),
-            within="daemon",
-        ):
+        if missing := _missing(f"{name} is fenced", was_fenced):
+            return missing
+        went_off = f"the machine of {name} is off or restarted"
+        if missing := _missing(went_off, lambda: name in restarted(machines.samples), "daemon"):
             return missing
         _say(machines, f"{name} is fenced")
         moved = "another node holds the address"
-        if not (missing := _missing(moved, lambda: lab.holder() not in (None, name))):
-            _say(machines, moved)
-        return missing
+        if missing := _missing(moved, lambda: lab.holder() not in (None, name)):
+            return missing
+        _say(machines, moved)
+        return ""
 
 
 def _wait_for_return(lab: Lab, victim: Node) -> str:

@@ -41,25 +41,19 @@ def look(lab: Lab) -> Before:
     return Before(runs, fencing.clock(lab.node(1)))
 
 
-def before(watch: Watch) -> Before:
-    """What `look` has seen."""
-    assert isinstance(watch.prepared, Before)
-    return watch.prepared
-
-
-def lost_power(watch: Watch) -> list[str]:
+def lost_power(watch: Watch[Before]) -> list[str]:
     """The nodes whose machines have gone off since then, as libvirt sees it."""
-    runs = before(watch).runs
+    runs = watch.prepared.runs
     return [name for name, run in runs.items() if watch.lab.hypervisor.pid(name) != run]
 
 
-def _reported(watch: Watch, target: Node) -> str:
+def _reported(watch: Watch[Before], target: Node) -> str:
     """The latest result for this node in the second node's fencing history."""
-    events = fencing.history(watch.lab.node(2), before(watch).clock)
+    events = fencing.history(watch.lab.node(2), watch.prepared.clock)
     return next((one.status for one in events if one.target == target.name), "nothing")
 
 
-def _has_restarted(watch: Watch, node: Node) -> bool:
+def _has_restarted(watch: Watch[Before], node: Node) -> bool:
     return node.name in lost_power(watch) and node.state == "running"
 
 
@@ -75,15 +69,15 @@ def stranger_refused(watch: Watch) -> Facts:
     return {"other_machine": Fact("May a node switch off the stranger?", False, why)}
 
 
-def quick_restart(watch: Watch) -> Facts:
+def quick_restart(watch: Watch[Before]) -> Facts:
     """A restart without the delay at boot."""
-    back, needed = before(watch).back_after, detection_time(watch.lab)
+    back, needed = watch.prepared.back_after, detection_time(watch.lab)
     seen = "It did not start" if back is None else f"It ran again after {back:.1f} s"
     why = f"{seen}, and token and consensus take {needed:.2f} s."
     return {"too_soon": Fact("Is corosync back too soon?", back is not None and back < needed, why)}
 
 
-def fenced_by_hand(watch: Watch) -> Facts:
+def fenced_by_hand(watch: Watch[Before]) -> Facts:
     """The student's test fence."""
     node = watch.lab.node(3)
     restarted = _has_restarted(watch, node)
@@ -98,7 +92,7 @@ def fenced_by_hand(watch: Watch) -> Facts:
     return facts
 
 
-def really_fenced(watch: Watch) -> tuple[bool, str]:
+def really_fenced(watch: Watch[Before]) -> tuple[bool, str]:
     """The goal of the test fence."""
     node = watch.lab.node(3)
     if node.name not in lost_power(watch):
@@ -125,7 +119,7 @@ def two_holders(watch: Watch) -> Facts:
     return {"two_holders": Fact("Are there ever two holders?", bool(watch.history.doubles), why)}
 
 
-def cut_off(watch: Watch) -> Facts:
+def cut_off(watch: Watch[Before]) -> Facts:
     """The holder was cut off from the others."""
     others = bool(set(lost_power(watch)) - {watch.home})
     why = "A node that is alone has no quorum."
@@ -149,17 +143,18 @@ def device_back(watch: Watch) -> Facts:
     return {"moves_later": Fact("Does the address move now?", moves, why)}
 
 
-def second_level(watch: Watch) -> Facts:
+def second_level(watch: Watch[Before]) -> Facts:
     """A fencing through the topology."""
     fenced = watch.lab.node(3).name in lost_power(watch)
     why = "When one level fails, the fencer tries the next."
     return {"fenced": Fact("Is the node fenced?", fenced, why)}
 
 
-def lie(watch: Watch) -> Facts:
+def lie(watch: Watch[Before]) -> Facts:
     """A fencing through the agent that lies."""
-    told, why = _reported(watch, watch.lab.node(1)), "It records the agent's exit status."
+    result = _reported(watch, watch.lab.node(1))
+    why = "It records the agent's exit status."
     return {
         "holders": _holders(watch, "The cluster takes its agent's word that the old one is off."),
-        "history": Fact("What does the history say?", told, why),
+        "history": Fact("What does the history say?", result, why),
     }

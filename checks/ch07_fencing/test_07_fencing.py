@@ -134,8 +134,11 @@ def test_key(lab: Lab) -> None:
     working: set[str] = set()
 
     def listed(node: Node) -> list[str]:
-        if node.run(PORT_TAKEN).ok:  # `status` finds that mistake; here the key alone must do
-            return want if any(_key(node) == _key(lab[name]) for name in set(working)) else []
+        if node.run(PORT_TAKEN).ok:
+            # We cannot ask from this node, and the check `status` reports why. Here it is enough
+            # that the node has the same key as one that works.
+            has_good_key = any(_key(node) == _key(lab[name]) for name in set(working))
+            return want if has_good_key else []
         result = node.run("fence_xvm -o list -t 5 -k %s", stonith.find_key_file(node), timeout=20)
         if result.status == NOT_FOUND:
             raise Unobserved(f"{node.name} has fence_xvm", "it is not installed")
@@ -144,8 +147,8 @@ def test_key(lab: Lab) -> None:
             needs_met()
             return sorted(line.split()[0] for line in result.stdout.splitlines() if line.strip())
         working.discard(node.name)
-        said = (result.stdout + result.stderr).strip().splitlines()
-        return said[:1] or [f"exit status {result.status}"]
+        errors = (result.stdout + result.stderr).strip().splitlines()
+        return [errors[0] if errors else f"exit status {result.status}"]
 
     # fence_xvm fails after 5 s if the monitor asks at the same time: leave time for a second try.
     require_on_every_node(
@@ -220,7 +223,9 @@ def _hard_to_guess(node: Node) -> bool | str:
     size, packed = map(int, node.check_output(SIZES, key, key).split())
     if size < KEY_SIZE:
         return f"{size} bytes"
-    return packed >= KEY_SIZE // 2 or "bytes that repeat"
+    if packed < KEY_SIZE // 2:
+        return "bytes that repeat"
+    return True
 
 
 @pytest.mark.check(
@@ -306,10 +311,12 @@ def _seldom_watched(node: Node) -> dict[str, str]:
     known = effective.resources(node, pacemaker.cib(node), node.name)
     devices = [name for name, one in known.items() if one.agent.startswith("stonith:")]
     found = {}
-    for name in ["Fencing"] if "Fencing" in devices else devices:
-        for monitor in known[name].monitors[:1]:
-            if monitor.interval > INTERVAL:
-                found[name] = f"every {monitor.interval // 1000} s"
+    if "Fencing" in devices:
+        devices = ["Fencing"]
+    for name in devices:
+        monitors = known[name].monitors  # the most frequent one comes first
+        if monitors and monitors[0].interval > INTERVAL:
+            found[name] = f"every {monitors[0].interval // 1000} s"
     return found
 
 
@@ -339,10 +346,11 @@ def test_own_machine(lab: Lab) -> None:
         command="crm configure show Fencing; fence_xvm -o list",
         says=lambda: _findings.wrong_machine(lab, *mistaken[0]),
     )
-    for device in filter(host_maps.has_commas, devices.values()):  # the drills decide
-        warning = Mismatch("`;` between the pairs", device.params["pcmk_host_map"])
-        warning.harmless = True
-        raise warning.explain(host_maps.explain_commas, device)
+    for device in devices.values():
+        if host_maps.has_commas(device):  # only a warning: the drills show whether the map works
+            warning = Mismatch("`;` between the pairs", device.params["pcmk_host_map"])
+            warning.harmless = True
+            raise warning.explain(host_maps.explain_commas, device)
 
 
 @pytest.mark.check(
@@ -357,15 +365,17 @@ def test_status(lab: Lab) -> None:
     """From every node, the devices report that every other node is powered on"""
     able: set[str] = set()
 
-    def wrong(node: Node) -> dict[str, str]:
+    def wrong(node: Node) -> dict[_findings.StatusQuery, str]:
         powers = _powers(node)
         if all(map(_can_fence, powers.values())):
             able.add(node.name)
         if len(able) == len(lab.nodes):
             needs_met()
-        found: dict[str, str] = {}
-        for other, answers in powers.items():
-            found |= {f"{name} for {other}": said for name, said in answers.items() if said != "on"}
+        found = {}
+        for target, answers in powers.items():
+            for device, answer in answers.items():
+                if answer != "on":
+                    found[_findings.StatusQuery(device, target)] = answer
         if found and not node.run(PORT_TAKEN).ok and not _is_answered(node):
             raise Unobserved(f"the device answers {node.name}", "no answer, even by hand")
         return found
@@ -398,8 +408,10 @@ def _powers(node: Node) -> dict[str, dict[str, str]]:
                 answer = "a device that is not configured would be asked"
             elif name in silent:
                 answer = stonith.SILENT
-            elif (answer := stonith.read_power_state(node, devices[name], other)) == stonith.SILENT:
-                silent.add(name)
+            else:
+                answer = stonith.read_power_state(node, devices[name], other)
+                if answer == stonith.SILENT:  # another question would only wait for its timeout
+                    silent.add(name)
             found.setdefault(other, {})[name] = answer
     return found
 

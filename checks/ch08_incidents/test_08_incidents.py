@@ -13,6 +13,7 @@ from . import chapter_08
 HINT = "run the cell that starts this incident, then your repair, then `halab.incident.check()`"
 MORE = "`halab.incident.hint()` gives three hints; a start with another seed does not count"
 READ = "the chapter, The method"
+#: In the stored answer, this precedes the reason why an attempt has no verdict.
 UNJUDGED = "the last check of this incident could not judge the repair: "
 
 

@@ -8,6 +8,9 @@ from halab.lab.node import Node
 from ..common.facts import STARTS_APACHE, search_boot_scripts
 from .chapter_09 import Specification
 
+#: What is wrong with a resource that the cluster lacks.
+NO_SUCH_RESOURCE = "no such resource"
+
 
 def unmet(item: int, seen: str) -> str:
     """A sentence for a clause that says what happened."""
@@ -38,7 +41,7 @@ def identity(where: str, seen: dict[str, object], name: str) -> str:
 
 def resource(name: str, wrong: str) -> str:
     """What is wrong with one of the two resources."""
-    if wrong == "no such resource":
+    if wrong == NO_SUCH_RESOURCE:
         return f"The cluster has no resource called `{name}`."
     return f"The resource `{name}` exists, but {wrong}."
 
@@ -61,6 +64,6 @@ def page(seen: dict[str, Any], spec: Specification) -> str:
 
 def stray(node: Node, _: object) -> str:
     """An Apache that does not follow the address."""
-    for starter in search_boot_scripts(node, STARTS_APACHE):
-        return f"On {node.name}, {starter} starts Apache at boot, wherever the address is."
+    if starters := search_boot_scripts(node, STARTS_APACHE):
+        return f"On {node.name}, {starters[0]} starts Apache at boot, wherever the address is."
     return f"Apache runs on {node.name}, which does not have the address."

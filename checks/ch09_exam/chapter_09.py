@@ -1,7 +1,6 @@
 """The exam's specification. The notebook shows it, and the checks read it."""
 
 import random
-import re
 import secrets
 from dataclasses import dataclass
 from ipaddress import IPv4Address
@@ -20,28 +19,11 @@ from halab.lab.lab import Lab
 #: Where the first node gets the key of the fence device.
 KEY = "/root/fence_xvm.key"
 CUSTOMERS = "archive billing catalog clinic library museum payroll portal shop tickets".split()
-TEXT = """\
-Specification: the site of the {s.cluster} team
-
- 1. All nodes form one cluster called `{s.cluster}`. Each node has one vote. Nodes without quorum
-    run no resource.
- 2. The nodes encrypt and authenticate the cluster's traffic.
- 3. The cluster manages and monitors two resources: the address `{s.address_resource}`, and the
-    Apache server `{s.web_resource}`.
- 4. Clients get the page at `{s.url}` from exactly one node. The page names that
-    node, and no other.
- 5. Apache runs only where the address is. It starts after the address, and stops before it.
- 6. When all nodes start together, the site runs on {s.preferred}.
- 7. If Apache dies, {crash}.
-    The page is back within {s.outage} s, whenever that happens.
- 8. If the serving node loses its power, the page is back within {s.outage} s.
- 9. When {s.preferred} returns after a failure, {failback}.
-10. A node that stops answering is fenced before another takes over. Two nodes never hold the
-    address. A fenced node returns by itself. Every node can serve.
-11. After a power failure of the whole site, everything starts by itself, with no failed action.
-
-The fence device answers `fence_xvm`, and knows each machine by its node's name. Its key is in
-`{key}` on the first node. `apt-get install` gives you crmsh or pcs."""
+#: The last paragraph of every specification.
+CLOSING = (
+    "The fence device answers `fence_xvm`, and knows each machine by its node's name. Its key is "
+    f"in `{KEY}` on the first node. `apt-get install` gives you crmsh or pcs."
+)
 
 
 @dataclass(frozen=True)
@@ -63,12 +45,41 @@ class Specification:
         """Where clients get the page."""
         return f"http://{self.address}:{self.port}/"
 
-    def __str__(self) -> str:
+    @property
+    def title(self) -> str:
+        """The heading above the requirements."""
+        return f"Specification: the site of the {self.cluster} team"
+
+    @property
+    def requirements(self) -> list[str]:
+        """The text of each item. The checks name an item by its number, from 1 on."""
         crash = "the site moves to another node, and stays there until a cleanup"
         if not self.moves_after_crash:
             crash = "the cluster starts it again on the same node"
         failback = "the site moves back to it" if self.failback else "the site stays where it is"
-        return TEXT.format(s=self, crash=crash, failback=failback, key=KEY)
+        return [
+            f"All nodes form one cluster called `{self.cluster}`. Each node has one vote. Nodes "
+            "without quorum run no resource.",
+            "The nodes encrypt and authenticate the cluster's traffic.",
+            "The cluster manages and monitors two resources: the address "
+            f"`{self.address_resource}`, and the Apache server `{self.web_resource}`.",
+            f"Clients get the page at `{self.url}` from exactly one node. The page names that "
+            "node, and no other.",
+            "Apache runs only where the address is. It starts after the address, and stops before "
+            "it.",
+            f"When all nodes start together, the site runs on {self.preferred}.",
+            f"If Apache dies, {crash}. The page is back within {self.outage} s, whenever that "
+            "happens.",
+            f"If the serving node loses its power, the page is back within {self.outage} s.",
+            f"When {self.preferred} returns after a failure, {failback}.",
+            "A node that stops answering is fenced before another takes over. Two nodes never hold "
+            "the address. A fenced node returns by itself. Every node can serve.",
+            "After a power failure of the whole site, everything starts by itself, with no failed "
+            "action.",
+        ]
+
+    def __str__(self) -> str:
+        return formatted(self).plain(text_layout.WIDTH)
 
 
 def specification(settings: Settings) -> Specification:
@@ -92,13 +103,11 @@ def specification(settings: Settings) -> Specification:
 
 
 def formatted(spec: Specification) -> text_layout.Text:
-    """The specification with its numbered list."""
-    title, items, end = str(spec).split("\n\n")
-    blocks = [("title", title)]
-    for item in re.split(r"\n(?= ?\d+\. )", items):
-        number, _, text = item.partition(". ")
-        blocks.append(("item", f"{number}. {' '.join(text.split())}"))
-    return text_layout.Text(blocks + text_layout.lay_out_prose(end).blocks)
+    """Lay out a specification for a notebook: its title, a numbered list, and the closing words."""
+    blocks = [("title", spec.title)]
+    for number, requirement in enumerate(spec.requirements, 1):
+        blocks.append(("item", f"{number:2}. {requirement}"))
+    return text_layout.Text(blocks + text_layout.lay_out_prose(CLOSING).blocks)
 
 
 def begun(lab: Lab) -> bool:

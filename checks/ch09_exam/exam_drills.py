@@ -120,7 +120,9 @@ class Site:
             killed = probe.clock
             ended = probe.page_returns(killed)
         # With `on-fail=standby`, the victim is not ready before the cleanup.
-        server = (self._last_server("fact") or self.server()) if ended else None
+        server = None
+        if ended:
+            server = self._last_server("fact") or self.server()
         found = probe.outage(victim, server, ended=ended)
         found = replace(found, unnoticed=self._unnoticed(victim, begun))
         self._clean_up()
@@ -159,9 +161,8 @@ class Site:
             return None
         if self._only_sleep(booting):
             with suppress(HalabError):
-                boot_delay.release_and_await_boot(
-                    booting, next(one for one in self.lab if one is not booting)
-                )
+                peer = next(node for node in self.lab if node is not booting)
+                boot_delay.release_and_await_boot(booting, peer)
         if self.spec.failback:  # an idle cluster may still wait for a node attribute
             wait_for(lambda: self.server() == booting.name, "resource", every=FAST_POLL)
         if server := self._last_server("election"):

@@ -58,10 +58,12 @@ class WhatIfs:
     def address_fails(self) -> str:
         """Apache must stop first, also if the address starts again on the same node."""
         address, web = self.spec.address_resource, self.spec.web_resource
-        for monitor in self.heeded(address) if self.places.get(address) else []:
+        if not self.places.get(address):
+            return ""
+        for monitor in self.heeded(address):
             done = scheduler.simulate(self.node, self.cib, *self._failure(address, monitor))
-            stops = (address, "stop") in [(one.resource, one.task) for one in done.operations]
-            if stops and not done.in_order((web, "stop"), (address, "stop")):
+            address_stops = _has_operation(done, address, "stop")
+            if address_stops and not done.in_order((web, "stop"), (address, "stop")):
                 return "when the address fails and restarts, Apache does not stop first"
         return ""
 
@@ -93,7 +95,9 @@ class WhatIfs:
                 place = scheduler.simulate(self.node, state).after({web: place})[web]
                 state = scheduler.carried_out(self.node, state)
             state = _with_rules_of(self.cib, state)
-            for when in times if place else []:
+            if not place:
+                continue
+            for when in times:
                 after = scheduler.simulate(self.node, state, *when).after({web: place})[web]
                 if (after == preferred) != self.spec.failback:
                     does = "stay there" if self.spec.failback else "move back"
@@ -116,9 +120,13 @@ class WhatIfs:
         leaving = scheduler.shutting_down(self.cib, home)
         scheduler.set_option(leaving, "stonith-enabled", "false")
         done = scheduler.simulate(self.node, leaving, "--op-inject", f"{address}_stop_0@{home}=1")
-        if (address, "start") in [(one.resource, one.task) for one in done.operations]:
+        if _has_operation(done, address, "start"):
             return f"if the address fails to stop on {home}, another node starts it all the same"
         return ""
+
+
+def _has_operation(transition: scheduler.Transition, resource: str, task: str) -> bool:
+    return any(op.resource == resource and op.task == task for op in transition.operations)
 
 
 def _with_rules_of(rules: Element, state: Element) -> Element:

@@ -38,6 +38,8 @@ from .exam_what_ifs import WhatIfs
 FAULTS = ("killed", "cut", "crashes", "black_out")
 #: The agents of Debian's packages that can manage an address, and those that can manage Apache.
 FOR_ADDRESS, FOR_APACHE = ("IPaddr2", "IPaddr", "anything"), ("apache", "anything")
+#: The only mistake of item 3 with which the later items can still be checked.
+NOT_MONITORED = "it is not monitored"
 
 
 def item(number: int, points: int, *needs: str) -> pytest.MarkDecorator:
@@ -163,8 +165,9 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         ),
     )
     first = lab.nodes[0]
-    alone = scheduler.without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
-    started = set(scheduler.simulate(first, alone).after({})) - set(pacemaker.status(first).devices)
+    without_quorum = scheduler.without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
+    started = set(scheduler.simulate(first, without_quorum).after({}))
+    started -= set(pacemaker.status(first).devices)  # a fence device needs no quorum
     require(
         not started,
         expected="nodes without quorum run no resource",
@@ -209,10 +212,8 @@ def _misfit(node: Node, resource: effective.Resource, fitting: tuple[str, ...]) 
 def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
     """The cluster manages and monitors both resources, under their names"""
     first = lab.nodes[0]
-    known, unmanaged = (
-        effective.resources(first, cib, first.name),
-        pacemaker.status(first).unmanaged,
-    )
+    known = effective.resources(first, cib, first.name)
+    unmanaged = pacemaker.status(first).unmanaged
     address, web = spec.address_resource, spec.web_resource
     # The resources that plainly do each job, whatever their names are.
     doing = {
@@ -222,7 +223,7 @@ def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
     wrong = {}
     for name, job, fitting in ((address, "the address", FOR_ADDRESS), (web, "Apache", FOR_APACHE)):
         if name not in known:
-            wrong[name] = "no such resource"
+            wrong[name] = _findings.NO_SUCH_RESOURCE
         elif _misfit(first, known[name], fitting):
             wrong[name] = f"its agent {known[name].agent} does not manage {job}"
         elif doing[name] and name not in doing[name]:
@@ -230,8 +231,8 @@ def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
         elif name in unmanaged:
             wrong[name] = "it is not managed"
         elif not known[name].monitors:
-            wrong[name] = "it is not monitored"
-    if set(wrong.values()) <= {"it is not monitored"}:
+            wrong[name] = NOT_MONITORED
+    if set(wrong.values()) <= {NOT_MONITORED}:
         needs_met()
     # For Apache, item 7 says what must follow a failure.
     if address not in wrong and not WhatIfs(lab, spec, cib).heeded(address):
