@@ -1,4 +1,8 @@
-"""What the checks of chapter 06 say after a failure. All questions to a node only read."""
+"""Explain why a check of chapter 06 has failed.
+
+`test_06_drills.py` calls these functions only after a failure. Their commands change nothing on a
+node.
+"""
 
 import re
 import shlex
@@ -43,7 +47,7 @@ class OnFail:
 # -- the configuration -----------------------------------------------------------------------------
 
 
-def monitor(_: Node, problems: dict[str, object]) -> Finding | None:
+def explain_monitor(_: Node, problems: dict[str, object]) -> Finding | None:
     """Explain the first of `problems`, which has resource -> what is wrong with its monitor."""
     resource, problem = next(iter(problems.items()))
     if not isinstance(problem, Problem):
@@ -58,7 +62,7 @@ def monitor(_: Node, problems: dict[str, object]) -> Finding | None:
     )
 
 
-def on_fail(cib: Element, resource: str, operation: str) -> OnFail | None:
+def find_unusual_on_fail(cib: Element, resource: str, operation: str) -> OnFail | None:
     """Return the `on-fail` that applies to an operation, unless it is the usual `restart`."""
     path = f".//primitive[@id='{resource}']/operations/op[@name='{operation}']"
     values = [op.get("on-fail", "") for op in cib.iterfind(f"{path}[@on-fail]")]
@@ -73,16 +77,16 @@ def on_fail(cib: Element, resource: str, operation: str) -> OnFail | None:
     return None
 
 
-def _no_recovery(cib: Element, sentence: str) -> Finding | None:
-    """The `on-fail` that keeps the cluster from restarting Apache, if there is one."""
-    if option := on_fail(cib, "WebSite", "monitor"):
+def _explain_on_fail(cib: Element, sentence: str) -> Finding | None:
+    """Add to `sentence` the `on-fail` that keeps Apache from restarting; None without one."""
+    if option := find_unusual_on_fail(cib, "WebSite", "monitor"):
         command = "crm configure show WebSite type:op_defaults"
         return Finding(add_cause(sentence, option.clause), REMOVE_ON_FAIL, command=command)
     return None
 
 
-def _constrained(node: Node, sentence: str) -> Finding | None:
-    """Quote the location constraints of the service, if it has any."""
+def _explain_constraints(node: Node, sentence: str) -> Finding | None:
+    """Add to `sentence` the location constraints of the service; None if it has none."""
     # crmsh wraps a long constraint with backslashes.
     lines = re.sub(r" \\\n\s*", " ", node.run(LOCATIONS).stdout).splitlines()
     cib = pacemaker.cib(node)
@@ -104,7 +108,7 @@ def _constrained(node: Node, sentence: str) -> Finding | None:
     )
 
 
-def where_to_set(cib: Element, name: str, value: str) -> Cause:
+def find_where_to_set(cib: Element, name: str, value: str) -> Cause:
     """Return why a meta attribute of WebSite has this wrong or empty value, and where to set it."""
     pair = f"nvpair[@name='{name}']"
     step = "set the task's value in `rsc_defaults`"
@@ -120,25 +124,28 @@ def where_to_set(cib: Element, name: str, value: str) -> Cause:
     return Cause(f"WebSite has no `{name}`", f"set `{name}` in `rsc_defaults`, which {has}")
 
 
-def threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
-    """Explain what the scheduler would do with Apache after its first and its second failure."""
+def explain_threshold(node: Node, cib: Element, first: str, second: str) -> Finding:
+    """Explain a wrong reaction to failures of Apache.
+
+    `first` and `second` say what the scheduler would do after one failure, and after two.
+    """
     if first != RESTARTED:
         sentence = f"After one failure, Apache must restart in place, but it would be {first}."
     else:
         sentence = f"After two failures, Apache must move, but it would be {second}."
-    if found := _no_recovery(cib, sentence):
-        return found
+    if finding := _explain_on_fail(cib, sentence):
+        return finding
     value = effective.meta(node, "WebSite", "migration-threshold")
     if value != "2":
-        return where_to_set(cib, "migration-threshold", value).explain(
+        return find_where_to_set(cib, "migration-threshold", value).explain(
             sentence,
             "`crm configure rsc_defaults migration-threshold=2`",
             DEFAULTS,
         )
-    return _constrained(node, sentence) or Finding(sentence, command="crm configure show")
+    return _explain_constraints(node, sentence) or Finding(sentence, command="crm configure show")
 
 
-def failure_timeout(cib: Element, value: str, longest: float) -> Finding:
+def explain_failure_timeout(cib: Element, value: str, longest: float) -> Finding:
     """Explain a wrong `failure-timeout`; `longest` is the longest timeout of an operation, in s."""
     seconds = pacemaker.milliseconds(value) / 1000
     forgets = f"the cluster forgets a failure of WebSite after {seconds:g} s"
@@ -148,40 +155,47 @@ def failure_timeout(cib: Element, value: str, longest: float) -> Finding:
         sentence = f"A single operation may take {longest:g} s, but {forgets}."
     else:
         sentence = f"The cluster keeps a failure of WebSite for more than a day ({seconds:g} s)."
-    return where_to_set(cib, "failure-timeout", value).explain(
+    return find_where_to_set(cib, "failure-timeout", value).explain(
         sentence,
         "`crm configure rsc_defaults failure-timeout=10min`; a number without a unit means seconds",
         f"{DEFAULTS} type:op_defaults",
     )
 
 
-def _token_in_file(node: Node) -> str:
+def _read_token_in_file(node: Node) -> str:
     return dict(read_section(node, "totem")).get("token", "")
 
 
-def token(node: Node, seen: str, low: float, high: float) -> Finding:
-    """Explain why token + consensus, which is `seen`, lies outside these limits (s)."""
+def explain_token(node: Node, total: str, low: float, high: float) -> Finding:
+    """Explain why token + consensus is not between `low` and `high` seconds.
+
+    `total` is the sum on this node, in words.
+    """
     cmap = corosync.cmap(node)
-    short = sum(corosync.timeouts(cmap)) / 1000 < low
-    limit = f"below the minimum of {low:g} s" if short else f"above the limit of {high:g} s"
-    sentence = f"On {node.name}, token + consensus is {seen}, which is {limit}."
-    files = {one.name: _token_in_file(one) for one in node.lab}
-    own = files[node.name]
+    is_short = sum(corosync.timeouts(cmap)) / 1000 < low
+    limit = f"below the minimum of {low:g} s" if is_short else f"above the limit of {high:g} s"
+    sentence = f"On {node.name}, token + consensus is {total}, which is {limit}."
+    tokens_in_files = {member.name: _read_token_in_file(member) for member in node.lab}
+    token_in_file = tokens_in_files[node.name]
     command = f"grep -E 'token|consensus' {corosync.file_read(node)}; {TIMEOUTS}"
-    if len(set(files.values())) > 1:
-        values = listed(f"{value or 'missing'} on {name}" for name, value in files.items())
+    if len(set(tokens_in_files.values())) > 1:
+        values = listed(
+            f"{value or 'missing'} on {name}" for name, value in tokens_in_files.items()
+        )
         sentence = f"{sentence.rstrip('.')}, and `token` in corosync.conf is {values}."
         hint = "copy the right file to all nodes, and reload corosync"
         return Finding(sentence, hint, "`scp` the file, then `corosync-cfgtool -R`", command)
-    if own and own != cmap.get("totem.token"):
-        sentence = add_cause(sentence, f"corosync has not loaded `token: {own}` from its file")
+    if token_in_file and token_in_file != cmap.get("totem.token"):
+        sentence = add_cause(
+            sentence, f"corosync has not loaded `token: {token_in_file}` from its file"
+        )
         more = "`corosync-cfgtool -R`; read its errors"
         return Finding(sentence, "reload corosync", more, command)
     effective_token, consensus = corosync.timeouts(cmap)
-    says = f"`token: {own}`" if own else "the default"
+    setting = f"`token: {token_in_file}`" if token_in_file else "the default"
     hint = (
-        f"with {says}, the effective token is {effective_token} ms, and consensus adds "
-        f"{consensus} ms; {'raise' if short else 'lower'} {RELOAD}"
+        f"with {setting}, the effective token is {effective_token} ms, and consensus adds "
+        f"{consensus} ms; {'raise' if is_short else 'lower'} {RELOAD}"
     )
     more = (
         "by default, the sum for three nodes is 2.2 times (token + 650 ms), so `token: 1000` "
@@ -193,26 +207,30 @@ def token(node: Node, seen: str, low: float, high: float) -> Finding:
 # -- the drills ------------------------------------------------------------------------------------
 
 
-def not_restarted(cib: Element, killed: Injected, gap: str) -> Finding | str:
+def explain_late_restart(cib: Element, killed: Injected, gap: str) -> Finding | str:
     """Explain a late page after Apache was killed; `gap` says how late."""
     sentence = f"After the check killed Apache on {killed.victim}, clients got {gap}."
-    return _no_recovery(cib, sentence) or sentence
+    return _explain_on_fail(cib, sentence) or sentence
 
 
-def late_page(lab: Lab, cut: Cut, limit: float, longest_detection: float) -> Finding:
+def explain_late_page(lab: Lab, cut: Cut, limit: float, longest_detection: float) -> Finding:
     """Explain a gap above `limit` after a power cut. Times are in seconds."""
-    one = cut.measured
+    measured = cut.measured
     if cut.unserved:
-        sentence = f"After {one.victim} lost its power, {cut.successor} did not serve the page."
-        return unserved(lab, sentence, cut.unserved)
+        sentence = (
+            f"After {measured.victim} lost its power, {cut.successor} did not serve the page."
+        )
+        return explain_unserved(lab, sentence, cut.unserved)
     sentence = (
-        f"After {one.victim} lost its power, the page was gone for {one.gap:.1f} s, "
+        f"After {measured.victim} lost its power, the page was gone for {measured.gap:.1f} s, "
         f"but the limit is {limit:.1f} s."
     )
-    if one.detection > longest_detection:
-        hint = f"token + consensus alone take {one.detection:.1f} s; lower {RELOAD}"
+    if measured.detection > longest_detection:
+        hint = f"token + consensus alone take {measured.detection:.1f} s; lower {RELOAD}"
         return Finding(sentence, hint, command=TIMEOUTS)
-    parts = f"token + consensus took {one.detection:.1f} s, and the starts {one.start:.1f} s"
+    parts = (
+        f"token + consensus took {measured.detection:.1f} s, and the starts {measured.start:.1f} s"
+    )
     return Finding(
         sentence,
         f"{parts}; watch in `crm_mon` which step of a takeover is late",
@@ -220,10 +238,10 @@ def late_page(lab: Lab, cut: Cut, limit: float, longest_detection: float) -> Fin
     )
 
 
-def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
-    """The next step for a reason that `spares.why_unserved` gave."""
+def explain_unserved(lab: Lab, sentence: str, reason: str) -> Finding:
+    """Add the cause and the next step to `sentence`, for a reason from `spares.await_serving`."""
     if reason in (spares.NO_ADDRESS, spares.NO_APACHE):
-        return _constrained(lab.nodes[0], sentence) or Finding(sentence)
+        return _explain_constraints(lab.nodes[0], sentence) or Finding(sentence)
     if reason == spares.NO_ANSWER:
         return Finding(
             sentence,
@@ -239,35 +257,39 @@ def unserved(lab: Lab, sentence: str, reason: str) -> Finding:
     return Finding(sentence, f"{step}, and check again", command="journalctl --priority warning")
 
 
-def no_takeover(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
+def explain_no_takeover(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
     """Explain the first node that did not serve in its turn."""
     for cut in cuts:
         when = f"While {cut.measured.victim} had no power"
         if cut.unserved:
-            return unserved(lab, f"{when}, {cut.successor} did not serve the page.", cut.unserved)
+            return explain_unserved(
+                lab, f"{when}, {cut.successor} did not serve the page.", cut.unserved
+            )
         if strangers := sorted(cut.servers - {cut.measured.victim, cut.successor}):
             return Finding(
                 f"{when}, pages came from {listed(strangers)}, but {cut.successor} had to serve."
             )
     move = next(move for move in moves if move.unserved)
     sentence = f"After a reboot, {move.node} did not serve the page when its turn came."
-    return unserved(lab, sentence, move.unserved)
+    return explain_unserved(lab, sentence, move.unserved)
 
 
-def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
+def explain_two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
     """Explain the first time at which several nodes held the address."""
-    times = []
+    occasions = []
     for cut in cuts:
         victim = cut.measured.victim
         for double in cut.measured.doubles:
             if victim in double.nodes and double.start >= cut.powered_on:
-                return _added_at_boot(lab.node(victim))
-            times.append((f"After {victim} lost its power", double.nodes))
+                return _explain_address_at_boot(lab.node(victim))
+            occasions.append((f"After {victim} lost its power", double.nodes))
     for move in moves:
-        times += [(f"When the service moved to {move.node}", one.nodes) for one in move.doubles]
-    when, nodes = times[0]
+        occasions += [
+            (f"When the service moved to {move.node}", double.nodes) for double in move.doubles
+        ]
+    when, nodes = occasions[0]
     sentence = f"{when}, {listed(nodes)} held the virtual IP at the same time."
-    option = on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
+    option = find_unusual_on_fail(pacemaker.cib(lab.nodes[0]), "ClusterIP", "stop")
     if option and option.value == "ignore":
         return Finding(
             add_cause(sentence, option.clause),
@@ -277,7 +299,8 @@ def two_holders(lab: Lab, cuts: list[Cut], moves: list[Move]) -> Finding:
     return Finding(sentence)
 
 
-def _added_at_boot(node: Node) -> Finding:
+def _explain_address_at_boot(node: Node) -> Finding:
+    """Explain a node that adds the virtual IP at boot, and name the files that may do it."""
     pattern = f"{node.lab.virtual_ip}|ip (-4 )?a(ddr|ddress)? add"
     places = "/etc/rc.local /etc/network /etc/systemd /etc/cron* /var/spool/cron /usr/local/*bin"
     files = sorted(node.run(f"grep -rlIE %s {places}", pattern).stdout.splitlines())
@@ -292,11 +315,11 @@ def _added_at_boot(node: Node) -> Finding:
     )
 
 
-def absent(node: Node, reason: str) -> Finding:
-    """The next step for a reason that `spares.why_absent` gave."""
+def explain_absent_node(node: Node, reason: str) -> Finding:
+    """Explain a node that has not come back, for a reason from `spares.await_return`."""
     sentence = f"After a power cut, {node.name} {reason.rstrip('.')}."
-    if found := explain_boot_obstacle(sentence, reason):
-        return found
+    if finding := explain_boot_obstacle(sentence, reason):
+        return finding
     command = "grep -rH '^[^#]*PCMK_node_start_state.*standby' /etc/default /etc/systemd/system"
     if node.answers and (lines := node.run(command).stdout.splitlines()):
         file, _, setting = lines[0].partition(":")
@@ -305,27 +328,27 @@ def absent(node: Node, reason: str) -> Finding:
     return Finding(sentence)
 
 
-def moved_again(node: Node, cut: Cut) -> Finding:
+def explain_second_move(node: Node, cut: Cut) -> Finding:
     """Explain why the service did not stay on the successor."""
     sentence = (
         f"When {cut.measured.victim} was back, clients had a second outage: the service did not "
         f"stay on {cut.successor}."
     )
-    return _constrained(node, sentence) or Finding(sentence)
+    return _explain_constraints(node, sentence) or Finding(sentence)
 
 
-def failed(lab: Lab, cuts: list[Cut], failure: str) -> Finding | str:
+def explain_failed_operation(lab: Lab, cuts: list[Cut], failure: str) -> Finding | str:
     """Explain an operation that failed during the power cuts."""
     sentence = f"During the power cuts, an operation failed: `{failure}`."
     for cut in cuts:
         if cut.unserved and cut.successor in failure:
-            return unserved(lab, sentence, cut.unserved)
+            return explain_unserved(lab, sentence, cut.unserved)
     return sentence
 
 
-def prediction(one: Registered, most: float) -> Finding:
+def explain_prediction(prediction: Registered, most: float) -> Finding:
     """Explain a predicted gap that is not above token + consensus by at most `most` seconds."""
-    seconds, detection = one.seconds or 0, one.detection or 0
+    seconds, detection = prediction.seconds or 0, prediction.detection or 0
     hint = "add token, consensus, and the task's time for the decision and the starts"
     if seconds <= detection:
         difference = f"but token + consensus alone take {detection:.1f} s"

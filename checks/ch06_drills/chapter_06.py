@@ -1,4 +1,7 @@
-"""What chapter 06 does behind its cells."""
+"""The code behind the cells of chapter 06: its hooks, and the fault of its diagnosis.
+
+The notebook has this module as `tools`.
+"""
 
 from contextlib import suppress
 
@@ -31,7 +34,7 @@ HAS_WORK = IN_CIB + "migration-threshold"
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """The migration threshold, unless there is one."""
+    """Return what the cluster lacks of this chapter's result, the migration threshold."""
     limit = effective.meta(lab.nodes[0], "WebSite", "migration-threshold")
     return {} if limit else {"WebSite": "has no migration-threshold"}
 
@@ -46,35 +49,38 @@ def start_over(lab: Lab) -> None:
 
 
 def solutions(settings: Settings) -> dict[str, str]:
-    """Our answers for a lab that needs other numbers than the chapter's: a slow or a large one."""
-    found = {}
+    """Return exercise -> solution, where a slow or large lab needs other numbers than usual."""
+    by_exercise = {}
     timeout = max(settings.token // 1000, 1) * USUAL_TIMEOUT
     if timeout != USUAL_TIMEOUT:
         lines = []
         for option in ("interval 5s", f"timeout {timeout}s"):
             for resource in ("WebSite", "ClusterIP"):
                 lines.append(f"crm configure set {resource}.monitor.{option}")
-        found["watch"] = "\n".join(lines)
+        by_exercise["watch"] = "\n".join(lines)
     for_further_nodes = TOKEN_COEFFICIENT * (len(settings.identities) - 2)
     effective_token = settings.token + for_further_nodes
     if effective_token != USUAL_EFFECTIVE_TOKEN:
         # In seconds: the token, a consensus of 1.2 times the token, and the task's time for work.
-        found["gap"] = f"expected = {effective_token / 1000:g} + {effective_token * 0.0012:g} + 4"
+        by_exercise["gap"] = (
+            f"expected = {effective_token / 1000:g} + {effective_token * 0.0012:g} + 4"
+        )
     token = 2 * settings.token - for_further_nodes
     if token != USUAL_LONGER_TOKEN:
-        found["token"] = (
+        by_exercise["token"] = (
             f"sed -i 's/token: .*/token: {token}/' /etc/corosync/corosync.conf\n"
             "for node in $OTHERS; do scp /etc/corosync/corosync.conf $node:/etc/corosync/; done\n"
             "corosync-cfgtool -R"
         )
-    return found
+    return by_exercise
 
 
 def before_try(lab: Lab, exercise: str) -> None:
-    """Let the last exercises begin on a whole cluster.
+    """Repair the cluster before the last exercises, which need all nodes as members.
 
-    A split brain is still there if `reunite` was wrong, and a grading has skipped the next drills.
-    A wrong corosync.conf may have ended corosync, and a reload reaches only the members.
+    The split brain is still there if the answer to `reunite` was wrong, and a grading has skipped
+    the drills that would end it. Also, a wrong corosync.conf may have ended corosync on a node, and
+    a reload reaches only the members.
     """
     if lab.nodes[0].state == "shut off":  # the student has skipped the repair of a power cut
         undo_experiments(lab)
@@ -83,7 +89,8 @@ def before_try(lab: Lab, exercise: str) -> None:
             prepare_and_find_holder(lab)
 
 
-def _syntax_error(lab: Lab) -> None:
+def _plant_syntax_error(lab: Lab) -> None:
+    """Break Apache's configuration on every node, and wait until its restart has failed."""
     holder = lab.node(until.held(lab))
     lab.each(lambda node: node.put(LINE, FILE))
     holder.check_output("killall --wait apache2; crm_resource --refresh --resource WebSite")
@@ -91,11 +98,12 @@ def _syntax_error(lab: Lab) -> None:
     until.idle(holder)
 
 
-def _valid_syntax(lab: Lab) -> bool:
+def _repair_syntax(lab: Lab) -> bool:
+    """Remove our file where it breaks Apache, heal the cluster, and tell whether it did break."""
     remove = "! apache2ctl configtest && rm %s"
     broken = any(lab.each(lambda node: node.run(remove, FILE).ok).values())
     faults.heal(lab)
     return broken
 
 
-trouble = Trouble("restart", web_site.missing, _syntax_error, _valid_syntax)
+trouble = Trouble("restart", web_site.missing, _plant_syntax_error, _repair_syntax)

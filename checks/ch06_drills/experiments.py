@@ -1,4 +1,7 @@
-"""The experiments of chapter 06. Each begins where the one before it usually leaves the service."""
+"""The experiments of chapter 06: what halab does around each cell with `--watch`.
+
+Each one begins on the node where the one before it usually leaves the service.
+"""
 
 from collections.abc import Callable
 
@@ -23,61 +26,70 @@ NO_CONSENSUS = r"f=%s; grep -q '^\s*consensus\s*:' $f && sed -i 's/^\s*consensus
 # -- before a cell ---------------------------------------------------------------------------------
 
 
-def _before_the_pause(lab: Lab) -> None:
-    """Ending the split brain is the exercise `reunite`, so halab must not do it."""
-    old = lab.node(1)
-    if old.state == "running" and old.run("systemctl is-failed corosync").ok:
+def _prepare_pause(lab: Lab) -> None:
+    """Let the second node serve. Raise StudentError if the split brain is still there.
+
+    halab must not end the split brain itself, because that is the exercise `reunite`.
+    """
+    first = lab.node(1)
+    if first.state == "running" and first.run("systemctl is-failed corosync").ok:
         raise StudentError(
-            f"this experiment needs all nodes, but corosync does not run on {old.name}",
+            f"this experiment needs all nodes, but corosync does not run on {first.name}",
             fix='finish the exercise "reunite", and run this cell again',
         )
     serve_on(lab, 2)
 
 
-def _before_the_partition(lab: Lab) -> None:
+def _prepare_partition(lab: Lab) -> None:
     serve_on(lab, 2)
     partition.expect(lab.node(2))
 
 
 def _triple_the_token(lab: Lab) -> None:
-    """The cell does not show these commands, because the exercise `token` asks for them."""
+    """Set a token of three times the usual length on every node.
+
+    The cell does not show these commands, because the exercise `token` asks for them.
+    """
     prepare_and_find_holder(lab)
-    # With `token_coefficient: 0`, chapter 02 accepts a fixed consensus. It would not follow.
+    # With `token_coefficient: 0`, chapter 02 accepts a fixed consensus, which would not grow.
     if any(lab.each(lambda node: node.run(NO_CONSENSUS, CONF).ok).values()):
         announce("made your line `consensus:` a comment, so that consensus follows the token")
     token_timeout.set_token(lab, 3 * lab.settings.token)
     announce(f"set `token: {3 * lab.settings.token}` on every node, and reloaded corosync")
 
 
-def joins(lab: Lab) -> dict[int, int]:
-    """How often each node has joined, once the cluster is whole."""
+def _count_joins(lab: Lab) -> dict[int, int]:
+    """Wait for a whole cluster, and return node id -> how often that node has joined."""
     prepare_and_find_holder(lab)
-    return token_timeout.joins(corosync.cmap(lab.node(1)))
+    return token_timeout.count_joins(corosync.cmap(lab.node(1)))
 
 
 # -- when it is over -------------------------------------------------------------------------------
 
 
-def _serves_again(watch: Watch) -> bool:
+def _is_serving_again(watch: Watch) -> bool:
     return is_whole(watch) and watch.server is not None and watch.server == watch.lab.holder()
 
 
-def _handed_over(watch: Watch) -> bool:
+def _has_handed_over(watch: Watch) -> bool:
+    """Tell whether another node serves, and is the only one that holds the address."""
     return has_moved(watch) and watch.lab.holder() == watch.server
 
 
-def _stopped(watch: Watch) -> bool:
+def _has_stopped(watch: Watch) -> bool:
     return not watch.server and not watch.lab.holder() and is_idle(watch)
 
 
-def _token_circulates(watch: Watch) -> bool:
-    return token_timeout.since_token(watch.lab.node(1)) < token_timeout.RECENT and is_whole(watch)
+def _is_token_circulating(watch: Watch) -> bool:
+    return token_timeout.read_token_age(watch.lab.node(1)) < token_timeout.RECENT and is_whole(
+        watch
+    )
 
 
 # -- what it has shown -----------------------------------------------------------------------------
 
 
-def _entered(
+def _record_drill(
     watch: Watch, fault: str, find_facts: Callable[[Watch], Facts], *, goes_on: bool = False
 ) -> Facts:
     """Return `find_facts(watch)`, and enter the drill in the ledger if the student predicted it.
@@ -95,98 +107,102 @@ def _entered(
                 Ledger(watch.lab).enter(fault, watch.guess, watch.history, goes_on=goes_on)
 
 
-def _banned(watch: Watch) -> Facts:
-    return _entered(watch, "ban", outcomes.planned)
+def _record_ban(watch: Watch) -> Facts:
+    return _record_drill(watch, "ban", outcomes.report_planned_move)
 
 
-def _in_standby(watch: Watch) -> Facts:
-    return _entered(watch, "standby", outcomes.planned)
+def _record_standby(watch: Watch) -> Facts:
+    return _record_drill(watch, "standby", outcomes.report_planned_move)
 
 
-def _service_killed(watch: Watch) -> Facts:
-    return _entered(watch, "service killed", outcomes.resource_failed)
+def _record_service_killed(watch: Watch) -> Facts:
+    return _record_drill(watch, "service killed", outcomes.report_resource_failure)
 
 
-def _killed_again(watch: Watch) -> Facts:
-    return _entered(watch, "killed again", outcomes.killed_again)
+def _record_repeated_crashes(watch: Watch) -> Facts:
+    return _record_drill(watch, "killed again", outcomes.report_repeated_crashes)
 
 
-def _power_cut(watch: Watch) -> Facts:
-    return _entered(watch, "power cut", outcomes.power_cut)
+def _record_power_cut(watch: Watch) -> Facts:
+    return _record_drill(watch, "power cut", outcomes.report_power_cut)
 
 
-def _corosync_killed(watch: Watch) -> Facts:
-    return _entered(watch, "corosync killed", outcomes.corosync_killed)
+def _record_corosync_killed(watch: Watch) -> Facts:
+    return _record_drill(watch, "corosync killed", outcomes.report_corosync_killed)
 
 
-def _paused(watch: Watch) -> Facts:
-    return _entered(watch, "corosync paused", outcomes.paused)
+def _record_pause(watch: Watch) -> Facts:
+    return _record_drill(watch, "corosync paused", outcomes.report_pause)
 
 
-def _resumed(watch: Watch) -> Facts:
-    return _entered(watch, "corosync paused", outcomes.resumed, goes_on=True)
+def _record_end_of_pause(watch: Watch) -> Facts:
+    return _record_drill(watch, "corosync paused", outcomes.report_end_of_pause, goes_on=True)
 
 
-def _partitioned(watch: Watch) -> Facts:
-    return _entered(watch, "partition 2:1", outcomes.partitioned)
+def _record_partition(watch: Watch) -> Facts:
+    return _record_drill(watch, "partition 2:1", outcomes.report_partition)
 
 
-def _quorum_lost(watch: Watch) -> Facts:
-    return _entered(watch, "quorum lost", outcomes.quorum_lost)
+def _record_quorum_lost(watch: Watch) -> Facts:
+    return _record_drill(watch, "quorum lost", outcomes.report_quorum_lost)
 
 
-def _quorum_back(watch: Watch) -> Facts:
-    """There is nothing to compare, but the ledger learns when the outage has ended."""
+def _record_quorum_back(watch: Watch) -> Facts:
+    """Enter the end of the outage in the ledger. This cell has no facts to compare."""
     if watch.guess:
         Ledger(watch.lab).enter("quorum lost", watch.guess, watch.history, goes_on=True)
     return {}
 
 
 EXPERIMENTS = {
-    "ban": Experiment(prepare_serving_on(1), over=has_moved, facts=_banned),
+    "ban": Experiment(prepare_serving_on(1), over=has_moved, facts=_record_ban),
     "your standby": Experiment(
         prepare_serving_on(2),
         over=has_moved,
-        facts=_in_standby,
-        goal=practices.in_standby,
+        facts=_record_standby,
+        goal=practices.judge_standby,
         draws=False,
     ),
     "your return": Look(
         practices.has_standby,
         over=is_whole,
-        goal=practices.online_again,
+        goal=practices.judge_online,
         continues=True,
         noted=True,
     ),
     "your stop": Experiment(
-        practices.before_the_stop,
-        over=_serves_again,
-        goal=practices.restarted_cleanly,
+        practices.prepare_restart,
+        over=_is_serving_again,
+        goal=practices.judge_restart,
         draws=False,
     ),
-    "service killed": Experiment(prepare_serving_on(2), facts=_service_killed),
+    "service killed": Experiment(prepare_serving_on(2), facts=_record_service_killed),
     "cleanup": Look(over=is_idle, continues=True),
-    "power cut": Experiment(prepare_serving_on(2), over=has_moved, facts=_power_cut),
-    "power on": Look(Lab.holder, over=is_whole, facts=outcomes.power_on, continues=True),
+    "power cut": Experiment(prepare_serving_on(2), over=has_moved, facts=_record_power_cut),
+    "power on": Look(Lab.holder, over=is_whole, facts=outcomes.report_power_on, continues=True),
     "what if": Look(prepare_serving_on(1), over=is_idle),
     "corosync killed": Experiment(
-        prepare_serving_on(1), over=has_moved, facts=_corosync_killed, noted=False
+        prepare_serving_on(1), over=has_moved, facts=_record_corosync_killed, noted=False
     ),
     "rejoin": Look(over=is_whole, continues=True),
     "corosync paused": Experiment(
-        _before_the_pause, over=has_moved, facts=_paused, undo=remove_cores
+        _prepare_pause, over=has_moved, facts=_record_pause, undo=remove_cores
     ),
-    "corosync goes on": Experiment(over=_serves_again, facts=_resumed, continues=True, noted=False),
+    "corosync goes on": Experiment(
+        over=_is_serving_again, facts=_record_end_of_pause, continues=True, noted=False
+    ),
     "partition": Experiment(
-        _before_the_partition, over=_handed_over, facts=_partitioned, undo=partition.undo
+        _prepare_partition, over=_has_handed_over, facts=_record_partition, undo=partition.undo
     ),
     "reconnect": Look(partition.before_repair, over=is_whole, continues=True),
-    "quorum lost": Experiment(prepare_serving_on(1), over=_stopped, facts=_quorum_lost),
+    "quorum lost": Experiment(prepare_serving_on(1), over=_has_stopped, facts=_record_quorum_lost),
     "quorum back": Experiment(
-        over=_serves_again, facts=_quorum_back, continues=True, noted=False, draws=False
+        over=_is_serving_again, facts=_record_quorum_back, continues=True, noted=False, draws=False
     ),
     "killed once": Experiment(prepare_serving_on(3), over=has_recovered, draws=False),
-    "killed again": Experiment(facts=_killed_again, continues=True, draws=False),
+    "killed again": Experiment(facts=_record_repeated_crashes, continues=True, draws=False),
     "long token": Look(_triple_the_token, over=is_idle),
-    "short pause": Look(joins, over=_token_circulates, facts=outcomes.short_pause, noted=True),
+    "short pause": Look(
+        _count_joins, over=_is_token_circulating, facts=outcomes.report_short_pause, noted=True
+    ),
 }

@@ -1,4 +1,4 @@
-"""Faults that checks inject themselves: each once per run of the checks, measured and repaired.
+"""The faults that the checks of chapter 06 inject, measure and repair, each once per run.
 
 A fault is injected into a healthy cluster (the checks that it needs have passed) and leaves a
 healthy cluster behind. The student's configuration stays as it is, so `halab.drills.faults.heal`,
@@ -82,82 +82,82 @@ class Move:
     doubles: tuple[Double, ...]
 
 
-def moves(lab: Lab) -> list[Move]:
-    """Move the service to every node in turn, and back.
+def move_to_each_node(lab: Lab) -> list[Move]:
+    """Move the service to every node in turn, and at last back to where it was.
 
     What a node lost at its power cut shows only when it serves again.
     """
-    found = []
+    moves = []
     with full_waits():
-        home = lab.nodes.index(lab.node(until.held(lab)))
+        home_index = lab.nodes.index(lab.node(until.held(lab)))
         try:
-            for node in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
+            for node in lab.nodes[home_index + 1 :] + lab.nodes[: home_index + 1]:
                 progress_events.report_step(f"moving the service to {node.name}")
                 others = [other for other in lab if other is not node]
-                with _standby(node, others), Probe(lab, holders=True) as probe:
-                    unserved = spares.why_unserved(probe, node, detection=0)
-                found.append(Move(node.name, unserved, tuple(probe.history.doubles)))
+                with _in_standby(node, others), Probe(lab, holders=True) as probe:
+                    unserved = spares.await_serving(probe, node, detection=0)
+                moves.append(Move(node.name, unserved, tuple(probe.history.doubles)))
         finally:
             _recover(lab)
-    return found
+    return moves
 
 
-def power_cuts(lab: Lab) -> list[Cut]:
+def cut_each_node(lab: Lab) -> list[Cut]:
     """Cut the power of every node once, and have the next node serve each time.
 
     The first victim is the node that serves now. So every node has to serve once, and the service
     ends where it was. The round ends early when a node cannot be brought back.
     """
     cuts: list[Cut] = []
-    lost = False
+    is_node_lost = False
     with full_waits():
-        home = lab.nodes.index(lab.node(until.held(lab)))
-        victims = lab.nodes[home:] + lab.nodes[:home]
-        settings = spares.node_settings(lab.nodes[0])
+        home_index = lab.nodes.index(lab.node(until.held(lab)))
+        victims = lab.nodes[home_index:] + lab.nodes[:home_index]
+        node_settings = spares.read_node_settings(lab.nodes[0])
         try:
             for victim, successor in zip(victims, victims[1:] + victims[:1], strict=True):
-                cut = _power_cut(lab, victim, successor)
+                cut = _cut_power(lab, victim, successor)
                 cuts.append(cut)
                 if cut.absent:
-                    lost = not spares.brought_back(lab, victim, successor, settings)
-                if lost:
+                    is_node_lost = not spares.bring_back(lab, victim, successor, node_settings)
+                if is_node_lost:
                     break
         finally:
-            if not lost:
-                spares.restore_settings(lab.nodes[0], settings)
+            if not is_node_lost:
+                spares.restore_settings(lab.nodes[0], node_settings)
                 _recover(lab)
     return cuts
 
 
-def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
+def _cut_power(lab: Lab, victim: Node, successor: Node) -> Cut:
     """Cut the power of one node while all others except its successor are in standby."""
     others = [node for node in lab if node not in (victim, successor)]
     detection = sum(timeouts_in_force(lab))
     with ExitStack() as steering, Probe(lab, holders=True) as probe:
-        steering.enter_context(_standby(successor, others))
+        steering.enter_context(_in_standby(successor, others))
         with suppress(DeadlinePassed):  # an operation that hangs was reported at the last cut
-            settled = spares.SETTLES_WITHIN
-            eventually(lambda: pacemaker.idle(successor), within=settled, retry=(StudentError,))
+            patience = spares.SETTLES_WITHIN
+            eventually(lambda: pacemaker.idle(successor), within=patience, retry=(StudentError,))
         progress_events.report_step(f"cutting the power of {victim.name}")
-        cut, began = probe.mark("power cut"), time.monotonic()
+        cut_at, began = probe.mark("power cut"), time.monotonic()
         try:
             victim.power_off()
-            unserved = spares.why_unserved(probe, successor, detection)
+            unserved = spares.await_serving(probe, successor, detection)
             drill_progress.report_elapsed(
                 began, f"{successor.name} {'does not serve' if unserved else 'serves'}"
             )
             samples = probe.history.samples
-            servers = {sample.node for sample in samples if sample.node and sample.sent > cut}
+            servers = {sample.node for sample in samples if sample.node and sample.sent > cut_at}
             steering.close()
             if unserved:
                 _move_away(lab, successor)
         finally:
             powered_on = probe.mark("power on")
-            absent = spares.why_absent(victim, successor)
+            absent = spares.await_return(victim, successor)
     drill_progress.report_elapsed(began, f"{victim.name} is {'not ' if absent else ''}back")
     history = probe.read_journals(victim)
     return Cut(
-        measured=_measured(successor, history),
+        measured=_measure(successor, history),
         successor=successor.name,
         servers=frozenset(servers),
         unserved=unserved,
@@ -168,13 +168,13 @@ def _power_cut(lab: Lab, victim: Node, successor: Node) -> Cut:
 
 def _move_away(lab: Lab, node: Node) -> None:
     """Have another node serve, if one can, in place of a node that was not able to."""
-    with _standby(node, [node]), suppress(DeadlinePassed):
+    with _in_standby(node, [node]), suppress(DeadlinePassed):
         eventually(lambda: lab.holder() not in (None, node.name), within=spares.SETTLES_WITHIN)
 
 
 @contextmanager
-def _standby(node: Node, others: list[Node]) -> Iterator[None]:
-    """Keep resources off these nodes for a while.
+def _in_standby(node: Node, others: list[Node]) -> Iterator[None]:
+    """Keep resources off the nodes `others` during the block. The commands run on `node`.
 
     The attribute is a transient one: the configuration stays as it is (crm_attribute(8)).
     """
@@ -186,7 +186,7 @@ def _standby(node: Node, others: list[Node]) -> Iterator[None]:
         yield
 
 
-def apache_killed(lab: Lab) -> Injected:
+def kill_apache(lab: Lab) -> Injected:
     """Kill Apache on the serving node and wait until there is a page again."""
     with full_waits():
         victim = lab.node(until.held(lab))
@@ -200,23 +200,23 @@ def apache_killed(lab: Lab) -> Injected:
                     eventually(lambda: probe.now, within=LOST_AFTER)
                     progress_events.report_step(f"the page is back after {probe.longest:.0f} s")
                 until.idle(lab.nodes[0])
-            return _measured(lab.nodes[0], probe.read_journals(victim, elsewhere=False))
+            return _measure(lab.nodes[0], probe.read_journals(victim, elsewhere=False))
         finally:
             _recover(lab)
 
 
-def _measured(node: Node, history: History) -> Injected:
-    """What a fault did, according to the history and to the cluster as this node sees it."""
+def _measure(node: Node, history: History) -> Injected:
+    """Return what a fault did, from the client's history and this node's view of the cluster."""
     drill_progress.offer_timeline(history)
     status = pacemaker.status(node)
-    where = status.resources.get("ClusterIP", ())
+    places = status.resources.get("ClusterIP", ())
     return Injected(
         victim=history.victim,
         gap=history.longest,
         detection=sum(history.timeouts),
         start=measure.explain(history).start or 0.0,
         doubles=tuple(history.doubles),
-        home=where[0] if len(where) == 1 else "",
+        home=places[0] if len(places) == 1 else "",
         failures=status.failures,
     )
 
@@ -226,7 +226,7 @@ def _recover(lab: Lab) -> None:
     """Clean up the failures that the fault left behind, and restart what it stopped unnoticed."""
     node = lab.nodes[0]
 
-    def healthy() -> bool:
+    def is_healthy() -> bool:
         return (
             not pacemaker.status(node).failures
             and pacemaker.idle(node)
@@ -234,22 +234,22 @@ def _recover(lab: Lab) -> None:
         )
 
     until.all_ready(lab)
-    _remove_strays(lab)
+    _remove_stray_addresses(lab)
     node.check_output("crm_resource --cleanup")
     with suppress(DeadlinePassed):
-        eventually(healthy, within=20, retry=(StudentError,))
+        eventually(is_healthy, within=20, retry=(StudentError,))
         return
     node.check_output("crm_resource --refresh")
     eventually(
-        healthy,
+        is_healthy,
         within="resource",
         what="the service is back after the drill",
         retry=(StudentError,),
     )
 
 
-def _remove_strays(lab: Lab) -> None:
-    """Remove the virtual IP from nodes that hold it besides the cluster's."""
+def _remove_stray_addresses(lab: Lab) -> None:
+    """Remove the virtual IP from each node on which the cluster does not run it."""
     home = lab.where("ClusterIP")
     for name, sight in lab.holders().items():
         if home and sight is Sight.HELD and name != home:

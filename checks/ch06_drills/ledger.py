@@ -1,7 +1,7 @@
-"""The ledger of the chapter of drills: what a student predicted for each fault, and the result.
+"""The ledger of chapter 06: what a student predicted for each fault, and what happened.
 
-It is stored with the instance of the lab, in the owner's folder, and is deleted with the lab. Its
-owner can write anything into it, so a check takes no points for it (`halab.lab.predictions`).
+The file lies in the owner's folder of the lab, and is deleted with the lab. Its owner can write
+anything into it, so no check takes points away for it (`halab.lab.predictions`).
 """
 
 from dataclasses import dataclass, replace
@@ -47,7 +47,7 @@ class Row:
     estimate: bool = False
 
     @property
-    def right(self) -> bool | None:
+    def is_right(self) -> bool | None:
         """Whether the gap was within the bound, or near the estimate; None without either."""
         if self.said is None:
             return None
@@ -57,10 +57,10 @@ class Row:
 
     @property
     def mark(self) -> str:
-        """✔ if it was right, ✘ for a broken bound, ≠ for a far estimate, a space for none."""
-        if self.right is None:
+        """✔ for a right prediction, ✘ for a broken bound, ≠ for a far estimate; else a space."""
+        if self.is_right is None:
             return " "
-        if self.right:
+        if self.is_right:
             return "✔"
         return "≠" if self.estimate else "✘"
 
@@ -94,32 +94,37 @@ class Ledger:
     @property
     def rows(self) -> list[Row]:
         """All rows that were stored."""
-        return kept(self.lab.settings)
+        return read_rows(self.lab.settings)
 
     def note(self, fault: str, guess: Prediction, probe: Probe) -> Row:
         """Store what was predicted for this fault, and what the probe measured.
 
         Raises StudentError if corosync runs on no node."""
-        return self._store(self._row(fault, guess, probe.history))
+        return self._store(self._make_row(fault, guess, probe.history))
 
     def enter(self, fault: str, guess: Prediction, history: History, *, goes_on: bool) -> Row:
-        """The same for a watch. Its time is an estimate, except for the graded power cut.
+        """Store the prediction and the measurement of an experiment, and return the row.
 
-        With `goes_on`, the history is a drill's second part, and the longer times count."""
-        row = replace(self._row(fault, guess, history), estimate=fault != "power cut")
-        for old in self.rows:
-            if goes_on and old.fault == fault:
-                row = replace(old, gap=max(old.gap, row.gap), double=max(old.double, row.double))
+        The predicted time is an estimate, except for the graded power cut, where it is a bound.
+        With `goes_on`, the history is the second part of a drill, and the row keeps the longer
+        times.
+        """
+        row = replace(self._make_row(fault, guess, history), estimate=fault != "power cut")
+        for earlier in self.rows:
+            if goes_on and earlier.fault == fault:
+                row = replace(
+                    earlier, gap=max(earlier.gap, row.gap), double=max(earlier.double, row.double)
+                )
         return self._store(row)
 
-    def _row(self, fault: str, guess: Prediction, history: History) -> Row:
-        said = guess.said.get("seconds")
+    def _make_row(self, fault: str, guess: Prediction, history: History) -> Row:
+        predicted = guess.said.get("seconds")
         return Row(
             fault,
-            said=float(said) if isinstance(said, (int, float)) else None,
+            said=float(predicted) if isinstance(predicted, (int, float)) else None,
             gap=history.longest,
             double=history.double_seconds,
-            detection=sum(timeouts_in_force(one for one in self.lab if one.state == "running")),
+            detection=sum(timeouts_in_force(node for node in self.lab if node.state == "running")),
         )
 
     def _store(self, row: Row) -> Row:
@@ -136,8 +141,8 @@ class Ledger:
         return TABLE.render(head=head, rows=[row.cells for row in self.rows])
 
 
-def kept(settings: Settings) -> list[Row]:
-    """The rows that are stored with this lab; none if the file is missing or damaged."""
+def read_rows(settings: Settings) -> list[Row]:
+    """Return the rows that are stored with this lab; none if the file is missing or damaged."""
     try:
         path = settings.paths.ledger
         return read_record(path, list[Row], fix="run the cells of the chapter again") or []

@@ -5,6 +5,7 @@ from halab.lab.lab import Lab
 
 
 def _put_the_file_back(lab: Lab) -> str:
+    """Undo the cell that moved Apache's file away, and return what was done, if anything."""
     node = lab.node(2)
     was_away = node.run("mv %s %s", APACHE + BACKUP, APACHE).ok
     return f"put {APACHE} back on {node.name}" if was_away else ""

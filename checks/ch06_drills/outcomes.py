@@ -1,4 +1,8 @@
-"""What each drill of chapter 06 has shown: the true answers to its prediction, with reasons."""
+"""The true answers to the predictions of chapter 06, each with its reason.
+
+`experiments.py` calls these functions when a cell's effect has come. Most return the name of a
+question -> its `Fact`.
+"""
 
 from dataclasses import replace
 
@@ -13,25 +17,27 @@ from . import token_timeout
 Facts = dict[str, Fact]
 
 
-def _twice(watch: Watch, why: str) -> Fact:
+def _describe_two_holders(watch: Watch, why: str) -> Fact:
     return Fact("Do two nodes hold the address at once?", bool(watch.history.doubles), why)
 
 
-def page(watch: Watch, why: str) -> Fact:
-    """Whether the client gets the page at the end."""
+def _describe_page(watch: Watch, why: str) -> Fact:
+    """Report whether the client gets the page at the end."""
     return Fact("Is there a page?", bool(watch.server), why)
 
 
-def planned(watch: Watch) -> Facts:
-    """After a ban or a standby."""
+def report_planned_move(watch: Watch) -> Facts:
+    """Report the outage of a ban or a standby, and whether two nodes held the address."""
     return {
         "seconds": describe_outage(watch, "A planned change costs only the stops and the starts."),
-        "twice": _twice(watch, "The cluster waits for each stop before it starts anything."),
+        "twice": _describe_two_holders(
+            watch, "The cluster waits for each stop before it starts anything."
+        ),
     }
 
 
-def resource_failed(watch: Watch) -> Facts:
-    """After the end of Apache or of the address."""
+def report_resource_failure(watch: Watch) -> Facts:
+    """Report the outage after Apache or the address has died, and whether the service moved."""
     why = "The node is healthy, so the first remedy is another start in the same place."
     return {
         "seconds": describe_outage(
@@ -41,8 +47,11 @@ def resource_failed(watch: Watch) -> Facts:
     }
 
 
-def power_cut(watch: Watch) -> Facts:
-    """Here the predicted time is a bound, because the exercise `gap` asks for one."""
+def report_power_cut(watch: Watch) -> Facts:
+    """Report the outage after a power cut, and whether two nodes held the address.
+
+    The predicted time counts as an upper bound, because the exercise `gap` asks for one.
+    """
 
     def is_kept(bound: float) -> bool:
         return bool(watch.server) and is_bound_kept(bound, watch.history.longest)
@@ -50,36 +59,40 @@ def power_cut(watch: Watch) -> Facts:
     gap = describe_outage_after_loss(watch)
     return {
         "seconds": replace(gap, why=f"{gap.why} Your time counts as a bound.", accepts=is_kept),
-        "twice": _twice(watch, "A node without power holds nothing."),
+        "twice": _describe_two_holders(watch, "A node without power holds nothing."),
     }
 
 
-def power_on(watch: Watch[str | None]) -> Facts:
-    """`prepared` is the node that served before."""
+def report_power_on(watch: Watch[str | None]) -> Facts:
+    """Report whether the service stayed on `watch.prepared`, the node that served before."""
     why = "Stickiness keeps it there, which spares your users a second outage."
     return {"stays": Fact("Does the service stay?", watch.lab.holder() == watch.prepared, why)}
 
 
-def corosync_killed(watch: Watch) -> Facts:
-    """The second node is a survivor."""
+def report_corosync_killed(watch: Watch) -> Facts:
+    """Report the split brain after the first node's corosync has died, as node 2 sees it."""
     places = pacemaker.status(watch.lab.node(2)).resources.get("ClusterIP", ())
     why = "A survivor knows only about the nodes that it hears."
     return {
         "seconds": describe_outage(
             watch, "The old node serves until the new one announces the address."
         ),
-        "twice": _twice(watch, "Nothing has told the old node to stop."),
+        "twice": _describe_two_holders(watch, "Nothing has told the old node to stop."),
         "crm_mon_says": Fact("On how many nodes does the status show it?", len(places), why),
     }
 
 
-def paused(watch: Watch) -> Facts:
-    """While corosync stands still."""
-    return {"twice": _twice(watch, "To the others, a paused corosync looks like a dead one.")}
+def report_pause(watch: Watch) -> Facts:
+    """Report whether two nodes held the address while corosync was paused."""
+    return {
+        "twice": _describe_two_holders(
+            watch, "To the others, a paused corosync looks like a dead one."
+        )
+    }
 
 
-def resumed(watch: Watch) -> Facts:
-    """After corosync has gone on."""
+def report_end_of_pause(watch: Watch) -> Facts:
+    """Report the outage when the paused corosync continues, and whether the cluster healed."""
     healed = bool(watch.server and watch.lab.holder()) and is_whole(watch)
     why = "The node joins again, and the DC asks it what it runs."
     return {
@@ -88,8 +101,8 @@ def resumed(watch: Watch) -> Facts:
     }
 
 
-def partitioned(watch: Watch) -> Facts:
-    """The node that served is cut off."""
+def report_partition(watch: Watch) -> Facts:
+    """Report the outage after the serving node was cut off, its quorum, and who serves now."""
     quorum = bool(corosync.quorate(watch.lab.node(watch.home)))
     side = {None: "nobody", watch.home: "the minority"}.get(watch.server, "the majority")
     return {
@@ -101,18 +114,18 @@ def partitioned(watch: Watch) -> Facts:
     }
 
 
-def quorum_lost(watch: Watch) -> Facts:
-    """Only the node that served has power."""
+def report_quorum_lost(watch: Watch) -> Facts:
+    """Report what still runs when only the node that served has power."""
     holds = watch.lab.holder() == watch.home
     why = "The address is a resource like any other."
     return {
-        "page": page(watch, "A node without quorum stops its resources."),
+        "page": _describe_page(watch, "A node without quorum stops its resources."),
         "holds": Fact("Does the last node hold the address?", holds, why),
     }
 
 
-def killed_again(watch: Watch) -> Facts:
-    """The deaths began on the third node."""
+def report_repeated_crashes(watch: Watch) -> Facts:
+    """Report after how many deaths Apache left node 3, and whether the address followed."""
     lab, home = watch.lab, watch.lab.node(3)
     deaths = home.check_output("crm_failcount --query --quiet --resource WebSite").strip()
     place = lab.where("WebSite")
@@ -131,12 +144,16 @@ def killed_again(watch: Watch) -> Facts:
     }
 
 
-def stayed(watch: Watch[dict[int, int]], why: str) -> Facts:
-    """`prepared` has how often each node had joined before the cell."""
-    same = token_timeout.joins(corosync.cmap(watch.lab.node(1))) == watch.prepared
-    return {"member": Fact("Has every node stayed a member?", same and is_whole(watch), why)}
+def _report_membership(watch: Watch[dict[int, int]], why: str) -> Facts:
+    """Report whether every node stayed a member. `watch.prepared` has the joins before the cell."""
+    is_unchanged = token_timeout.count_joins(corosync.cmap(watch.lab.node(1))) == watch.prepared
+    return {
+        "member": Fact("Has every node stayed a member?", is_unchanged and is_whole(watch), why)
+    }
 
 
-def short_pause(watch: Watch[dict[int, int]]) -> Facts:
-    """After a pause that the long token should forgive."""
-    return stayed(watch, f"The others give a node up after {watch.detection_time:.2f} s.")
+def report_short_pause(watch: Watch[dict[int, int]]) -> Facts:
+    """Report whether the long token has forgiven a short pause of corosync."""
+    return _report_membership(
+        watch, f"The others give a node up after {watch.detection_time:.2f} s."
+    )

@@ -1,7 +1,7 @@
-"""Why a node does not serve when it has to, or does not come back after a power cut.
+"""Find out why a node does not serve in its turn, or does not come back after a power cut.
 
-Each answer quotes the first cause that the node itself tells: an agent's error, the state of a
-unit, a line of the journal.
+The drills in `injected.py` use this. Each reason quotes the first cause that the node itself shows:
+an agent's error, the state of a unit, or a line of the journal.
 """
 
 import re
@@ -29,7 +29,7 @@ SETTLES_WITHIN = 10.0
 RETURNS_WITHIN = 25.0
 
 
-def why_unserved(probe: Probe, node: Node, detection: float) -> str:
+def await_serving(probe: Probe, node: Node, detection: float) -> str:
     """Wait until this node serves the page; return why it does not, or nothing if it does.
 
     `detection`: seconds that the cluster needs to notice that a node died.
@@ -38,14 +38,18 @@ def why_unserved(probe: Probe, node: Node, detection: float) -> str:
     with suppress(DeadlinePassed):
         eventually(lambda: probe.now == node.name, within=limit)
         return ""
-    reason = _agents_error(node, seconds(limit)) or _failure(node) or _what_it_does(node)
-    # The agent of Apache tries for minutes. The cluster would wait for it, and admit no node.
+    reason = (
+        _read_agent_error(node, seconds(limit))
+        or _read_first_failure(node)
+        or _describe_missing_step(node)
+    )
+    # Apache's agent tries to start for minutes, and meanwhile no node could join. So we end it.
     node.run("pkill --parent $(pidof pacemaker-execd) --full 'start$'")
     return reason
 
 
-def _agents_error(node: Node, latest: float) -> str:
-    """The first error that a resource agent logged on the node in the latest seconds."""
+def _read_agent_error(node: Node, latest: float) -> str:
+    """Return the first error that a resource agent has logged in the last `latest` seconds."""
     lines = node.run(
         "journalctl --quiet --output=cat --priority=err --since=%s "
         "--identifier='apache(WebSite)' --identifier='IPaddr2(ClusterIP)'",
@@ -54,8 +58,8 @@ def _agents_error(node: Node, latest: float) -> str:
     return REMARK.sub("", lines[0]) if lines else ""
 
 
-def _failure(node: Node) -> str:
-    """The first operation that failed on the node, with its reason."""
+def _read_first_failure(node: Node) -> str:
+    """Return the first operation that failed on the node, with its reason; empty if none did."""
     root = pacemaker.result(node.check_output("crm_mon -1 --output-as=xml"))
     for failure in root.iterfind("./failures/failure"):
         if failure.get("node") == node.name:
@@ -64,13 +68,14 @@ def _failure(node: Node) -> str:
     return ""
 
 
+#: The reasons for a node that does not serve, although nothing has failed.
 NO_ADDRESS = "the cluster did not start the address there"
 NO_APACHE = "the cluster did not start Apache there"
 NO_ANSWER = "it holds the address and runs Apache, but requests from outside get no answer"
 
 
-def _what_it_does(node: Node) -> str:
-    """What the node does instead of serving, although nothing failed."""
+def _describe_missing_step(node: Node) -> str:
+    """Say which step towards a page is missing on a node on which nothing has failed."""
     if node.lab.sight(node) is not Sight.HELD:
         return NO_ADDRESS
     if not node.runs("apache2"):
@@ -81,7 +86,7 @@ def _what_it_does(node: Node) -> str:
 # -- a node that is powered on again ---------------------------------------------------------------
 
 
-def why_absent(node: Node, peer: Node) -> str:
+def await_return(node: Node, peer: Node) -> str:
     """Power a node on and wait until it can run resources, as a peer sees it.
 
     Return why it cannot, or nothing if it can. Raises DeadlinePassed when it has no power.
@@ -94,7 +99,7 @@ def why_absent(node: Node, peer: Node) -> str:
         return f"did not come back: it does not answer SSH; {passed.seen}"
     try:
         obstacle = eventually(
-            lambda: _obstacle(node, peer),
+            lambda: _find_obstacle(node, peer),
             lambda obstacle: obstacle is not None,
             within=RETURNS_WITHIN,
             every=0.3,
@@ -107,11 +112,14 @@ def why_absent(node: Node, peer: Node) -> str:
         return obstacle
     with suppress(DeadlinePassed):  # a node sets its own standby a moment after it joined
         eventually(lambda: pacemaker.idle(peer), within=SETTLES_WITHIN, retry=(StudentError,))
-    return _obstacle(node, peer) or ""
+    return _find_obstacle(node, peer) or ""
 
 
-def _obstacle(node: Node, peer: Node) -> str | None:
-    """What keeps a node from running resources; empty: nothing; None: it may still come."""
+def _find_obstacle(node: Node, peer: Node) -> str | None:
+    """Return what keeps a node from running resources.
+
+    The text is empty if the node is ready. None means that it is still on its way.
+    """
     status = pacemaker.status(peer)
     if node.name in status.ready:
         return ""
@@ -126,25 +134,26 @@ def _obstacle(node: Node, peer: Node) -> str | None:
 
 
 def _has_timer(node: Node) -> bool:
-    """Whether a timer starts the cluster, which it may do after the boot has ended."""
+    """Tell whether a timer starts the cluster, which it may do after the boot has ended."""
     return any(name.endswith(".timer") for name in find_starting_units(node, "corosync.service"))
 
 
-def node_settings(node: Node) -> str:
-    """The nodes' part of the configuration: their permanent attributes, such as standby."""
+def read_node_settings(node: Node) -> str:
+    """Return the CIB's section `nodes`, which has their permanent attributes, such as standby."""
     return node.check_output("cibadmin --query --scope nodes")
 
 
 def restore_settings(node: Node, settings: str) -> None:
     """Set the nodes' permanent attributes to what they were, if they have changed."""
-    if node_settings(node) != settings:
+    if read_node_settings(node) != settings:
         node.check_output("cibadmin --replace --scope nodes --xml-pipe", input=settings.encode())
 
 
-def brought_back(lab: Lab, node: Node, peer: Node, settings: str) -> bool:
-    """Bring a node back that its own configuration keeps away; return whether that worked.
+def bring_back(lab: Lab, node: Node, peer: Node, settings: str) -> bool:
+    """Bring back a node that its own configuration keeps away, and tell whether that worked.
 
-    `settings` are those of all nodes before it was away. Nothing on its disk is changed.
+    `settings` is what `read_node_settings` returned before the power cut. Nothing on the node's
+    disk is changed.
     """
     with suppress(HalabError):
         restore_settings(peer, settings)

@@ -38,7 +38,7 @@ from .injected import Cut, Injected, Move
 LOOK_AT = "corosync pacemaker apache"
 #: The checks that must have passed before a check injects a fault: the cluster is healthy.
 HEALTHY = ("agreement", "all_ready", "one_holder_each", "runs_with_the_address")
-#: The same for a check that counts failures, which an earlier one would mislead.
+#: The checks that must have passed before a check counts failures: an older one would mislead it.
 UNFAILED = (*HEALTHY, "no_failures")
 
 # The limits that the chapter publishes, in seconds.
@@ -46,7 +46,7 @@ UNFAILED = (*HEALTHY, "no_failures")
 SLACK = 3.0
 #: The longest gap at a power cut.
 CEILING = 9.0
-#: What the task allows of that for the decision and the starts.
+#: The part of `CEILING` that the task allows for the decision and the starts.
 WORK = 4.0
 #: A pause of corosync that must not cost a node its membership.
 PAUSE = 1.5
@@ -72,47 +72,48 @@ DRILLS = (
     "partition 2:1",
     "quorum lost",
 )
-#: Those that an exercise needs. The grading of a hand-in skips the others.
+#: The drills that an exercise needs. The grading of a hand-in skips the others.
 GRADED_DRILLS = ("power cut", "corosync killed")
 
 
-def _slowness(lab: Lab) -> float:
-    """The factor for upper limits on a machine that is declared slow (HALAB_TIMEOUT_SCALE)."""
+def _get_slowness(lab: Lab) -> float:
+    """Return the factor for upper limits on a slow machine (HALAB_TIMEOUT_SCALE), at least 1."""
     return max(lab.settings.timeout_scale, 1.0)
 
 
-def _limit(lab: Lab, cut: Injected) -> float:
-    """The longest gap allowed for this power cut.
+def _compute_gap_limit(lab: Lab, cut: Injected) -> float:
+    """Return the longest gap that is allowed for this power cut, in seconds.
 
-    The ceiling is for a machine of ordinary speed. On a slow one the starts alone may take as long.
+    `CEILING` applies only on a machine of ordinary speed, because on a slow one the starts alone
+    may take that long.
     """
-    slowness = _slowness(lab)
+    slowness = _get_slowness(lab)
     limit = cut.detection + cut.start + SLACK * slowness
-    # Load stretches the cluster's work. It excuses no token that leaves too little time for that.
-    busy = _for_load(WORK) if cut.detection + WORK <= CEILING else 0
+    # A busy machine gets extra time, unless the token itself leaves too little for the work.
+    allowance = _allow_for_load(WORK) if cut.detection + WORK <= CEILING else 0
     is_excused = slowness > 1 and cut.detection <= LONGEST * slowness
-    return (limit if is_excused else min(limit, CEILING)) + busy
+    return (limit if is_excused else min(limit, CEILING)) + allowance
 
 
-def _for_load(work: float) -> float:
-    """The seconds that a busy machine gets on top of this work: at most as many again."""
+def _allow_for_load(work: float) -> float:
+    """Return the extra seconds that a busy machine gets for `work` seconds: at most as many."""
     overload = max(read_load_per_processor() - 1, 0)
     return work * min(overload, 1)
 
 
-def _longest_timeout(lab: Lab) -> int:
-    """The longest timeout allowed for a monitor, in ms."""
-    return max(TIMEOUT, round(SLOW_TIMEOUT * _slowness(lab)))
+def _compute_timeout_limit(lab: Lab) -> int:
+    """Return the longest timeout that is allowed for a monitor, in ms."""
+    return max(TIMEOUT, round(SLOW_TIMEOUT * _get_slowness(lab)))
 
 
-def _monitor_interval(lab: Lab, cib: Element) -> int:
-    """The interval of Apache's most frequent monitor, in ms."""
+def _read_monitor_interval(lab: Lab, cib: Element) -> int:
+    """Return the interval of Apache's most frequent monitor, in ms."""
     node = lab.nodes[0]
     return effective.resources(node, cib, node.name)["WebSite"].monitors[0].interval
 
 
-def _gap(lab: Lab, gap: float) -> str:
-    if gap > (injected.LOST_AFTER - 5) * _slowness(lab):
+def _describe_gap(lab: Lab, gap: float) -> str:
+    if gap > (injected.LOST_AFTER - 5) * _get_slowness(lab):
         return "no page in time"
     return f"no page for {gap:.1f} s"
 
@@ -120,19 +121,19 @@ def _gap(lab: Lab, gap: float) -> str:
 @pytest.fixture(scope="module")
 def cuts(lab: Lab) -> list[Cut]:
     """A power cut of every node, and every node serves once."""
-    return injected.power_cuts(lab)
+    return injected.cut_each_node(lab)
 
 
 @pytest.fixture(scope="module")
 def moves(lab: Lab, cuts: list[Cut]) -> list[Move]:
     """The service on every node after its power cut; none if a node did not come back."""
-    return [] if any(cut.absent for cut in cuts) else injected.moves(lab)
+    return [] if any(cut.absent for cut in cuts) else injected.move_to_each_node(lab)
 
 
 @pytest.fixture(scope="module")
 def killed(lab: Lab) -> Injected:
     """Apache killed once, for all checks that need it."""
-    return injected.apache_killed(lab)
+    return injected.kill_apache(lab)
 
 
 @pytest.mark.check(
@@ -146,30 +147,30 @@ def killed(lab: Lab) -> Injected:
 )
 def test_watched(lab: Lab) -> None:
     """Both resources have a monitor every 10 s or more often, with a timeout of 1 min at most"""
-    timeout = _longest_timeout(lab)
+    timeout = _compute_timeout_limit(lab)
 
-    def wrong(node: Node) -> dict[str, object]:
-        known = effective.resources(node, pacemaker.cib(node), node.name)
-        found: dict[str, object] = {}
+    def find_problems(node: Node) -> dict[str, object]:
+        resources = effective.resources(node, pacemaker.cib(node), node.name)
+        problems: dict[str, object] = {}
         for name in ("ClusterIP", "WebSite"):
-            if name not in known:
-                found[name] = "no such resource"
-            elif (result := check_monitors(known[name], INTERVAL, timeout)) is not True:
-                found[name] = result
-        if "WebSite" not in found:
+            if name not in resources:
+                problems[name] = "no such resource"
+            elif (result := check_monitors(resources[name], INTERVAL, timeout)) is not True:
+                problems[name] = result
+        if "WebSite" not in problems:
             needs_met()
-        return found
+        return problems
 
     require_on_every_node(
         lab,
-        wrong,
+        find_problems,
         {},
         expected=(
             f"a monitor every {INTERVAL / 1000:g} s or more often, with a timeout of "
             f"{timeout / 1000:g} s at most"
         ),
         command="crm configure show WebSite ClusterIP",
-        says=_findings.monitor,
+        says=_findings.explain_monitor,
     )
     # A drill tests Apache's monitor. None tests that of the address, so we ask the scheduler.
     first = lab.nodes[0]
@@ -189,14 +190,14 @@ def test_watched(lab: Lab) -> None:
 )
 def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
     """After Apache is killed, the page is back within the monitor's interval, its start and 3 s"""
-    interval = _monitor_interval(lab, cib) / 1000
-    slack = SLACK * _slowness(lab)
+    interval = _read_monitor_interval(lab, cib) / 1000
+    slack = SLACK * _get_slowness(lab)
     require(
-        killed.gap <= interval + killed.start + slack + _for_load(SLACK),
+        killed.gap <= interval + killed.start + slack + _allow_for_load(SLACK),
         expected=f"a page again within {interval:g} s (monitor) + the start + {slack:g} s",
-        observed=_gap(lab, killed.gap),
+        observed=_describe_gap(lab, killed.gap),
         command="kill -KILL $(pidof apache2); crm_mon -1rf",
-        says=lambda: _findings.not_restarted(cib, killed, _gap(lab, killed.gap)),
+        says=lambda: _findings.explain_late_restart(cib, killed, _describe_gap(lab, killed.gap)),
     )
 
 
@@ -210,41 +211,41 @@ def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
 def test_threshold(lab: Lab, cib: Element) -> None:
     """Pacemaker's scheduler restarts Apache in place after one failure and moves it after two"""
     home = until.held(lab)
-    history = scheduler.without_failures(cib)
-    failure = f"WebSite_monitor_{_monitor_interval(lab, cib)}@{home}=7"  # 7: OCF_NOT_RUNNING
+    clean_cib = scheduler.without_failures(cib)
+    failure = f"WebSite_monitor_{_read_monitor_interval(lab, cib)}@{home}=7"  # 7: OCF_NOT_RUNNING
 
-    def after(failures: int) -> str:
+    def simulate_failures(failures: int) -> str:
         injections = ["--op-inject", failure] * failures
-        transition = scheduler.simulate(lab.nodes[0], history, *injections)
+        transition = scheduler.simulate(lab.nodes[0], clean_cib, *injections)
         if not transition.operations:
             return "left as it is"
-        where = transition.after({"WebSite": home})["WebSite"]
-        if not where:
+        place = transition.after({"WebSite": home})["WebSite"]
+        if not place:
             return "stopped"
-        return _findings.RESTARTED if where == home else _findings.MOVED
+        return _findings.RESTARTED if place == home else _findings.MOVED
 
     want = {"after one failure": _findings.RESTARTED, "after two": _findings.MOVED}
-    after_first, after_second = after(1), after(2)
-    seen = {"after one failure": after_first, "after two": after_second}
+    after_first, after_second = simulate_failures(1), simulate_failures(2)
+    reactions = {"after one failure": after_first, "after two": after_second}
     require(
-        seen == want,
+        reactions == want,
         expected=describe(want),
-        observed=seen,
+        observed=reactions,
         command=f"crm_simulate --live-check --simulate --op-inject {failure}",
-        says=lambda: _findings.threshold(lab.nodes[0], cib, after_first, after_second),
+        says=lambda: _findings.explain_threshold(lab.nodes[0], cib, after_first, after_second),
     )
     value = effective.meta(lab.nodes[0], "WebSite", "failure-timeout")
-    forgotten = pacemaker.milliseconds(value) / 1000
+    failure_timeout = pacemaker.milliseconds(value) / 1000
     longest = max(effective.timeouts(lab.nodes[0], cib).values()) / 1000
     require(
-        longest < forgotten <= DAY,
+        longest < failure_timeout <= DAY,
         expected=(
             f"a failure-timeout above {longest:g} s, the longest timeout of an operation, and of "
             "one day at most"
         ),
-        observed=f"{forgotten:g} s" if forgotten else "none",
+        observed=f"{failure_timeout:g} s" if failure_timeout else "none",
         command="crm configure show type:rsc_defaults type:op_defaults",
-        says=lambda: _findings.failure_timeout(cib, value, longest),
+        says=lambda: _findings.explain_failure_timeout(cib, value, longest),
     )
 
 
@@ -256,19 +257,19 @@ def test_threshold(lab: Lab, cib: Element) -> None:
 )
 def test_token(lab: Lab) -> None:
     """Token and consensus are long enough to forgive a short pause, and no longer than needed"""
-    low, high = SHORTEST, LONGEST * _slowness(lab)
+    low, high = SHORTEST, LONGEST * _get_slowness(lab)
 
-    def wrong(node: Node) -> str:
+    def describe_wrong_total(node: Node) -> str:
         total = sum(corosync.timeouts(corosync.cmap(node))) / 1000
         return "" if low <= total <= high else f"{total:.2f} s"
 
     require_on_every_node(
         lab,
-        wrong,
+        describe_wrong_total,
         "",
         expected=f"token + consensus in force between {low:g} and {high:g} s",
         command="corosync-cmapctl | grep runtime.config.totem",
-        says=lambda node, seen: _findings.token(node, seen, low, high),
+        says=lambda node, total: _findings.explain_token(node, total, low, high),
     )
 
 
@@ -289,7 +290,7 @@ def test_pause_forgiven(lab: Lab) -> None:
     spare = next(node for node in reversed(lab.nodes) if node.name != holder)
     progress_events.report_step(f"pausing corosync on {spare.name} for {PAUSE:g} s")
     with full_waits():
-        forgiven = token_timeout.forgiven(spare, PAUSE)
+        forgiven = token_timeout.survives_pause(spare, PAUSE)
         until.all_ready(lab)
         until.idle(lab.nodes[0])
     require(
@@ -314,23 +315,23 @@ def test_pause_forgiven(lab: Lab) -> None:
 def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
     """After a power cut on the serving node, the page is back in time"""
     measured = [cut.measured for cut in cuts]
-    measured.sort(key=lambda one: one.gap - _limit(lab, one))
+    measured.sort(key=lambda result: result.gap - _compute_gap_limit(lab, result))
     # Every node is cut once. A single late page may be due to a busy machine or to a single node.
     median = measured[(len(measured) - 1) // 2]
-    slowness = _slowness(lab)
+    slowness = _get_slowness(lab)
     slack = f"{SLACK * slowness:g} s"
     ceiling = f", {CEILING:g} s at most" if slowness == 1 else ""
     require(
-        median.gap <= _limit(lab, median),
+        median.gap <= _compute_gap_limit(lab, median),
         expected=(
             f"a page from another node within token + consensus + the starts + {slack}{ceiling}"
         ),
         observed=f"no page for {median.gap:.1f} s; token + consensus are {median.detection:.1f} s",
         command="halab drill power-cut",
-        says=lambda: _findings.late_page(
+        says=lambda: _findings.explain_late_page(
             lab,
             next(cut for cut in cuts if cut.measured is median),
-            _limit(lab, median),
+            _compute_gap_limit(lab, median),
             (CEILING - WORK) * slowness,
         ),
     )
@@ -368,7 +369,7 @@ def test_one_holder_throughout(lab: Lab, cuts: list[Cut], moves: list[Move]) -> 
         expected="one holder at most, at any time",
         observed=sorted(wrong),
         command="halab drill power-cut",
-        says=lambda: _findings.two_holders(lab, cuts, moves),
+        says=lambda: _findings.explain_two_holders(lab, cuts, moves),
     )
 
 
@@ -400,7 +401,7 @@ def test_survivor_serves(lab: Lab, cuts: list[Cut], moves: list[Move]) -> None:
         expected="the page from each node, before and after its own power cut",
         observed=wrong,
         command="halab drill power-cut",
-        says=lambda: _findings.no_takeover(lab, cuts, moves),
+        says=lambda: _findings.explain_no_takeover(lab, cuts, moves),
     )
 
 
@@ -424,7 +425,7 @@ def test_comes_back(lab: Lab, cuts: list[Cut]) -> None:
         observed="; ".join(absent),
         command="systemctl status corosync pacemaker; crm_mon -1",
         says=lambda: next(
-            _findings.absent(lab.node(cut.measured.victim), cut.absent)
+            _findings.explain_absent_node(lab.node(cut.measured.victim), cut.absent)
             for cut in cuts
             if cut.absent
         ),
@@ -442,17 +443,19 @@ def test_comes_back(lab: Lab, cuts: list[Cut]) -> None:
 def test_stays(lab: Lab, cuts: list[Cut]) -> None:
     """When the node is back, the service stays where it moved"""
 
-    def moved_again(cut: Cut) -> bool:
-        """Did it move back, or on to the third node?"""
+    def has_moved_again(cut: Cut) -> bool:
+        """Tell whether the service has moved back, or on to the third node."""
         home = cut.measured.home
         return home == cut.measured.victim or (home != cut.successor and not cut.unserved)
 
     require(
-        not any(map(moved_again, cuts)),
+        not any(map(has_moved_again, cuts)),
         expected="the address stays where it moved when the node is back",
         observed="it moved again, which is a second outage",
         command="halab drill power-cut; crm configure show type:location",
-        says=lambda: _findings.moved_again(lab.nodes[0], next(filter(moved_again, cuts))),
+        says=lambda: _findings.explain_second_move(
+            lab.nodes[0], next(filter(has_moved_again, cuts))
+        ),
     )
 
 
@@ -475,7 +478,7 @@ def test_nothing_failed(lab: Lab, cuts: list[Cut]) -> None:
         expected="no failed operation",
         observed=failures,
         command="journalctl --priority warning",
-        says=lambda: _findings.failed(lab, cuts, failures[0]),
+        says=lambda: _findings.explain_failed_operation(lab, cuts, failures[0]),
     )
 
 
@@ -490,44 +493,47 @@ def test_nothing_failed(lab: Lab, cuts: list[Cut]) -> None:
 )
 def test_expected_gap(lab: Lab) -> None:
     """The gap that you predicted for a power cut follows from token and consensus"""
-    tried = _predicted_before_a_power_cut(lab)
+    tested = _list_tested_predictions(lab)
     require(
-        tried,
+        tested,
         expected="a prediction in seconds, and then a power cut",
         observed="none in this lab",
         command="ledger, in the chapter",
         says=lambda: "This lab has no prediction of the gap that a power cut has tested.",
     )
-    margins = [one.margin or 0 for one in tried]
+    margins = [prediction.margin or 0 for prediction in tested]
     # A slow lab has a longer token, and a consensus of 1.2 times that. The number that a student
     # has written does not grow with them, so it may fall short by that much.
-    longer = 2.2 * (lab.settings.token - lab.settings.token_timeout) / 1000
+    shortfall = 2.2 * (lab.settings.token - lab.settings.token_timeout) / 1000
     require(
-        any(-longer < margin <= 5 * _slowness(lab) for margin in margins),
+        any(-shortfall < margin <= 5 * _get_slowness(lab) for margin in margins),
         expected="a prediction above token + consensus, by 5 s at most",
         observed=f"by {margins[-1]:.1f} s",
         command="ledger, in the chapter",
-        says=lambda: _findings.prediction(tried[-1], 5 * _slowness(lab)),
+        says=lambda: _findings.explain_prediction(tested[-1], 5 * _get_slowness(lab)),
     )
 
 
-def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
-    """The predictions of a time that were put to the test before these checks began.
+def _list_tested_predictions(lab: Lab) -> list[Registered]:
+    """Return the predictions of a gap that a power cut had tested before these checks began.
 
-    The lab does not know when the power of a machine was cut that it has not made."""
+    If halab has not made the nodes, it does not know of their power cuts, so all predictions count.
+    """
     began = time.time() - Process.from_pid(os.getpid()).age
-    known = lab.settings.capabilities.makes_nodes
-    found = []
-    for one in predictions.registered(lab.settings):
-        tested = one.power_cut is not None and one.power_cut < began
-        if one.margin is not None and (tested or not known):
-            found.append(one)
+    knows_power_cuts = lab.settings.capabilities.makes_nodes
+    candidates = []
+    for prediction in predictions.registered(lab.settings):
+        was_tested = prediction.power_cut is not None and prediction.power_cut < began
+        if prediction.margin is not None and (was_tested or not knows_power_cuts):
+            candidates.append(prediction)
     # Chapters 04 and 05 predict a power cut, too, so we know this chapter's prediction by its
     # questions. The records of older releases have no questions.
-    ours = [one for one in found if {"twice", "stays"} <= set(one.questions)]
-    if ours:
-        return [ours[-1]]
-    return [one for one in found if not one.questions]
+    of_this_chapter = [
+        prediction for prediction in candidates if {"twice", "stays"} <= set(prediction.questions)
+    ]
+    if of_this_chapter:
+        return [of_this_chapter[-1]]
+    return [prediction for prediction in candidates if not prediction.questions]
 
 
 @pytest.mark.check(
@@ -540,13 +546,13 @@ def _predicted_before_a_power_cut(lab: Lab) -> list[Registered]:
 )
 def test_predicted(lab: Lab) -> None:
     """Your ledger has a prediction and a result for every drill (if not, you keep the point)"""
-    done = {row.fault for row in ledger.kept(lab.settings)}
+    done = {row.fault for row in ledger.read_rows(lab.settings)}
     if "move" in done:  # the name of the first drill in older editions
         done.add("ban")
     drills: tuple[str, ...] = DRILLS
     if saved_clusters.is_grading_lab(lab.settings.paths):
         drills = GRADED_DRILLS
-        if not _predicted_before_a_power_cut(lab):  # its row has the guess of a skipped drill
+        if not _list_tested_predictions(lab):  # its row has the guess of a skipped drill
             done.discard("power cut")
     missing = [name for name in drills if name not in done]
     require(

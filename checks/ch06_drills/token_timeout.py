@@ -20,10 +20,11 @@ JOIN_COUNT = re.compile(r"runtime\.members\.(\d+)\.join_count")
 RECENT = 500
 
 
-def with_token(conf: str, token: int) -> str:
-    """corosync.conf with `token: TOKEN` (ms) in its totem section.
+def replace_token(conf: str, token: int) -> str:
+    """Return the text of a corosync.conf with this `token` (ms) in its section `totem`.
 
-    Raises UsageError without such a section."""
+    Raises UsageError without such a section.
+    """
     if TOKEN.search(conf):
         return TOKEN.sub(rf"\g<1>{token}", conf)
     changed, sections = re.subn(r"^(\s*totem\s*\{)", rf"\1\n  token: {token}", conf, flags=re.M)
@@ -37,25 +38,25 @@ def set_token(lab: Lab, token: int) -> tuple[int, int]:
 
     Returns the (token, consensus) in ms that are then in force."""
 
-    def change(node: Node) -> None:
+    def change_file(node: Node) -> None:
         """Change the file on one node. A comment in it may have any encoding, and keeps it."""
         conf = node.get(CONF).decode("latin-1")
-        node.put(with_token(conf, token).encode("latin-1"), CONF)
+        node.put(replace_token(conf, token).encode("latin-1"), CONF)
 
-    lab.each(change)
+    lab.each(change_file)
     lab.nodes[0].check_output("corosync-cfgtool -R")
 
-    def in_force() -> set[tuple[int, int] | None]:
-        """The different timeouts on the nodes; None stands for a node with another token."""
-        found = set()
+    def read_timeouts() -> set[tuple[int, int] | None]:
+        """Return the different timeouts of the nodes. None stands for a node with another token."""
+        distinct = set()
         for cmap in lab.each(corosync.cmap).values():
             reloaded = cmap.get("totem.token") == str(token)
-            found.add(corosync.timeouts(cmap) if reloaded else None)
-        return found
+            distinct.add(corosync.timeouts(cmap) if reloaded else None)
+        return distinct
 
     (timeouts,) = eventually(
-        in_force,
-        lambda seen: len(seen) == 1 and None not in seen,
+        read_timeouts,
+        lambda distinct: len(distinct) == 1 and None not in distinct,
         within="membership",
         what=f"token {token} is in force",
         retry=(StudentError,),
@@ -64,42 +65,45 @@ def set_token(lab: Lab, token: int) -> tuple[int, int]:
     return timeouts
 
 
-def joins(cmap: dict[str, str]) -> dict[int, int]:
-    """node id -> how often this node saw it join (runtime.members.N.join_count).
+def count_joins(cmap: dict[str, str]) -> dict[int, int]:
+    """Return node id -> how often the node with this cmap has seen that node join.
 
-    A node that was lost joins again."""
-    found = {}
+    The count rises when a lost node joins again (runtime.members.N.join_count).
+    """
+    counts = {}
     for key, value in cmap.items():
         if match := JOIN_COUNT.fullmatch(key):
-            found[int(match[1])] = int(value)
-    return found
+            counts[int(match[1])] = int(value)
+    return counts
 
 
-def since_token(node: Node) -> int:
-    """How long ago this node received the token, in ms.
+def read_token_age(node: Node) -> int:
+    """Return how long ago this node received the token, in ms.
 
     Raises StudentError if corosync does not run."""
     return int(corosync.cmap(node, "stats")["stats.srp.time_since_token_last_received"])
 
 
-def forgiven(node: Node, seconds: float) -> bool:
-    """Pause corosync on a node for so many seconds (SIGSTOP, signal(7)).
+def survives_pause(node: Node, seconds: float) -> bool:
+    """Pause corosync on a node for some seconds, and tell whether the node stayed a member.
 
-    Returns True if the node stayed a member as if nothing had happened, False if the others had
-    given it up and it had to join again, by their count of joins."""
+    If the others have given it up, it has to join again, which their count of joins shows.
+    """
     witness = next(other for other in node.lab if other is not node)
-    before = joins(corosync.cmap(witness))
+    before = count_joins(corosync.cmap(witness))
     node.check_output(
         "pid=$(pidof corosync) && kill -STOP $pid && sleep %s; kill -CONT $pid",
         seconds,
         timeout=seconds + 30,
     )
-    everybody = [one.number for one in node.lab]
+    all_ids = [member.number for member in node.lab]
 
-    def together() -> bool:
-        """Whether both nodes see all members, and the token circulates."""
-        agreed = corosync.joined(witness) == corosync.joined(node) == everybody
-        return agreed and since_token(witness) < RECENT
+    def are_together() -> bool:
+        """Tell whether both nodes see all members, and the token circulates."""
+        agreed = corosync.joined(witness) == corosync.joined(node) == all_ids
+        return agreed and read_token_age(witness) < RECENT
 
-    eventually(together, within="membership", what="all are members again", retry=(StudentError,))
-    return joins(corosync.cmap(witness)) == before
+    eventually(
+        are_together, within="membership", what="all are members again", retry=(StudentError,)
+    )
+    return count_joins(corosync.cmap(witness)) == before

@@ -52,7 +52,7 @@ def reloaded(lab: Lab, script: str) -> Iterator[None]:
         for (other, _), connected in links.items():
             if other in everybody and other != node.number and not connected:
                 return False
-        token_seen = token_timeout.since_token(node) < token_timeout.RECENT
+        token_seen = token_timeout.read_token_age(node) < token_timeout.RECENT
         return token_seen and corosync.joined(node) == everybody
 
     # Right after the reload the ring may only look complete: a lost token is noticed when the old

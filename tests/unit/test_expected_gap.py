@@ -21,5 +21,5 @@ GAP, EARLIER = ("seconds", "twice", "stays"), ("seconds", "stays")
 def test_only_the_last_answer_to_this_exercise_counts(said, counted, settings, monkeypatch):
     rows = [predictions.Registered(seconds, 3.6, 1.0, names) for seconds, names in said]
     monkeypatch.setattr(predictions, "registered", lambda settings: rows)
-    found = checks._predicted_before_a_power_cut(Lab(settings))
+    found = checks._list_tested_predictions(Lab(settings))
     assert [one.seconds for one in found] == counted

@@ -37,11 +37,17 @@ def answered(settings):
 def test_the_check_accepts_our_timeout_and_not_the_inherited_one(scale, token, seconds):
     settings = Settings(timeout_scale=scale, token_timeout=token)
     assert answered(settings) == [seconds * 1000] * 2
-    assert seconds * 1000 <= checks._longest_timeout(SimpleNamespace(settings=settings)) < INHERITED
+    assert (
+        seconds * 1000
+        <= checks._compute_timeout_limit(SimpleNamespace(settings=settings))
+        < INHERITED
+    )
 
 
 def test_an_ordinary_machine_has_the_limit_in_the_title_of_the_check():
-    assert checks._longest_timeout(SimpleNamespace(settings=Settings(timeout_scale=1))) == 60_000
+    assert (
+        checks._compute_timeout_limit(SimpleNamespace(settings=Settings(timeout_scale=1))) == 60_000
+    )
 
 
 def test_an_ordinary_lab_runs_the_answers_as_the_chapter_prints_them():

@@ -97,20 +97,28 @@ def test_the_default_timeout(cluster):
 
 def test_location_constraints(cluster):
     lab, _ = cluster(outputs={"type:location": "location ban WebSite -inf: a"})
-    assert "`location ban WebSite -inf: a`" in cause(drills.moved_again(lab[1], MagicMock()))
+    assert "`location ban WebSite -inf: a`" in cause(
+        drills.explain_second_move(lab[1], MagicMock())
+    )
     assert "`ban`" in cause(links.alone(lab[1], "it would not run WebSite"))
 
 
 def test_a_value_of_the_resource_itself(cluster):
     lab, cib = cluster(OWN_VALUE % "migration-threshold" + OWN_VALUE % "failure-timeout")
-    assert "own `migration-threshold=1`" in cause(drills.threshold(lab[1], cib, "moved", "moved"))
-    assert "own `failure-timeout=1`" in cause(drills.failure_timeout(cib, "1", 240))
+    assert "own `migration-threshold=1`" in cause(
+        drills.explain_threshold(lab[1], cib, "moved", "moved")
+    )
+    assert "own `failure-timeout=1`" in cause(drills.explain_failure_timeout(cib, "1", 240))
 
 
 def test_what_keeps_a_node_from_serving(cluster):
     lab, _ = cluster(outputs={"grep": "/etc/default/pacemaker:PCMK_node_start_state=standby"})
-    assert "`PCMK_node_start_state=standby`" in cause(drills.absent(lab[1], "stayed in standby"))
-    assert "another program" in cause(drills.unserved(lab, "No page.", "Address already in use"))
+    assert "`PCMK_node_start_state=standby`" in cause(
+        drills.explain_absent_node(lab[1], "stayed in standby")
+    )
+    assert "another program" in cause(
+        drills.explain_unserved(lab, "No page.", "Address already in use")
+    )
 
 
 @pytest.mark.parametrize(("score", "is_ban"), [("-INFINITY", True), ("50", False)])

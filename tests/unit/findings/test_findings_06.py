@@ -20,7 +20,7 @@ from halab.our_checks.common.facts import check_monitors
 )
 def test_each_fault_of_a_monitor_has_its_advice(monitors, advice):
     seen = check_monitors(Resource("", {}, 0, monitors), 10, 60)
-    assert advice in _findings.monitor(None, {"WebSite": seen}).hint
+    assert advice in _findings.explain_monitor(None, {"WebSite": seen}).hint
 
 
 @pytest.mark.parametrize(
@@ -35,17 +35,17 @@ def test_each_fault_of_a_monitor_has_its_advice(monitors, advice):
 def test_the_place_of_an_option_is_named(tag, value, advice):
     pair = "<meta_attributes><nvpair name='x'/></meta_attributes>"
     cib = etree.fromstring(f"<cib><{tag} id='WebSite'>{pair}</{tag}></cib>")
-    assert advice in str(_findings.where_to_set(cib, "x", value))
+    assert advice in str(_findings.find_where_to_set(cib, "x", value))
 
 
 @pytest.mark.parametrize("value", ["ignore", "restart"])
 def test_only_an_unusual_on_fail_is_blamed(value):
     ops = f"<operations><op name='monitor'/><op name='monitor' on-fail='{value}'/></operations>"
     cib = etree.fromstring(f"<cib><primitive id='WebSite'>{ops}</primitive></cib>")
-    assert bool(_findings.on_fail(cib, "WebSite", "monitor")) is (value == "ignore")
+    assert bool(_findings.find_unusual_on_fail(cib, "WebSite", "monitor")) is (value == "ignore")
 
 
 @pytest.mark.parametrize("seconds", [1, 60, 3634])
 def test_only_a_huge_prediction_is_taken_for_milliseconds(seconds):
-    hint = _findings.prediction(Registered(seconds, 3.63), 5).hint
+    hint = _findings.explain_prediction(Registered(seconds, 3.63), 5).hint
     assert ("milliseconds" in hint) is (seconds == 3634)

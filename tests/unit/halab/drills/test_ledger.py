@@ -30,7 +30,7 @@ def lab(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Lab:
 def test_a_row_is_kept_with_what_was_in_force(lab: Lab) -> None:
     row = Ledger(lab).note("power cut", Prediction(seconds=6.63, stays=True), PROBE)
     assert row == Row("power cut", 6.63, 5.512, 0.0, 3.63)
-    assert Ledger(Lab(lab.settings)).rows == [row] == ledger.kept(lab.settings)
+    assert Ledger(Lab(lab.settings)).rows == [row] == ledger.read_rows(lab.settings)
 
 
 def test_a_fault_that_is_tried_again_keeps_its_place(lab: Lab) -> None:
@@ -42,7 +42,7 @@ def test_a_fault_that_is_tried_again_keeps_its_place(lab: Lab) -> None:
 
 @pytest.mark.parametrize(("said", "right"), [(6.0, True), (5.0, False), (None, None)])
 def test_a_bound_is_kept_or_not(said: float | None, right: bool | None) -> None:
-    assert Row("move", said, 5.512, 0.0, 3.63).right is right
+    assert Row("move", said, 5.512, 0.0, 3.63).is_right is right
 
 
 def test_without_a_predicted_time_there_is_no_bound(lab: Lab) -> None:

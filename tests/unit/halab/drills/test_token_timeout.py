@@ -15,12 +15,12 @@ Read = Callable[[str], str]
 
 def test_only_the_token_changes_in_the_file(captured: Read) -> None:
     before = captured("corosync.conf")
-    after = token_timeout.with_token(before, 2500)
+    after = token_timeout.replace_token(before, 2500)
     assert after == before.replace("token: 1000", "token: 2500") != before
 
 
 def test_a_file_without_a_token_gets_one() -> None:
-    lines = token_timeout.with_token("totem {\n  version: 2\n}\n", 700).splitlines()
+    lines = token_timeout.replace_token("totem {\n  version: 2\n}\n", 700).splitlines()
     assert sorted(line.strip() for line in lines) == ["token: 700", "totem {", "version: 2", "}"]
 
 
@@ -29,17 +29,17 @@ def test_options_that_begin_like_the_token_are_left_alone() -> None:
         "totem {\n  token_coefficient: 0\n  token: 1000\n"
         "  token_retransmits_before_loss_const: 10\n}\n"
     )
-    assert token_timeout.with_token(conf, 3000) == conf.replace("token: 1000", "token: 3000")
+    assert token_timeout.replace_token(conf, 3000) == conf.replace("token: 1000", "token: 3000")
 
 
 def test_a_file_without_totem_is_an_error() -> None:
     with pytest.raises(UsageError, match="a section totem"):
-        token_timeout.with_token("quorum {\n}\n", 1000)
+        token_timeout.replace_token("quorum {\n}\n", 1000)
 
 
 def test_who_joined_how_often(captured: Read) -> None:
-    assert sorted(token_timeout.joins(corosync.parse_cmap(captured("cmap.txt")))) == [1, 2, 3]
-    assert token_timeout.joins(
+    assert sorted(token_timeout.count_joins(corosync.parse_cmap(captured("cmap.txt")))) == [1, 2, 3]
+    assert token_timeout.count_joins(
         {"runtime.members.2.join_count": "7", "runtime.members.2.status": "joined"}
     ) == {2: 7}
 
@@ -61,7 +61,7 @@ class Nodes:
             monkeypatch.setattr(node, "check_output", self.run)
         monkeypatch.setattr(corosync, "joined", lambda node: [1, 2, 3])
         monkeypatch.setattr(corosync, "cmap", self.cmap)
-        monkeypatch.setattr(token_timeout, "since_token", lambda node: 100)
+        monkeypatch.setattr(token_timeout, "read_token_age", lambda node: 100)
 
     def run(self, command: str, *args: object, **_: object) -> str:
         self.commands.append(command)
