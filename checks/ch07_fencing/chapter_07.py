@@ -1,4 +1,7 @@
-"""What chapter 07 does behind its cells."""
+"""The code behind the cells of chapter 07: its hooks, and the fault of its diagnosis.
+
+The notebook has this module as `tools`.
+"""
 
 import re
 
@@ -17,7 +20,7 @@ from ..common import stonith
 from ..common.starting_state import confirm_start_over
 from ..trouble import Trouble
 from . import experiments
-from .fencing_setup import disable, host_map
+from .fencing_setup import build_host_map, disable
 
 __all__ = ["FenceDevice", "missing", "start_over", "trouble"]
 
@@ -26,20 +29,20 @@ MAP = "crm_resource --resource Fencing --%s-parameter pcmk_host_map"
 _SET = "crm_resource --resource %s --set-parameter %s --parameter-value %s"
 #: The configuration from before the diagnosis, on the first node.
 _BEFORE = "/var/lib/halab-devices.xml"
-#: The same just after that fault, to tell it from the student's later changes.
+#: The configuration just after we planted the fault, to tell it from the student's later changes.
 _PLANTED = "/var/lib/halab-planted.xml"
 #: Succeeds on a node whose disk has work of this chapter.
 HAS_WORK = "test -x /usr/sbin/fence_xvm"
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """Whether fencing is on, and the nodes without a device; empty if all is well."""
+    """Return whether fencing is on, and the nodes without a device; empty if all is well."""
     first, *others = lab.nodes
-    on = fencing.enabled(first)
+    is_enabled = fencing.enabled(first)
     without = [node.name for node in others if not stonith.list_devices_for(first, node.name)]
-    if on and not without:
+    if is_enabled and not without:
         return {}
-    return {"stonith-enabled": on, "without a device": without}
+    return {"stonith-enabled": is_enabled, "without a device": without}
 
 
 def start_over(lab: Lab) -> None:
@@ -55,16 +58,16 @@ def before_try(lab: Lab, exercise: str) -> None:
         lab.each(lambda node: node.answers and node.run("systemctl daemon-reload"))
 
 
-def until_monitored(lab: Lab) -> None:
+def _wait_for_devices(lab: Lab) -> None:
     """Wait until the cluster has started every fence device, whatever its name."""
 
-    def places() -> dict[str, tuple[str, ...]]:
+    def read_places() -> dict[str, tuple[str, ...]]:
         status = pacemaker.status(lab.nodes[0])
         return {name: status.resources.get(name, ()) for name in status.devices}
 
     eventually(
-        places,
-        lambda seen: seen and all(seen.values()),
+        read_places,
+        lambda by_device: by_device and all(by_device.values()),
         within="resource",
         what="the fence device runs",
         retry=(StudentError,),
@@ -72,36 +75,39 @@ def until_monitored(lab: Lab) -> None:
     until.idle(lab.nodes[0])
 
 
-def _devices_of(node: Node) -> list[stonith.Device]:
-    """The devices with which the first node would fence this one."""
+def _list_devices_for(node: Node) -> list[stonith.Device]:
+    """Return the devices with which the first node would fence this one."""
     first = node.lab.nodes[0]
     names = stonith.list_devices_for(first, node.name)
     return [device for name, device in stonith.read_devices(first).items() if name in names]
 
 
-def _no_device(lab: Lab) -> dict[str, object]:
-    return {} if _devices_of(lab[3]) else {f"a device for {lab[3].name}": None}
+def _find_missing_device(lab: Lab) -> dict[str, object]:
+    """Return what the diagnosis lacks: a device for the third node. Empty if there is one."""
+    return {} if _list_devices_for(lab[3]) else {f"a device for {lab[3].name}": None}
 
 
-def _wrong_machine(lab: Lab) -> None:
-    """Give the third node a machine whose name lacks the zero."""
+def _plant_wrong_machine(lab: Lab) -> None:
+    """Let the devices fence the third node through a machine whose name lacks the zero."""
     first, third, machine = lab[1], lab[3], f"{lab.settings.node_name}3"
     first.put(etree.tostring(cib_edits.read(first)).decode(), _BEFORE)
-    for device in _devices_of(third):
+    for device in _list_devices_for(third):
         name, value = device.argument, machine
         if name not in device.params:
             name = "pcmk_host_map"
-            entries = re.split(r"[;\s]+", device.params.get(name, host_map(lab)))
-            others = [one for one in entries if one and not one.lower().startswith(third.name)]
+            entries = re.split(r"[;\s]+", device.params.get(name, build_host_map(lab)))
+            others = [
+                entry for entry in entries if entry and not entry.lower().startswith(third.name)
+            ]
             value = ";".join([*others, f"{third.name}:{machine}"])
         first.check_output(_SET, device.name, name, value)
     first.put(etree.tostring(cib_edits.read(first)).decode(), _PLANTED)
-    until_monitored(lab)
+    _wait_for_devices(lab)
     first.run("stonith_admin --reboot %s --timeout 10", third.name)
 
 
-def _right_machine(lab: Lab) -> bool:
-    """Bring the devices back as they were, unless each node has a device for its own machine."""
+def _repair_devices(lab: Lab) -> bool:
+    """Restore the saved devices if a node has none for its own machine, and tell whether so."""
     first = lab[1]
 
     def is_right(node: Node) -> bool:
@@ -113,25 +119,27 @@ def _right_machine(lab: Lab) -> bool:
     until.idle(first)
     broken = not all(map(is_right, lab))
     if broken and (saved := first.run("cat %s", _BEFORE).stdout):
-        now = cib_edits.read(first)
+        configuration = cib_edits.read(first)
         planted = first.run("cat %s", _PLANTED).stdout
-        if planted and cib_edits.changed(pacemaker.parse(planted, "configuration"), now):
-            print(f"Your changes since our fault are saved in {cib_edits.keep(first, now)}.")
-        before = cib_edits.objects(pacemaker.parse(saved, "configuration"))
+        if planted and cib_edits.changed(pacemaker.parse(planted, "configuration"), configuration):
+            print(
+                f"Your changes since our fault are saved in {cib_edits.keep(first, configuration)}."
+            )
+        saved_objects = cib_edits.objects(pacemaker.parse(saved, "configuration"))
         devices = stonith.read_devices(first)
-        for name, one in before.items():
-            if one.get("class") == "stonith" or name in devices:
-                cib_edits.put_back(now, one)
-        if added := sorted(devices.keys() - before.keys()):
-            cib_edits.remove(now, added)
+        for name, element in saved_objects.items():
+            if element.get("class") == "stonith" or name in devices:
+                cib_edits.put_back(configuration, element)
+        if added := sorted(devices.keys() - saved_objects.keys()):
+            cib_edits.remove(configuration, added)
             print(f"Your earlier devices are back, in place of {', '.join(added)}.")
-        cib_edits.write(first, now)
-    elif broken:  # an older halab has caused the fault
-        first.check_output(f"{MAP} --parameter-value %s", "set", host_map(lab))
+        cib_edits.write(first, configuration)
+    elif broken:  # an older halab has planted the fault, and saved no configuration
+        first.check_output(f"{MAP} --parameter-value %s", "set", build_host_map(lab))
     first.run("rm -f %s %s", _BEFORE, _PLANTED)
     first.check_output("stonith_admin --cleanup --history %s", lab[3].name)
     until.idle(first)
     return broken
 
 
-trouble = Trouble("unfenced", _no_device, _wrong_machine, _right_machine)
+trouble = Trouble("unfenced", _find_missing_device, _plant_wrong_machine, _repair_devices)

@@ -1,4 +1,4 @@
-"""The live proof that the cluster fences every node.
+"""The drill of chapter 07's checks, which proves that the cluster fences every node.
 
 One node after the other is cut off from the others and hangs, while observers outside watch. Both
 sides still reach the fence device. The side with quorum must fence the lost node before it starts
@@ -36,8 +36,8 @@ EVERY = 0.1
 STEP = "fencing"
 #: If more than this share of the observations could not see into the victim, nothing is proved.
 BLIND = 0.5
-#: Changes how the names of files begin. `heal` deletes the core files that the drills cause, but an
-#: older one is evidence, which the student needs.
+#: Renames the core files from one prefix to another. `heal` deletes those that the drills cause,
+#: so we hide the older ones from it: they are evidence that the student needs.
 RENAME = f"""old=%s new=%s; for file in $(find {CORES} -type f -name "$old*"); do
     mv "$file" "$(dirname "$file")/$new${{file##*/$old}}"
 done"""
@@ -81,17 +81,17 @@ class Drill:
 
     @property
     def unfenced(self) -> str:
-        """What speaks against it that the victim was fenced, and why; empty if it was fenced."""
+        """Why the victim does not count as fenced; empty if it was fenced."""
         off = self.victim in self.restarted
         if self.reported and off:
             return ""
         if self.reported:
-            found = "reported as fenced, but its machine ran on"
+            reason = "reported as fenced, but its machine ran on"
         elif off:
-            found = "its machine went off, but the cluster does not know it"
+            reason = "its machine went off, but the cluster does not know it"
         else:
-            found = "not fenced"
-        return f"{found} ({self.attempts[-1]})" if self.attempts else found
+            reason = "not fenced"
+        return f"{reason} ({self.attempts[-1]})" if self.attempts else reason
 
 
 class Sample(NamedTuple):
@@ -132,11 +132,14 @@ class Machines:
             with suppress(HalabError):  # libvirt was busy: the next sample shows the change
                 at = time.monotonic() - self.zero
                 runs = {node.name: hypervisor.pid(node.name) for node in self.lab}
-                self.samples.append(Sample(at, runs, self._corosync_is_back(runs)))
+                self.samples.append(Sample(at, runs, self._is_corosync_back(runs)))
             self._stop.wait(EVERY)
 
-    def _corosync_is_back(self, runs: dict[str, int | None]) -> bool:
-        """We look only while the victim boots, because each look reads the list of processes."""
+    def _is_corosync_back(self, runs: dict[str, int | None]) -> bool:
+        """Tell whether the victim has restarted, and runs corosync.
+
+        We look only while it boots, because each look reads the list of processes.
+        """
         name = self.victim.name
         if not self.samples or runs[name] in (None, self.samples[0].runs[name]):
             return False
@@ -145,84 +148,89 @@ class Machines:
         return self.lab.engine.runs(self.victim.identity, "corosync") is True
 
 
-def restarted(samples: Sequence[Sample]) -> dict[str, float]:
-    """node name -> when its machine was first off, or in another run than in the first sample."""
-    found: dict[str, float] = {}
+def find_restarts(samples: Sequence[Sample]) -> dict[str, float]:
+    """Return node name -> when its machine was first seen off or restarted."""
+    times: dict[str, float] = {}
     for at, runs, _ in samples:
         for name, number in runs.items():
             if number != samples[0].runs[name]:
-                found.setdefault(name, at)
-    return found
+                times.setdefault(name, at)
+    return times
 
 
-def late(samples: Sequence[Sample], victim: str) -> float | None:
-    """Seconds from the start of the victim's next run until corosync runs there; None if never."""
-    again = None
+def measure_boot_delay(samples: Sequence[Sample], victim: str) -> float | None:
+    """Return the seconds from the victim's restart until corosync ran there; None if never."""
+    restarted_at = None
     for at, runs, corosync in samples:
         first_run = samples[0].runs[victim]
         if runs[victim] in (None, first_run):
             continue
-        if again is None:
-            again = at
+        if restarted_at is None:
+            restarted_at = at
         if corosync:
-            return at - again
+            return at - restarted_at
     return None
 
 
-def when_moved(observations: Sequence[Observation], victim: str) -> float | None:
-    """When a node other than the victim first held the address; None if none did."""
-    for seen in observations:
-        if set(seen.holders) - {victim}:
-            return seen.at
+def find_time_of_move(observations: Sequence[Observation], victim: str) -> float | None:
+    """Return when a node other than the victim first held the address; None if none did."""
+    for observation in observations:
+        if set(observation.holders) - {victim}:
+            return observation.at
     return None
 
 
-def unseen(observations: Sequence[Observation], name: str, off: float | None) -> float:
-    """The share of the observations that could not see whether this node held the address.
+def compute_blind_share(observations: Sequence[Observation], name: str, off: float | None) -> float:
+    """Return the share of the observations that could not see whether a node held the address.
 
-    Only those before its machine was off (s) count; with None, all."""
-    early = [seen for seen in observations if off is None or seen.at < off]
+    Only those before `off` count, the time at which its machine went off. With None, all do.
+    """
+    early = [observation for observation in observations if off is None or observation.at < off]
     if not early:
         return 1.0
-    blind = [seen for seen in early if name in seen.unknown]
+    blind = [observation for observation in early if name in observation.unknown]
     return len(blind) / len(early)
 
 
-def drills(lab: Lab) -> tuple[Drill, ...]:
-    """Drill every node once, the holder of the address first. The lab is healed afterwards.
+def drill_each_node(lab: Lab) -> tuple[Drill, ...]:
+    """Drill every node once, the holder of the address first, and heal the lab afterwards.
 
-    A node that is not fenced, or does not come back, ends the series: the next drill needs all
-    nodes. Raises LabError if a node stays away although fencing works, and what `drill` raises."""
-    done: list[Drill] = []
-    left = [node.name for node in lab]
-    cores = ExitStack()
+    A node that is not fenced, or does not come back, ends the series, because the next drill needs
+    all nodes. Raises LabError if a node stays away although fencing works, and whatever
+    `drill_node` raises.
+    """
+    results: list[Drill] = []
+    remaining = [node.name for node in lab]
+    kept_cores = ExitStack()
     for node in lab:
-        cores.enter_context(undone_by(node, RENAME, "kept-core", "core"))
+        kept_cores.enter_context(undone_by(node, RENAME, "kept-core", "core"))
     lab.each(lambda node: node.run(RENAME, "core", "kept-core"))
     try:
-        while left and not any(one.missing for one in done):
+        while remaining and not any(result.missing for result in results):
             holder = eventually(
                 lab.holder, within="resource", what=f"one node holds {lab.virtual_ip}"
             )
-            victim = holder if holder in left else left[0]
-            left.remove(victim)
-            done.append(drill(lab, lab.node(victim), served=victim == holder))
+            victim = holder if holder in remaining else remaining[0]
+            remaining.remove(victim)
+            results.append(drill_node(lab, lab.node(victim), served=victim == holder))
     finally:
-        if done and done[-1].unfenced:
-            _confirm_off(lab, lab.node(done[-1].victim))
+        if results and results[-1].unfenced:
+            _confirm_off(lab, lab.node(results[-1].victim))
         try:
-            if not done or done[-1].missing or not _is_healthy(lab):
+            if not results or results[-1].missing or not _is_healthy(lab):
                 heal(lab, settings=False)
         except LabError as error:
             # A cluster that cannot fence may fence the same node again and again: that is a
             # finding about its configuration, and no error of the lab.
-            if not any(one.unfenced for one in done):
-                if not done or not all(node.answers for node in lab):
+            if not any(result.unfenced for result in results):
+                if not results or not all(node.answers for node in lab):
                     raise
-                done[-1] = replace(done[-1], unhealed=error)  # what the drills saw remains true
+                results[-1] = replace(
+                    results[-1], unhealed=error
+                )  # what the drills saw remains true
         finally:
-            cores.close()
-    return tuple(done)
+            kept_cores.close()
+    return tuple(results)
 
 
 def _is_healthy(lab: Lab) -> bool:
@@ -231,17 +239,20 @@ def _is_healthy(lab: Lab) -> bool:
     return False
 
 
-def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
-    """Drill one node: about 20 s, longer if nobody fences it. Afterwards the lab needs `heal`,
-    unless all nodes are back.
+def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
+    """Cut one node off, and return what happened.
 
-    `served` says whether the victim holds the address. Raises ClockStepped if the wall clock was
-    set meanwhile. Raises LabError if the observers could not see the victim."""
+    This takes about 20 s, and longer if nobody fences the node. Afterwards the lab needs `heal`,
+    unless all nodes are back. `served` says whether the victim holds the address.
+
+    Raises ClockStepped if the wall clock was set meanwhile, and LabError if the observers could not
+    see the victim.
+    """
     name = victim.name
     survivors = tuple(node for node in lab if node.name != name)
     others = [node.name for node in survivors]
     other = survivors[0]
-    before, clock = fencing.clock(other), ClockWatch()
+    since, clock = fencing.clock(other), ClockWatch()
     observer = Observer(lab)
     machines = Machines(lab, victim, time.monotonic())
     with ExitStack() as at_end:
@@ -249,10 +260,10 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         at_end.callback(observer.stop)
         at_end.enter_context(machines)
         progress_events.report_step(f"cutting off {name}, which hangs")
-        missing = _cut_off(lab, victim, survivors, machines, before)
+        missing = _cut_off(lab, victim, survivors, machines, since)
         victim.close()
         missing = missing or _wait_for_return(lab, victim)
-        _say(machines, missing or f"{name} is back")
+        _report_progress(machines, missing or f"{name} is back")
         # Survivors that a minority fenced are booting now.
         eventually(
             lambda: all(node.answers for node in survivors),
@@ -260,7 +271,7 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
             what=f"{' and '.join(others)} answer SSH",
         )
         events, attempts = eventually(
-            lambda: _ask_fencers(survivors, name, before),
+            lambda: _ask_fencers(survivors, name, since),
             within="boot",
             retry=(HalabError,),
             what=f"{other.name} knows what was fenced",
@@ -269,8 +280,8 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
             lab.each(_forget_requests, survivors)
     clock.check()
     observations = observer.observations
-    off = restarted(machines.samples)
-    share = unseen(observations, name, off.get(name))
+    restarts = find_restarts(machines.samples)
+    share = compute_blind_share(observations, name, restarts.get(name))
     if share > BLIND:
         raise LabError(
             f"the addresses of {name} could not be observed from outside, "
@@ -281,23 +292,26 @@ def drill(lab: Lab, victim: Node, *, served: bool) -> Drill:
         victim=name,
         served=served,
         events=events,
-        restarted=off,
-        moved=when_moved(observations, name),
+        restarted=restarts,
+        moved=find_time_of_move(observations, name),
         doubles=tuple(doubles(observations)),
-        late=late(machines.samples, name),
+        late=measure_boot_delay(machines.samples, name),
         missing=missing,
         attempts=attempts,
     )
 
 
-def _say(machines: Machines, text: str) -> None:
+def _report_progress(machines: Machines, text: str) -> None:
     progress_events.report_step(f"{text} after {time.monotonic() - machines.zero:.0f} s")
 
 
 def _ask_fencers(
     survivors: Sequence[Node], victim: str, since: float
 ) -> tuple[tuple[Event, ...], tuple[str, ...]]:
-    """The history, and what the fencers tried. A minority may fence a survivor at any moment."""
+    """Return the fencing history, and the lines that the fencers have logged about the victim.
+
+    The caller must retry, because a minority may fence a survivor at any moment.
+    """
     events = fencing.history(survivors[0], since)
     lines = [line for node in survivors for line in stonith.read_attempts(node, victim, since)]
     return events, tuple(lines)
@@ -314,7 +328,7 @@ def _cut_off(
     others = [node.name for node in survivors]
 
     def was_fenced() -> bool:
-        """Whether the history on another node says so."""
+        """Tell whether the history on another node has a successful fencing of the victim."""
         events = fencing.history(survivors[0], since)
         return any(event.target == name and event.status == "success" for event in events)
 
@@ -323,16 +337,18 @@ def _cut_off(
     victim.check_output("kill -STOP $(pidof pacemaker-execd)")
     # Not faults.partition, which would repair the node: here it must come back by itself.
     with lab.network.dropping(([name], others), (others, [name])):
-        if missing := _missing(f"{name} is fenced", was_fenced):
+        if missing := _await_step(f"{name} is fenced", was_fenced):
             return missing
         went_off = f"the machine of {name} is off or restarted"
-        if missing := _missing(went_off, lambda: name in restarted(machines.samples), "daemon"):
+        if missing := _await_step(
+            went_off, lambda: name in find_restarts(machines.samples), "daemon"
+        ):
             return missing
-        _say(machines, f"{name} is fenced")
+        _report_progress(machines, f"{name} is fenced")
         moved = "another node holds the address"
-        if missing := _missing(moved, lambda: lab.holder() not in (None, name)):
+        if missing := _await_step(moved, lambda: lab.holder() not in (None, name)):
             return missing
-        _say(machines, moved)
+        _report_progress(machines, moved)
         return ""
 
 
@@ -342,12 +358,12 @@ def _wait_for_return(lab: Lab, victim: Node) -> str:
     Returns the first step that did not happen in time, or why its daemons do not run; empty if the
     node is back."""
     name = victim.name
-    missing = _missing(f"{name} is powered on again", lambda: victim.state == "running")
-    missing = missing or _missing(f"{name} answers SSH", lambda: victim.answers)
+    missing = _await_step(f"{name} is powered on again", lambda: victim.state == "running")
+    missing = missing or _await_step(f"{name} answers SSH", lambda: victim.answers)
     if missing:
         return missing
     # The task allows a delay at boot of almost a minute.
-    missing = _missing("all nodes are ready", lambda: _ready(lab), within="election")
+    missing = _await_step("all nodes are ready", lambda: _are_all_ready(lab), within="election")
     if missing:
         return units.why_down(victim) or missing
     return ""
@@ -364,14 +380,17 @@ def _confirm_off(lab: Lab, node: Node) -> None:
 
 
 def _forget_requests(node: Node) -> None:
-    """Restart the node's fencer: a request that still waits for a device would hold up the DC, and
-    fence the node when it is long back. pacemakerd starts the fencer again."""
+    """Restart the node's fencer, so that it forgets the requests that still wait for a device.
+
+    Such a request would hold up the DC, and fence its target long after that is back. pacemakerd
+    starts the fencer again.
+    """
     with suppress(Unreachable):  # it has just been fenced, which ends its requests, too
         node.run("kill -KILL $(pidof pacemaker-fenced)")
 
 
-def _missing(what: str, happened: Callable[[], bool], within: str | float = STEP) -> str:
-    """Wait for a step; return its description if it does not happen in time, else an empty text."""
+def _await_step(what: str, happened: Callable[[], bool], within: str | float = STEP) -> str:
+    """Wait for a step. Return "not seen: WHAT" if it does not happen in time, else nothing."""
     try:
         eventually(happened, within=within, what=what, retry=(HalabError,))
     except DeadlinePassed as passed:
@@ -379,9 +398,9 @@ def _missing(what: str, happened: Callable[[], bool], within: str | float = STEP
     return ""
 
 
-def _ready(lab: Lab) -> bool:
-    """Whether every node sees all nodes ready, and the DC has nothing left to do."""
+def _are_all_ready(lab: Lab) -> bool:
+    """Tell whether every node sees all nodes ready, and the DC has nothing left to do."""
     names = tuple(node.name for node in lab)
     statuses = lab.each(pacemaker.status).values()
-    seen = all(status.ready == names and status.dc for status in statuses)
-    return seen and pacemaker.idle(lab.nodes[0])
+    all_agree = all(status.ready == names and status.dc for status in statuses)
+    return all_agree and pacemaker.idle(lab.nodes[0])

@@ -58,15 +58,15 @@ def enable(lab: Lab) -> None:
     lab.each(lambda node: _prepare(node, key, seconds))
     FenceDevice(lab).start(key)
     if NAME not in stonith.read_devices(first):
-        first.check_output(PRIMITIVE, NAME, fencing.KEY, host_map(lab))
+        first.check_output(PRIMITIVE, NAME, fencing.KEY, build_host_map(lab))
     first.check_output("crm_resource --cleanup --resource %s", NAME)
     first.check_output(ENABLED, "true")
     eventually(
         lambda: lab.where(NAME), within="resource", what=f"{NAME} runs", retry=(StudentError,)
     )
     eventually(
-        lambda: lab.each(lambda node: without_status(lab, node)),
-        lambda seen: not any(seen.values()),
+        lambda: lab.each(lambda node: _list_unanswered(lab, node)),
+        lambda unanswered: not any(unanswered.values()),
         within="fact",
         what="every node gets every node's power status from the device",
     )
@@ -90,23 +90,23 @@ def disable(lab: Lab) -> None:
         what="every device is gone",
         retry=(StudentError,),
     )
-    lab.each(_forget)
+    lab.each(_remove_key_and_delay)
     FenceDevice(lab).remove()
 
 
-def host_map(lab: Lab) -> str:
+def build_host_map(lab: Lab) -> str:
     """Return node:domain for pcmk_host_map: libvirt knows each node under its own name."""
     return ";".join(f"{node.name}:{node.name}" for node in lab)
 
 
-def without_status(lab: Lab, node: Node) -> list[str]:
-    """Return the nodes of whose power the device tells this node nothing."""
-    found = []
+def _list_unanswered(lab: Lab, node: Node) -> list[str]:
+    """Return the nodes whose power state the device does not report to this node."""
+    names = []
     for other in lab:
-        asked = node.run("fence_xvm -o status -H %s -t 3", other.name, timeout=20)
-        if asked.status not in ON_OR_OFF:
-            found.append(other.name)
-    return found
+        result = node.run("fence_xvm -o status -H %s -t 3", other.name, timeout=20)
+        if result.status not in ON_OR_OFF:
+            names.append(other.name)
+    return names
 
 
 def _prepare(node: Node, key: bytes, seconds: int) -> None:
@@ -120,7 +120,7 @@ def _prepare(node: Node, key: bytes, seconds: int) -> None:
     node.check_output("systemctl daemon-reload && systemctl -q enable %s", DELAY_UNIT)
 
 
-def _forget(node: Node) -> None:
+def _remove_key_and_delay(node: Node) -> None:
     """Remove the key and the delay unit."""
     node.check_output(
         "systemctl -q disable %s 2>/dev/null; rm -f %s %s; rmdir /etc/cluster; "

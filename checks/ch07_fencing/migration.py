@@ -29,6 +29,7 @@ test ! -e {DELAYS} || {{ sh {DELAYS} || true; rm {DELAYS}; }}"""
 
 
 def _end_the_pair(lab: Lab) -> str:
+    """Undo the experiment in which two nodes formed a cluster of their own."""
     if lab.node(1).run("test -e %s -o -e %s -o -e %s", ALL, DEADTIME, DELAYS).ok:
         lab.each(lambda node: node.wait_for_ssh())
         _keep_newer_delays(lab)
@@ -56,18 +57,21 @@ def _join(lab: Lab) -> None:
 
 
 def _keep_newer_delays(lab: Lab) -> None:
-    """If the student has chosen a delay since, those that are aside do not come back."""
+    """Drop the saved fencing delays if the student has chosen others since the experiment."""
     first = lab.node(1)
     head_starts = (15, max(15, 6 * lab.settings.token // 1000))
-    ours = {f"{first.name}:{time}s" for time in head_starts}
+    of_experiment = {f"{first.name}:{time}s" for time in head_starts}
     cib = pacemaker.parse(first.check_output("cat %s", pacemaker.SAVED), "cib")  # it may be down
-    delays = [one for one in cib.iter("nvpair") if one.get("name", "").startswith("pcmk_delay")]
-    if {one.get("value") for one in delays} - ours and first.run("rm %s", DELAYS).ok:
+    delays = [pair for pair in cib.iter("nvpair") if pair.get("name", "").startswith("pcmk_delay")]
+    if {pair.get("value") for pair in delays} - of_experiment and first.run("rm %s", DELAYS).ok:
         announce("kept your present fencing delays, in place of those from before the experiment")
 
 
 def _remove_our_devices(lab: Lab) -> str:
-    """These cells left no note. The other notes bring the student's objects back."""
+    """Remove the devices and the topology that the old cells have added.
+
+    Those cells left no note for them. Other notes bring the student's own objects back.
+    """
     first = lab.node(1)
     if not first.run("test -e %s", ASIDE).ok:
         return ""
@@ -82,8 +86,8 @@ def _remove_our_devices(lab: Lab) -> str:
         cib_edits.remove(configuration, OURS)
         cib_edits.write(member, configuration)
         until.idle(member)
-    if said := stand_ins.remove_the_liar(lab):
-        announce(said)
+    if message := stand_ins.remove_the_liar(lab):
+        announce(message)
     first.run("rm %s", ASIDE)
     return f"removed {' and '.join(removed)}" if removed else ""
 

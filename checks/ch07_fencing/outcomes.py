@@ -1,4 +1,8 @@
-"""What the experiments of chapter 07 have shown, and why."""
+"""The true answers to the predictions of chapter 07, each with its reason.
+
+`experiments.py` calls these functions when a cell's effect has come. Each `report_` function
+returns the name of a question -> its `Fact`.
+"""
 
 from dataclasses import dataclass
 
@@ -21,7 +25,7 @@ BOOT_TIMES = (
 
 
 @dataclass
-class Before:
+class MachinesBefore:
     """The machines before a cell.
 
     Attributes:
@@ -35,50 +39,53 @@ class Before:
     back_after: float | None = None
 
 
-def look(lab: Lab) -> Before:
-    """The end of each `prepare` whose experiment asks which machines have restarted."""
+def observe_machines(lab: Lab) -> MachinesBefore:
+    """Return the state of the machines before a cell, to find out later which have restarted."""
     runs = {node.name: lab.hypervisor.pid(node.name) for node in lab}
-    return Before(runs, fencing.clock(lab.node(1)))
+    return MachinesBefore(runs, fencing.clock(lab.node(1)))
 
 
-def lost_power(watch: Watch[Before]) -> list[str]:
-    """The nodes whose machines have gone off since then, as libvirt sees it."""
+def list_power_losses(watch: Watch[MachinesBefore]) -> list[str]:
+    """Return the nodes whose machines have gone off since the cell began, as libvirt sees it."""
     runs = watch.prepared.runs
     return [name for name, run in runs.items() if watch.lab.hypervisor.pid(name) != run]
 
 
-def _reported(watch: Watch[Before], target: Node) -> str:
-    """The latest result for this node in the second node's fencing history."""
+def _read_fencing_result(watch: Watch[MachinesBefore], target: Node) -> str:
+    """Return the latest result for this node in the second node's fencing history."""
     events = fencing.history(watch.lab.node(2), watch.prepared.clock)
-    return next((one.status for one in events if one.target == target.name), "nothing")
+    return next((event.status for event in events if event.target == target.name), "nothing")
 
 
-def _has_restarted(watch: Watch[Before], node: Node) -> bool:
-    return node.name in lost_power(watch) and node.state == "running"
+def _has_restarted(watch: Watch[MachinesBefore], node: Node) -> bool:
+    return node.name in list_power_losses(watch) and node.state == "running"
 
 
-def _holders(watch: Watch, why: str) -> Fact:
-    most = max((len(seen.holders) for seen in watch.history.observations), default=0)
+def _describe_most_holders(watch: Watch, why: str) -> Fact:
+    most = max((len(observation.holders) for observation in watch.history.observations), default=0)
     return Fact("How many nodes hold the address at most?", most, why)
 
 
-def stranger_refused(watch: Watch) -> Facts:
-    """The cell has `--fails`, so its watch gets here only after a refusal."""
+def report_stranger(watch: Watch) -> Facts:
+    """Remove the machine `stranger`, and report that the device has refused to switch it off.
+
+    The cell has `--fails`, so halab calls this only after a refusal.
+    """
     FenceDevice(watch.lab).remove_stranger()
     why = "`groups` does not list that machine."
     return {"other_machine": Fact("May a node switch off the stranger?", False, why)}
 
 
-def quick_restart(watch: Watch[Before]) -> Facts:
-    """A restart without the delay at boot."""
+def report_quick_restart(watch: Watch[MachinesBefore]) -> Facts:
+    """Report whether corosync was back too soon after a restart without the delay at boot."""
     back, needed = watch.prepared.back_after, detection_time(watch.lab)
-    seen = "It did not start" if back is None else f"It ran again after {back:.1f} s"
-    why = f"{seen}, and token and consensus take {needed:.2f} s."
+    clause = "It did not start" if back is None else f"It ran again after {back:.1f} s"
+    why = f"{clause}, and token and consensus take {needed:.2f} s."
     return {"too_soon": Fact("Is corosync back too soon?", back is not None and back < needed, why)}
 
 
-def fenced_by_hand(watch: Watch[Before]) -> Facts:
-    """The student's test fence."""
+def report_test_fence(watch: Watch[MachinesBefore]) -> Facts:
+    """Report whether the student's test fence restarted node 3, and when its corosync started."""
     node = watch.lab.node(3)
     restarted = _has_restarted(watch, node)
     why = "We asked libvirt, not the cluster."
@@ -86,48 +93,52 @@ def fenced_by_hand(watch: Watch[Before]) -> Facts:
     if restarted:
         booted, started = map(int, node.check_output(BOOT_TIMES).split())
         late, needed = (started - booted) / 1e6, detection_time(watch.lab)
-        seen = f"It started {late:.1f} s into the boot" if started else "It did not start"
-        why = f"{seen}, and token and consensus take {needed:.2f} s."
+        clause = f"It started {late:.1f} s into the boot" if started else "It did not start"
+        why = f"{clause}, and token and consensus take {needed:.2f} s."
         facts["late_enough"] = Fact("Is corosync back late enough?", late > needed, why)
     return facts
 
 
-def really_fenced(watch: Watch[Before]) -> tuple[bool, str]:
-    """The goal of the test fence."""
+def judge_test_fence(watch: Watch[MachinesBefore]) -> tuple[bool, str]:
+    """Return whether the cluster has really restarted node 3, and a sentence for the student."""
     node = watch.lab.node(3)
-    if node.name not in lost_power(watch):
+    if node.name not in list_power_losses(watch):
         return False, f"The machine of {node.name} has run all the time. Try again, or just go on."
     if node.state != "running":
         return False, f"{node.name} is off and stays off. Ask for a reboot instead."
-    if _reported(watch, node) != "success":
+    if _read_fencing_result(watch, node) != "success":
         return False, f"{node.name} has restarted, but not through the cluster. Ask its fencer."
     return True, f"The cluster has fenced {node.name}, and its machine has really restarted."
 
 
-def killed(watch: Watch) -> Facts:
-    """Corosync died on the holder."""
+def report_corosync_killed(watch: Watch) -> Facts:
+    """Report the outage and the number of holders after corosync has died on the holder."""
     why = "The old node serves until it is fenced, so token and consensus cost the client nothing."
     return {
-        "holders": _holders(watch, "With fencing, the start waits until the old holder is off."),
+        "holders": _describe_most_holders(
+            watch, "With fencing, the start waits until the old holder is off."
+        ),
         "seconds": describe_outage(watch, why),
     }
 
 
-def two_holders(watch: Watch) -> Facts:
-    """The holder fell silent, and was fenced."""
+def _report_two_holders(watch: Watch) -> Facts:
+    """Report whether two nodes ever held the address while the silent holder was fenced."""
     why = "Fencing needs no help from the node, so the reason for its silence does not matter."
     return {"two_holders": Fact("Are there ever two holders?", bool(watch.history.doubles), why)}
 
 
-def cut_off(watch: Watch[Before]) -> Facts:
-    """The holder was cut off from the others."""
-    others = bool(set(lost_power(watch)) - {watch.home})
+def report_partition(watch: Watch[MachinesBefore]) -> Facts:
+    """Report whether the holder that was cut off has caused two holders, or fenced the others."""
+    others_fenced = bool(set(list_power_losses(watch)) - {watch.home})
     why = "A node that is alone has no quorum."
-    return two_holders(watch) | {"others_fenced": Fact("Are the others fenced?", others, why)}
+    return _report_two_holders(watch) | {
+        "others_fenced": Fact("Are the others fenced?", others_fenced, why)
+    }
 
 
-def no_device(watch: Watch) -> Facts:
-    """Corosync died on the holder while the device was out of reach."""
+def report_device_lost(watch: Watch) -> Facts:
+    """Report what happens when corosync dies on the holder while the device is out of reach."""
     moves = watch.lab.holder() != watch.home
     why = "Apache and the address do not need corosync."
     return {
@@ -136,25 +147,27 @@ def no_device(watch: Watch) -> Facts:
     }
 
 
-def device_back(watch: Watch) -> Facts:
-    """The device answers again."""
+def report_device_back(watch: Watch) -> Facts:
+    """Report whether the address has moved now that the device answers again."""
     moves = watch.lab.holder() not in (None, watch.lab.node(2).name)
     why = "It moves as soon as one of the cluster's attempts to fence gets through."
     return {"moves_later": Fact("Does the address move now?", moves, why)}
 
 
-def second_level(watch: Watch[Before]) -> Facts:
-    """A fencing through the topology."""
-    fenced = watch.lab.node(3).name in lost_power(watch)
+def report_second_level(watch: Watch[MachinesBefore]) -> Facts:
+    """Report whether the second level of the topology has fenced node 3."""
+    fenced = watch.lab.node(3).name in list_power_losses(watch)
     why = "When one level fails, the fencer tries the next."
     return {"fenced": Fact("Is the node fenced?", fenced, why)}
 
 
-def lie(watch: Watch[Before]) -> Facts:
-    """A fencing through the agent that lies."""
-    result = _reported(watch, watch.lab.node(1))
+def report_lie(watch: Watch[MachinesBefore]) -> Facts:
+    """Report the holders and the history after a fencing through the agent that lies."""
+    result = _read_fencing_result(watch, watch.lab.node(1))
     why = "It records the agent's exit status."
     return {
-        "holders": _holders(watch, "The cluster takes its agent's word that the old one is off."),
+        "holders": _describe_most_holders(
+            watch, "The cluster takes its agent's word that the old one is off."
+        ),
         "history": Fact("What does the history say?", result, why),
     }

@@ -82,7 +82,7 @@ RESTS_ON = {"device": ("03-pacemaker/service",)}
 def drills(lab: Lab) -> tuple[Drill, ...]:
     """One drill for each node: it hangs and is cut off. All checks about it share the drills."""
     with full_waits(), drill_progress.record_timeline(lab):
-        return fence_drill.drills(lab)
+        return fence_drill.drill_each_node(lab)
 
 
 # -- the device ------------------------------------------------------------------------------------
@@ -101,7 +101,7 @@ def drills(lab: Lab) -> tuple[Drill, ...]:
 def test_agent(lab: Lab) -> None:
     """The fence agent is installed on every node"""
 
-    def installed(node: Node) -> bool | str:
+    def check_installed(node: Node) -> bool | str:
         if "fence_xvm" not in stonith.list_agents(node):
             return "not installed"
         needs_met()
@@ -109,7 +109,7 @@ def test_agent(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        installed,
+        check_installed,
         True,
         expected="fence_xvm among the installed agents",
         command="stonith_admin --list-installed",
@@ -133,11 +133,11 @@ def test_key(lab: Lab) -> None:
     want = sorted(node.name for node in lab)
     working: set[str] = set()
 
-    def listed(node: Node) -> list[str]:
+    def list_machines(node: Node) -> list[str]:
         if node.run(PORT_TAKEN).ok:
             # We cannot ask from this node, and the check `status` reports why. Here it is enough
             # that the node has the same key as one that works.
-            has_good_key = any(_key(node) == _key(lab[name]) for name in set(working))
+            has_good_key = any(_hash_key(node) == _hash_key(lab[name]) for name in set(working))
             return want if has_good_key else []
         result = node.run("fence_xvm -o list -t 5 -k %s", stonith.find_key_file(node), timeout=20)
         if result.status == NOT_FOUND:
@@ -153,28 +153,28 @@ def test_key(lab: Lab) -> None:
     # fence_xvm fails after 5 s if the monitor asks at the same time: leave time for a second try.
     require_on_every_node(
         lab,
-        listed,
+        list_machines,
         want,
         within="daemon",
         expected=f"the machines {', '.join(want)}",
         command="fence_xvm -o list",
-        says=lambda node, _: _findings.no_list(node, working),
+        says=lambda node, _: _findings.explain_no_list(node, working),
     )
 
 
-def _key(node: Node) -> str:
-    """The digest of a node's key."""
+def _hash_key(node: Node) -> str:
+    """Return the digest of a node's key."""
     return node.run("sha256sum < %s", stonith.find_key_file(node)).stdout
 
 
 def _is_answered(node: Node) -> bool:
-    """Whether the device answers this node, if someone asks there by hand."""
+    """Tell whether the device answers a request that we send from this node by hand."""
     ask = "fence_xvm -o status -H %s -k %s -t 3"
     return node.run(ask, node.name, stonith.find_key_file(node)).ok
 
 
-def _caller(lab: Lab) -> Node:
-    """A node that the device answers; if there is none, the first node."""
+def _choose_caller(lab: Lab) -> Node:
+    """Return a node that the device answers; if there is none, the first node."""
     for node in lab:
         with suppress(StudentError):
             if not node.run(PORT_TAKEN).ok and _is_answered(node):
@@ -201,24 +201,24 @@ def test_key_is_secret(lab: Lab) -> None:
         True,
         expected="mode 600, owner root",
         command="ls -l /etc/cluster/fence_xvm.key",
-        says=_findings.open_key,
+        says=_findings.explain_open_key,
     )
     require_on_every_node(
         lab,
-        _hard_to_guess,
+        _check_key_strength,
         True,
         within="now",
         expected=f"a key of {KEY_SIZE} random bytes",
         command="wc -c /etc/cluster/fence_xvm.key; od /etc/cluster/fence_xvm.key | head",
-        says=lambda node, seen: Finding(
-            f"On {node.name}, the key has only {seen}, but it needs {KEY_SIZE} random bytes.",
+        says=lambda node, weakness: Finding(
+            f"On {node.name}, the key has only {weakness}, but it needs {KEY_SIZE} random bytes.",
             "make a new key from /dev/urandom, copy it to every node, and start the device with it",
         ),
     )
 
 
-def _hard_to_guess(node: Node) -> bool | str:
-    """True if the node's key is long and random; otherwise what it is."""
+def _check_key_strength(node: Node) -> bool | str:
+    """Return True if the node's key is long and random, and otherwise what it consists of."""
     key = stonith.find_key_file(node)
     size, packed = map(int, node.check_output(SIZES, key, key).split())
     if size < KEY_SIZE:
@@ -238,21 +238,21 @@ def test_device(lab: Lab) -> None:
     """Every node knows a device that can fence each other node"""
     reachable: set[str] = set()
 
-    def without(node: Node) -> list[str]:
+    def list_unfenceable(node: Node) -> list[str]:
         others = {other.name for other in lab} - {node.name}
-        known = {name for name in others if stonith.list_devices_for(node, name)}
-        reachable.update(known)
+        fenceable = {name for name in others if stonith.list_devices_for(node, name)}
+        reachable.update(fenceable)
         if len(reachable) == len(lab.nodes):  # the fencer passes a request on to a node that can
             needs_met()
-        return sorted(others - known)
+        return sorted(others - fenceable)
 
     require_on_every_node(
         lab,
-        without,
+        list_unfenceable,
         [],
         expected="a device for each other node; nodes without a device: none",
         command="stonith_admin --list NAME",
-        says=_findings.no_device,
+        says=_findings.explain_no_device,
     )
 
 
@@ -268,7 +268,7 @@ def test_device(lab: Lab) -> None:
 def test_watched(lab: Lab) -> None:
     """Every fence device is monitored"""
     unwatched = {}
-    devices = _devices(lab)
+    devices = _require_devices(lab)
     for name, device in devices.items():
         if not device.watched:
             unwatched[name] = "no monitor"
@@ -279,9 +279,9 @@ def test_watched(lab: Lab) -> None:
         expected="a recurring monitor for every device, which asks the device",
         observed=unwatched,
         command="crm configure show type:primitive",
-        says=lambda: _findings.unwatched(devices[next(iter(unwatched))]),
+        says=lambda: _findings.explain_unmonitored_device(devices[next(iter(unwatched))]),
     )
-    seldom = _seldom_watched(lab.nodes[0])
+    seldom = _find_rare_monitors(lab.nodes[0])
     require(
         not seldom,
         expected=f"a monitor every {INTERVAL // 1000} s, or more often",
@@ -298,26 +298,31 @@ def test_watched(lab: Lab) -> None:
     )
 
 
-def _devices(lab: Lab) -> dict[str, stonith.Device]:
-    """The cluster's fence devices. Raises Unobserved without one, which `device` reports."""
+def _require_devices(lab: Lab) -> dict[str, stonith.Device]:
+    """Return the fence devices. Raises Unobserved if there is none: `device` reports that."""
     devices = stonith.read_devices(lab.nodes[0])
     if not devices:
         raise Unobserved("a fence device", "the cluster has none")
     return devices
 
 
-def _seldom_watched(node: Node) -> dict[str, str]:
-    """Device -> its interval, if that is too long. The task names none for a further device."""
-    known = effective.resources(node, pacemaker.cib(node), node.name)
-    devices = [name for name, one in known.items() if one.agent.startswith("stonith:")]
-    found = {}
+def _find_rare_monitors(node: Node) -> dict[str, str]:
+    """Return device -> how often it is monitored, for each one whose interval is too long.
+
+    If the task's device `Fencing` exists, only that one counts: the task sets no limit for others.
+    """
+    resources = effective.resources(node, pacemaker.cib(node), node.name)
+    devices = [
+        name for name, resource in resources.items() if resource.agent.startswith("stonith:")
+    ]
+    intervals = {}
     if "Fencing" in devices:
         devices = ["Fencing"]
     for name in devices:
-        monitors = known[name].monitors  # the most frequent one comes first
+        monitors = resources[name].monitors  # the most frequent one comes first
         if monitors and monitors[0].interval > INTERVAL:
-            found[name] = f"every {monitors[0].interval // 1000} s"
-    return found
+            intervals[name] = f"every {monitors[0].interval // 1000} s"
+    return intervals
 
 
 @pytest.mark.check(
@@ -344,7 +349,7 @@ def test_own_machine(lab: Lab) -> None:
         expected="each node's own machine, by its name or UUID",
         observed=wrong,
         command="crm configure show Fencing; fence_xvm -o list",
-        says=lambda: _findings.wrong_machine(lab, *mistaken[0]),
+        says=lambda: _findings.explain_wrong_machine(lab, *mistaken[0]),
     )
     for device in devices.values():
         if host_maps.has_commas(device):  # only a warning: the drills show whether the map works
@@ -363,45 +368,48 @@ def test_own_machine(lab: Lab) -> None:
 )
 def test_status(lab: Lab) -> None:
     """From every node, the devices report that every other node is powered on"""
-    able: set[str] = set()
+    able_nodes: set[str] = set()
 
-    def wrong(node: Node) -> dict[_findings.StatusQuery, str]:
-        powers = _powers(node)
+    def find_wrong_answers(node: Node) -> dict[_findings.StatusQuery, str]:
+        powers = _read_power_states(node)
         if all(map(_can_fence, powers.values())):
-            able.add(node.name)
-        if len(able) == len(lab.nodes):
+            able_nodes.add(node.name)
+        if len(able_nodes) == len(lab.nodes):
             needs_met()
-        found = {}
+        wrong_answers = {}
         for target, answers in powers.items():
             for device, answer in answers.items():
                 if answer != "on":
-                    found[_findings.StatusQuery(device, target)] = answer
-        if found and not node.run(PORT_TAKEN).ok and not _is_answered(node):
+                    wrong_answers[_findings.StatusQuery(device, target)] = answer
+        if wrong_answers and not node.run(PORT_TAKEN).ok and not _is_answered(node):
             raise Unobserved(f"the device answers {node.name}", "no answer, even by hand")
-        return found
+        return wrong_answers
 
     require_on_every_node(
         lab,
-        wrong,
+        find_wrong_answers,
         {},
         within="daemon",
         expected="on, for each other node",
         command="fence_xvm -o status -H NAME",
-        says=_findings.no_status,
+        says=_findings.explain_wrong_status,
     )
 
 
 def _can_fence(answers: dict[str, str]) -> bool:
-    """Whether one device works. After a device that fails at once, the fencer tries the next."""
+    """Tell whether a target can be fenced. `answers` has device -> the power state it reports.
+
+    One device must work. The others may fail at once, because the fencer then tries the next.
+    """
     others = set(answers.values()) - {"on"}
-    return "on" in answers.values() and all(one.startswith("exit status") for one in others)
+    return "on" in answers.values() and all(answer.startswith("exit status") for answer in others)
 
 
-def _powers(node: Node) -> dict[str, dict[str, str]]:
-    """Target -> device -> what it reports, for each device that this node's fencer would use."""
+def _read_power_states(node: Node) -> dict[str, dict[str, str]]:
+    """Return target -> device -> its answer, for each device that this node's fencer would use."""
     devices = stonith.read_devices(node)
     silent = set()
-    found: dict[str, dict[str, str]] = {}
+    states: dict[str, dict[str, str]] = {}
     for other in (other.name for other in node.lab if other.name != node.name):
         for name in stonith.list_devices_for(node, other):
             if name not in devices:
@@ -412,8 +420,8 @@ def _powers(node: Node) -> dict[str, dict[str, str]]:
                 answer = stonith.read_power_state(node, devices[name], other)
                 if answer == stonith.SILENT:  # another question would only wait for its timeout
                     silent.add(name)
-            found.setdefault(other, {})[name] = answer
-    return found
+            states.setdefault(other, {})[name] = answer
+    return states
 
 
 @pytest.mark.check(
@@ -424,16 +432,16 @@ def _powers(node: Node) -> dict[str, dict[str, str]]:
 )
 def test_enabled(lab: Lab) -> None:
     """Fencing is on: the cluster would fence each node that stops answering"""
-    _devices(lab)
+    _require_devices(lab)
     require_on_every_node(
         lab,
         lambda node: bool(fencing.planned(node, node.name)) or "would not be fenced",
         True,
         expected="fenced when it stops answering",
         command="crm_simulate --live-check --run --quorum true --node-fail NAME",
-        says=lambda node, _: _findings.fencing_off(node),
+        says=lambda node, _: _findings.explain_fencing_off(node),
     )
-    hasty = _hasty_timeout(lab.nodes[0])
+    hasty = _find_short_timeout(lab.nodes[0])
     require(
         not hasty,
         expected=f"a fencing may take more than {TOO_SHORT_TIMEOUT / 1000:g} s",
@@ -446,8 +454,8 @@ def test_enabled(lab: Lab) -> None:
     )
 
 
-def _hasty_timeout(node: Node) -> str:
-    """A setting with which the machine's speed would decide the drill; empty if there is none."""
+def _find_short_timeout(node: Node) -> str:
+    """Return `name=value` of a fencing timeout that a slow machine would exceed; or nothing."""
     options = effective.options(node, pacemaker.cib(node))
     option = "fencing-timeout" if "fencing-timeout" in options else "stonith-timeout"
     for device in stonith.read_devices(node).values():
@@ -468,39 +476,40 @@ def _hasty_timeout(node: Node) -> str:
 )
 def test_cold_start(lab: Lab) -> None:
     """After a cold start each node has time to join, and a node that does not join is fenced"""
-    _devices(lab)
+    _require_devices(lab)
 
-    def wrong(node: Node) -> dict[str, str]:
+    def find_wrong_properties(node: Node) -> dict[str, str]:
         options = effective.options(node, pacemaker.cib(node))
         grace = options.get("dc-deadtime", GRACE)
         startup_fencing = options.get("startup-fencing", "true")
-        found = {}
-        short = pacemaker.milliseconds(grace) < pacemaker.milliseconds(GRACE)
-        if short and not _would_wait_for_all(node):
-            found["dc-deadtime"] = grace
+        properties = {}
+        is_short = pacemaker.milliseconds(grace) < pacemaker.milliseconds(GRACE)
+        if is_short and not _would_wait_for_all(node):
+            properties["dc-deadtime"] = grace
         if not pacemaker.truth(startup_fencing):
-            found["startup-fencing"] = startup_fencing
-        return found
+            properties["startup-fencing"] = startup_fencing
+        return properties
 
     require_on_every_node(
         lab,
-        wrong,
+        find_wrong_properties,
         {},
         expected=(
             f"dc-deadtime of {GRACE} or more (or wait_for_all), startup-fencing not switched off"
         ),
         command="crm configure show type:property",
-        says=lambda _, seen: _findings.cold_start(seen, GRACE),
+        says=lambda _, properties: _findings.explain_cold_start(properties, GRACE),
     )
 
 
 def _would_wait_for_all(node: Node) -> bool:
-    """With wait_for_all there is no quorum, and so no fencing, before all nodes have joined.
+    """Tell whether corosync would have `wait_for_all` after a cold start.
 
-    After a cold start only the file counts, not what corosync has loaded now.
+    Then there is no quorum, and so no fencing, before all nodes have joined. Only the file counts,
+    and not what corosync has loaded now.
     """
     if "wait_for_all" not in node.run("cat %s", corosync.file_read(node)).stdout:
-        return False  # spares most clusters the trial
+        return False  # so most clusters need no trial start
     started = corosync.settings(trial_start.run(node, "corosync.service", corosync.ASK))
     return "quorum.wait_for_all" in started
 
@@ -529,34 +538,34 @@ def stranger(lab: Lab) -> Iterator[str]:
 )
 def test_no_other_machine(lab: Lab, stranger: str) -> None:
     """A node can neither see nor switch a machine that is not a node"""
-    node = _caller(lab)
+    node = _choose_caller(lab)
     key = stonith.find_key_file(node)
 
-    def allowed() -> list[str]:
-        """What the device did to the stranger; exit status 2: it is off (fence_xvm(8))."""
-        done = []
+    def try_actions() -> list[str]:
+        """Return the actions that the device allows on the stranger. Status 2 means "off"."""
+        actions = []
         for action in ("status", "off", "on", "reboot"):
             result = node.run("fence_xvm -o %s -H %s -k %s -t 3", action, stranger, key)
             if result.status in (0, 2):
-                done.append(action)
+                actions.append(action)
         if stranger in node.run("fence_xvm -o list -k %s -t 3", key).stdout:
-            done.append("list")
-        return done
+            actions.append("list")
+        return actions
 
     # Retried: two requests at the same time disturb each other, and the monitor asks as well.
     require_soon(
         lambda: node.run("fence_xvm -o status -H %s -k %s -t 5", node.name, key).ok or "refused",
-        lambda seen: seen is True,
+        lambda answer: answer is True,
         within="daemon",
         expected=f"{node.name} may ask for its own status",
         command=f"fence_xvm -o status -H {node.name}",
     )
-    found = allowed()
+    allowed = try_actions()
     state = lab.hypervisor.state(stranger)
     require(
-        not found and state == "shut off",
+        not allowed and state == "shut off",
         expected="each refused: status, off, on, reboot, list",
-        observed=f"allowed: {describe(found)}; the machine is {state}",
+        observed=f"allowed: {describe(allowed)}; the machine is {state}",
         command="fence_xvm -o off -H NAME",
         says=lambda: f"The device gives {node.name} access to `{stranger}`, which is not a node.",
     )
@@ -577,12 +586,12 @@ def test_no_other_machine(lab: Lab, stranger: str) -> None:
 )
 def test_no_other_caller(lab: Lab) -> None:
     """The device refuses a wrong key, and the right key from a machine that is not a node"""
-    node = _caller(lab)
+    node = _choose_caller(lab)
     key = stonith.find_key_file(node)
     address = f"{lab.settings.subnet[-2]}/{lab.settings.subnet.prefixlen}"
     host = lab.settings.host_address
 
-    def answers() -> dict[str, str]:
+    def ask_as_each_caller() -> dict[str, str]:
         right = node.run("fence_xvm -o status -H %s -k %s -t 5", node.name, key)
         wrong_key = node.run(OTHER_KEY, node.name)
         no_node = node.run(NO_NODE, address, host, node.name, key)
@@ -598,12 +607,12 @@ def test_no_other_caller(lab: Lab) -> None:
         "no node, with the key": "refused",
     }
     require_soon(
-        answers,
-        lambda seen: seen == want,
+        ask_as_each_caller,
+        lambda answers: answers == want,
         within="daemon",
         expected=describe(want),
         command="fence_xvm -o status -H NAME -k KEY",
-        says=_findings.callers,
+        says=_findings.explain_callers,
     )
 
 
@@ -629,7 +638,7 @@ def test_power_only(lab: Lab, stranger: str) -> None:
         expected=describe(want),
         observed=powers,
         command="ps -o user,args -C fence_virtd; virsh -c URI …, as that user",
-        says=lambda: _findings.daemon(powers),
+        says=lambda: _findings.explain_root_daemon(powers),
     )
 
 
@@ -654,7 +663,9 @@ def test_fences(lab: Lab, drills: tuple[Drill, ...]) -> None:
         expected="each node that hung is fenced, in the history and as seen from outside",
         observed=unfenced,
         command="stonith_admin --history '*' --verbose; virsh list --all",
-        says=lambda: _findings.unfenced(lab.nodes[0], next(one for one in drills if one.unfenced)),
+        says=lambda: _findings.explain_unfenced(
+            lab.nodes[0], next(drill for drill in drills if drill.unfenced)
+        ),
     )
 
 
@@ -683,8 +694,8 @@ def test_fenced_first(lab: Lab, drills: tuple[Drill, ...]) -> None:
         expected="off first, then held elsewhere",
         observed=wrong,
         command="stonith_admin --history '*' --verbose; crm_mon -1",
-        says=lambda: _findings.moved_early(
-            lab.nodes[0], next(one for one in drills if one.victim in wrong)
+        says=lambda: _findings.explain_early_move(
+            lab.nodes[0], next(drill for drill in drills if drill.victim in wrong)
         ),
     )
 
@@ -704,8 +715,8 @@ def test_never_two(lab: Lab, drills: tuple[Drill, ...]) -> None:
         expected="one holder or none at any time",
         observed=f"held at the same time by {describe(sorted(names))}",
         command="ip -4 addr, on every node",
-        says=lambda: _findings.two_holders(
-            lab.nodes[0], next(one for one in drills if one.doubles)
+        says=lambda: _findings.explain_two_holders(
+            lab.nodes[0], next(drill for drill in drills if drill.doubles)
         ),
     )
 
@@ -732,7 +743,7 @@ def test_minority_fences_nobody(lab: Lab, drills: tuple[Drill, ...]) -> None:
         expected="only the node that was cut off is fenced, and not by itself",
         observed=wrong,
         command="stonith_admin --history '*' --verbose",
-        says=lambda: _findings.minority(lab.nodes[0]),
+        says=lambda: _findings.explain_minority(lab.nodes[0]),
     )
 
 
@@ -759,7 +770,7 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
             wrong[drill.victim] = "corosync did not run again"
         elif drill.late <= shortest:
             wrong[drill.victim] = "corosync started sooner after the machine did"
-    with hinted(lambda: _kept_off(lab)):
+    with hinted(lambda: _explain_staying_off(lab)):
         require(
             not wrong,
             expected=(
@@ -768,8 +779,10 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
             ),
             observed=wrong,
             command="systemctl is-enabled corosync pacemaker corosync-delay",
-            says=lambda: _findings.no_return(
-                lab, next(one for one in drills if one.victim in wrong), (token + consensus) / 1000
+            says=lambda: _findings.explain_bad_return(
+                lab,
+                next(drill for drill in drills if drill.victim in wrong),
+                (token + consensus) / 1000,
             ),
         )
     if error := drills[-1].unhealed:
@@ -780,12 +793,12 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
         expected="a delay at boot of less than a minute",
         observed=f"corosync started more than a minute after the machine: {describe(slow)}",
         command="systemd-analyze blame",
-        says=lambda: _findings.slow_return(lab.node(slow[0])),
+        says=lambda: _findings.explain_slow_return(lab.node(slow[0])),
     )
 
 
 def _waits_too_long(node: Node, late: float | None) -> bool:
-    """Whether corosync waited longer than the task allows. A slow boot does not count."""
+    """Tell whether corosync waited longer than the task allows. A slow boot does not count."""
     longest = LONGEST_DELAY + seconds("daemon")  # the units around the delay take time, too
     if (late or 0) <= longest:
         return False
@@ -793,22 +806,22 @@ def _waits_too_long(node: Node, late: float | None) -> bool:
     return (started - max(booted)) / 1e6 > longest
 
 
-def _kept_off(lab: Lab) -> Finding | None:
+def _explain_staying_off(lab: Lab) -> Finding | None:
     """Name each setting with which a fenced machine stays off."""
     node = lab.nodes[0]
     options = effective.options(node, pacemaker.cib(node))
-    found = {}
+    remedies = {}
     option = "fencing-action" if "fencing-action" in options else "stonith-action"
     if options.get(option, "reboot") != "reboot":
-        found[f"`{option}={options[option]}`"] = f"`crm configure property {option}=reboot`"
+        remedies[f"`{option}={options[option]}`"] = f"`crm configure property {option}=reboot`"
     for name, device in stonith.read_devices(node).items():
         if device.runs("reboot") == "off":
-            given = _findings.setting(device, "reboot")
-            found[f"`{given}=off` of {name}"] = f"`crm resource param {name} delete {given}`"
-    if not found:
+            given = _findings.name_action_parameter(device, "reboot")
+            remedies[f"`{given}=off` of {name}"] = f"`crm resource param {name} delete {given}`"
+    if not remedies:
         return None
     return Finding(
-        f"A fenced machine stays off, because of {' and '.join(found)}.",
+        f"A fenced machine stays off, because of {' and '.join(remedies)}.",
         "let the cluster reboot it, so that the node returns by itself",
-        " and ".join(found.values()),
+        " and ".join(remedies.values()),
     )

@@ -78,7 +78,7 @@ def test_fencing_can_be_enabled_and_disabled_again_and_again(live):
 def test_the_daemon_starts_again_after_a_crash(live):
     lab, node = live.lab, live.lab.nodes[0]
     lab.host.check_output("kill -SEGV $(pgrep -x fence_virtd)")
-    assert eventually(lambda: not fencing_setup.without_status(lab, node), within="fencing")
+    assert eventually(lambda: not fencing_setup._list_unanswered(lab, node), within="fencing")
     assert "ended with status 139" in (lab.settings.paths.logs / "fence_virtd.log").read_text()
 
 

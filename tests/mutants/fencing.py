@@ -204,7 +204,7 @@ def a_map_in_capitals(lab: Lab) -> Iterator[None]:
 @mutant("07/watched")
 def a_device_that_is_watched_once_a_day(lab: Lab) -> Iterator[None]:
     """The monitor's interval is 24 hours, as some guides advise for slow devices."""
-    params = f"pcmk_host_map='{fencing_setup.host_map(lab)}'"
+    params = f"pcmk_host_map='{fencing_setup.build_host_map(lab)}'"
     daily = device("Fencing", "fence_xvm", params, monitor=False) + " op monitor interval=24h"
     with configured(lab, DELETE, daily):
         yield
@@ -213,7 +213,7 @@ def a_device_that_is_watched_once_a_day(lab: Lab) -> Iterator[None]:
 @mutant("07/watched")
 def nobody_watches_the_device(lab: Lab) -> Iterator[None]:
     """The device has no monitor: nobody notices that it is broken until it is needed."""
-    params = f"pcmk_host_map='{fencing_setup.host_map(lab)}'"
+    params = f"pcmk_host_map='{fencing_setup.build_host_map(lab)}'"
     with configured(lab, DELETE, device("Fencing", "fence_xvm", params, monitor=False)):
         yield
 
@@ -230,7 +230,7 @@ def a_key_file_that_only_one_node_has(lab: Lab) -> Iterator[None]:
     """A second device has a key file of its own, which was not copied to the other nodes."""
     node = lab.node(lab.where(fencing_setup.NAME) or "")
     node.check_output("cp %s /etc/cluster/second.key", fencing.KEY)
-    params = f"key_file=/etc/cluster/second.key pcmk_host_map='{fencing_setup.host_map(lab)}'"
+    params = f"key_file=/etc/cluster/second.key pcmk_host_map='{fencing_setup.build_host_map(lab)}'"
     commands = (
         device("Second", "fence_xvm", params) + " meta target-role=Stopped",
         f"crm configure location there Second inf: {node.name}",
@@ -610,7 +610,7 @@ def a_core_with_fencing(lab: Lab) -> Iterator[None]:
 @alternative
 def two_levels_that_work(lab: Lab) -> Iterator[None]:
     """A topology with two levels for each node, and each level alone would do."""
-    second = device("Second", "fence_xvm", f"pcmk_host_map='{fencing_setup.host_map(lab)}'")
+    second = device("Second", "fence_xvm", f"pcmk_host_map='{fencing_setup.build_host_map(lab)}'")
     levels = [(node, 1, "Fencing") for node in lab] + [(node, 2, "Second") for node in lab]
     with configured(lab, second, topology(*levels)):
         yield
@@ -647,7 +647,7 @@ def machines_by_their_uuid(lab: Lab) -> Iterator[None]:
 @alternative
 def a_device_from_a_template(lab: Lab) -> Iterator[None]:
     """The device takes its parameters and its monitor from a template."""
-    params = f"pcmk_host_map='{fencing_setup.host_map(lab)}'"
+    params = f"pcmk_host_map='{fencing_setup.build_host_map(lab)}'"
     with configured(
         lab,
         DELETE,

@@ -30,7 +30,7 @@ def test_each_setting_that_keeps_a_node_off_is_named(options, params, named, set
     monkeypatch.setattr(pacemaker, "cib", lambda _: None)
     monkeypatch.setattr(effective, "options", lambda *_: options)
     monkeypatch.setattr(stonith, "read_devices", lambda _: {"Fencing": device})
-    hint = str(checks._kept_off(Lab(settings)))
+    hint = str(checks._explain_staying_off(Lab(settings)))
     assert [name for name in ("stonith-action", "pcmk_reboot_action") if name in hint] == named
 
 

@@ -125,18 +125,20 @@ def test_what_keeps_a_node_from_serving(cluster):
 def test_a_banned_device(cluster, monkeypatch, score, is_ban):
     lab, _ = cluster(f'<rsc_location id="ban" score="{score}"/>')
     use_device(monkeypatch)
-    assert ("`ban`" in cause(fencing.no_device(lab[1], ["a"]))) == is_ban
+    assert ("`ban`" in cause(fencing.explain_no_device(lab[1], ["a"]))) == is_ban
 
 
 def test_one_machine_for_all_targets(cluster, monkeypatch):
     lab, _ = cluster()
-    assert "`port=a`" in cause(fencing.wrong_machine(lab, use_device(monkeypatch, port="a"), "b"))
+    assert "`port=a`" in cause(
+        fencing.explain_wrong_machine(lab, use_device(monkeypatch, port="a"), "b")
+    )
 
 
 def test_several_property_sets(cluster):
     sets = "".join(f'<set id="{name}"><nvpair name="stonith-enabled"/></set>' for name in "ab")
     lab, _ = cluster(f"<crm_config>{sets}</crm_config>")
-    assert "`a` and `b`" in cause(fencing.fencing_off(lab[1]))
+    assert "`a` and `b`" in cause(fencing.explain_fencing_off(lab[1]))
 
 
 @pytest.mark.parametrize(
@@ -147,21 +149,23 @@ def test_what_keeps_the_fencer_from_acting(cluster, monkeypatch, attempt, words)
     lab, _ = cluster("<fencing-level/>")
     use_device(monkeypatch, pcmk_delay_base="99")
     drill = SimpleNamespace(victim="a", reported=False, restarted=(), attempts=[attempt])
-    assert words in cause(fencing.unfenced(lab[1], drill))
+    assert words in cause(fencing.explain_unfenced(lab[1], drill))
 
 
 def test_an_agent_that_only_reports_success(cluster, monkeypatch):
     lab, _ = cluster()
     use_device(monkeypatch, "fence_dummy")
     drill = SimpleNamespace(attempts=["Operation 'reboot' using F returned 0"])
-    assert "`fence_dummy`" in cause(fencing.false_success(lab[1], drill, "It kept running."))
+    assert "`fence_dummy`" in cause(
+        fencing.explain_false_success(lab[1], drill, "It kept running.")
+    )
 
 
 def test_a_delay_that_delays_nothing(cluster):
     unit = "Type=simple\nWantedBy=multi-user.target\nExecStart=sleep 7"
     lab, _ = cluster(outputs={"grep": "/etc/systemd/system/wait.service", "systemctl": unit})
     drill = SimpleNamespace(victim=lab[1].name, missing="", late=1.0)
-    assert "`Type=simple`" in cause(fencing.no_return(lab, drill, 3.6))
+    assert "`Type=simple`" in cause(fencing.explain_bad_return(lab, drill, 3.6))
 
 
 def test_a_missing_colocation_or_order(cluster):

@@ -27,18 +27,21 @@ DEVICE = Device("Fencing", "fence_xvm", {"pcmk_host_map": "N1=n3;n2:typo"}, True
     ],
 )
 def test_each_useless_delay_has_its_advice(unit, changed, advice):
-    assert advice in _findings.why_no_delay(f"{unit}.service", UNIT | changed).step
+    assert advice in _findings.find_why_no_delay(f"{unit}.service", UNIT | changed).step
 
 
 def test_a_machine_in_the_map_is_not_taken_for_a_node():
-    assert [name for name in ("n1", "n2", "n3") if _findings.covers(DEVICE, name)] == ["n1", "n2"]
+    assert [name for name in ("n1", "n2", "n3") if _findings.covers_node(DEVICE, name)] == [
+        "n1",
+        "n2",
+    ]
 
 
 @pytest.mark.parametrize("diagnosis", [True, False])
 def test_the_wrong_machine_is_named_except_in_the_diagnosis(diagnosis):
     lab = MagicMock()
     lab.nodes[0].run().ok = diagnosis
-    text = str(_findings.wrong_machine(lab, DEVICE, "n2"))
+    text = str(_findings.explain_wrong_machine(lab, DEVICE, "n2"))
     assert ("typo" in text, "pcmk_host_map" in text) == (not diagnosis, not diagnosis)
 
 
