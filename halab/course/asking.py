@@ -13,7 +13,7 @@ class Declined(UsageError):
 
 
 def confirm(warning: str, question: str) -> bool:
-    """Say what is at stake, and ask. The default is no."""
+    """Print the warning and the question, and return whether the answer is yes (default: no)."""
     if warning:
         print(warning)  # a prompt would wrap inside its words
     question_is_open.set()

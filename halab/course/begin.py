@@ -151,7 +151,7 @@ def _is_resuming(lab: Lab, chapter: str) -> bool:
 
 
 def end_tour(lab: Lab) -> bool:
-    """Bring the student's own cluster back, if the lab has the tour's. Returns whether it had."""
+    """End a running tour, and bring the student's cluster back. Return whether one ran."""
     if not clusters.is_tour_cluster(lab):
         return False
     if not clusters.is_in_command() and saved_clusters.in_a_run(lab.settings.paths):

@@ -134,7 +134,7 @@ def find_next(name: str) -> str:
 
 
 def list_predecessors(name: str, among: Collection[str]) -> list[str]:
-    """Those of these chapters that lead to a chapter without a gap, on one cluster, in order."""
+    """Return the chapters of `among` that run right before this one on its cluster, in order."""
     previous = all_manifests()[name].after or ""
     if previous in among and can_follow(name, previous):
         return [*list_predecessors(previous, among), previous]

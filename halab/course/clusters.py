@@ -104,6 +104,7 @@ def refuse_tour(lab: Lab) -> None:
 
 
 def _tour_file(lab: Lab) -> Path:
+    """Return the file that marks the tour's cluster, and names the command that builds it."""
     return lab.settings.paths.progress / "tour"
 
 
@@ -214,7 +215,7 @@ def give_up(lab: Lab, clusters: list[saved_clusters.Replaced]) -> None:
 
 
 def begin_practice(lab: Lab, print_line: LinePrinter) -> None:
-    """Make room for an incident's cluster. The student's cluster waits until the practice ends."""
+    """Make room for an incident's cluster. The student's waits until the practice ends."""
     if is_practice_cluster(lab):
         make_room(lab, saved_clusters.INCIDENT, print_line)
         _tour_file(lab).unlink(missing_ok=True)

@@ -33,7 +33,7 @@ def record_cell_run(info: Any) -> None:
 
 
 def list_passed_exercises(graded: Chapter, only: Exercise | None = None) -> list[str]:
-    """The exercises whose checks all passed, in the table of a chapter or of `only` one of them."""
+    """Return the names of the exercises whose checks all passed. `only` limits it to one."""
     passed_ids = {check.id for check in graded.checks if check.is_good}
     names = []
     for exercise in [only] if only else exercises.list_in_chapter(graded.name):

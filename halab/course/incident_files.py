@@ -44,7 +44,7 @@ class Incident(BaseModel):
     debriefing: str = Field(min_length=1)
 
     def draw_values(self, seed: int, settings: Settings) -> dict[str, str]:
-        """Variable -> value. The seed chooses the roles of three nodes, and each of `values`."""
+        """Return variable -> value. The seed picks the nodes' roles, and each of `values`."""
         generator = random.Random(f"{self.name} {seed}")  # not for secrets
         nodes = generator.sample(
             [node.name for node in settings.identities], min(settings.nodes, 3)
@@ -55,7 +55,7 @@ class Incident(BaseModel):
 
 
 def fill_in(text: str, values: dict[str, str]) -> str:
-    """Put the values in place of their variables. Those of a shell stay."""
+    """Replace the variables of `values` in a text. Others, and `$$`, stay for the shell."""
     return Template(text.replace("$$", "$$$$")).safe_substitute(values).strip()
 
 

@@ -165,7 +165,7 @@ def tidy(notebook: NotebookNode, complete: bool = True, foreign: bool = True) ->
 
 
 def tidy_text(lines: list[str]) -> str:
-    """Join the lines, with the usual markers. Raises ValueError unless these come in pairs."""
+    """Join a cell's lines, with tidy markers. Raises ValueError unless these come in pairs."""
     tidy_lines, open_kind = [], ""
     for number, line in enumerate(lines, 1):
         parsed = parse_marker(line)

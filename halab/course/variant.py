@@ -50,7 +50,7 @@ class Variant(BaseModel):
 
     @classmethod
     def from_notebook(cls, notebook: NotebookNode) -> Variant:
-        """The variant for which a notebook was made; the default for values that no lab takes."""
+        """Return the variant for which a notebook was made; the default if that is invalid."""
         metadata = notebook.metadata.get("halab")
         metadata = metadata if isinstance(metadata, dict) else {}
         values = {key: metadata[key] for key in cls.model_fields if key in metadata}

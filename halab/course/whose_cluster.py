@@ -51,7 +51,7 @@ class Fit(Enum):
 
 @dataclass(frozen=True)
 class Offer:
-    """The cluster that a chapter should get: a student's by its number, or else ours."""
+    """The cluster that a chapter should get: one of the student's, or one that halab builds."""
 
     #: The number of a kept cluster, or PRESENT; None for a cluster that halab builds.
     number: int | None = None

@@ -31,7 +31,7 @@ ALLOWED = ("halab.solution", "halab.reset", "halab reset")
 #: What does the work of any chapter. A chapter's manifest may name more, as `shortcuts`.
 SHORTCUTS = (
     *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
-    *("halab.solution(", "exercises.find(", "exercises.known("),
+    *("halab.solution(", "exercises.find(", "exercises.known(", "exercises.read_all("),
 )
 #: What Blackboard, nbgrader and `halab submit` add to a hand-in.
 ADDED_FILE = re.compile(r"(_attempt_[\d-]+|^timestamp)\.txt$|\.(json|md|toml)$")

@@ -240,8 +240,8 @@ def test_our_earlier_chapters_stay_ours_when_a_chapter_starts_over(student, mark
     student.answer = "yes"
     student.opens(FIVE)
     assert student.runs(next(one.cell for one in outlines.read_steps(FIVE) if one.starts_over))
-    assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_ours
-    assert not ClusterAssessment(student.lab, outlines.read(FIVE)).is_ours
+    assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_solved_by_halab
+    assert not ClusterAssessment(student.lab, outlines.read(FIVE)).is_solved_by_halab
 
 
 def test_going_back_on_the_puzzles_cluster_names_no_chapter_that_the_student_skipped(student):
@@ -258,5 +258,7 @@ def test_a_run_leaves_a_chapter_as_ours_only_with_our_notebooks(student, chapter
     bookmarks.write(student.paths, Bookmark(built=FOUR))
     with patch.object(chain.saved_clusters, "maker", return_value="a run"):
         chain.Run._record(SimpleNamespace(lab=student.lab, notebooks=notebooks), chapter)
-    assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_ours
-    assert ClusterAssessment(student.lab, outlines.read(chapter)).is_ours == (not notebooks)
+    assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_solved_by_halab
+    assert ClusterAssessment(student.lab, outlines.read(chapter)).is_solved_by_halab == (
+        not notebooks
+    )

@@ -94,8 +94,8 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (cluster_keeper.Keeper, "_connect", lambda *_: None),
         (cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.Cluster(nodes=engine.defined)),
         (Network, "down", lambda _: None),
-        (prerequisites, "reached", lambda lab: 0),
-        (prerequisites, "_missing", lambda record, lab: {}),
+        (prerequisites, "count_finished_chapters", lambda lab: 0),
+        (prerequisites, "find_missing", lambda record, lab: {}),
         (begin.mutual_ssh, "allow", lambda lab: None),
         (booting, "_wait_for_boot", lambda node, line: True),
         (booting, "_shorten_election", nullcontext),
@@ -108,7 +108,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (chain.Run, "_run_chapter", chapter),
         (page, "write", lambda folder, *_: (folder / page.INDEX).touch()),
         (HostRecord, "load_settings", lambda _: lab.settings),
-        (incident_files, "catalogue", OUR_INCIDENTS),
+        (incident_files, "read_catalogue", OUR_INCIDENTS),
         (incident_commands, "_ask_service", ask),
     ]:
         monkeypatch.setattr(where, name, value)

@@ -83,7 +83,7 @@ def lacks_only_chapter_03(record, lab):
 
 @pytest.fixture(autouse=True)
 def reached(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshots.health.prerequisites, "_missing", lacks_only_chapter_03)
+    monkeypatch.setattr(snapshots.health.prerequisites, "find_missing", lacks_only_chapter_03)
     monkeypatch.setattr(snapshots.booting, "wait_until_settled", lambda lab: None)
     monkeypatch.setattr(snapshots, "_list_cached", lambda lab: [])
     monkeypatch.setattr(snapshots, "_renew_key", lambda lab, path: b"")
