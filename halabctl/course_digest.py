@@ -22,7 +22,8 @@ LEFT_OUT = re.compile(r".*\.md|runs|work|_data|ruff\.toml|tour\.ipynb")
 TESTS = "test_*.py"
 #: Our chapters that depend on a teacher's folder: the checks of one accept the `resources` of any
 #: manifest, and the other one can start a teacher's incident.
-ACCEPTS_RESOURCES, DRAWS_INCIDENTS = "05", "08"
+ACCEPTS_RESOURCES = "05"
+DRAWS_INCIDENTS = "08"
 #: The metadata that says how a code cell runs, and what it is worth.
 METADATA = ("tags", "halab", "nbgrader")
 #: What `_code_cells` raises for a file that is no notebook.
@@ -71,7 +72,8 @@ def _select_own_files(code: dict[str, str], chapter: str) -> set[str]:
     """The files of a teacher's folder that a chapter can use. `code`: file -> its Python code."""
     numbers = _numbers_up_to(chapter)
     names = _select_used(code, numbers)
-    if chapter in manifests.read(NOTEBOOKS) and not any(_number_of(n) in numbers for n in code):
+    has_teacher_code = any(_number_of(name) in numbers for name in code)
+    if chapter in manifests.read(NOTEBOOKS) and not has_teacher_code:
         # None of the teacher's code runs in such a chapter.
         names = {name for name in names if name.startswith("incidents/")}
         return names if DRAWS_INCIDENTS in numbers else set()
@@ -85,7 +87,7 @@ def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
     """
     used = [name for name in code if _number_of(name) in {"", *numbers}]
     others = code.keys() - set(used)
-    for user in used:  # the list grows
+    for user in used:  # the list grows, so we also follow what the named files name
         named = {name for name in others if Path(name).stem in code[user]}
         used += named
         others -= named
@@ -95,7 +97,8 @@ def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
 def _numbers_up_to(chapter: str) -> set[str]:
     """The numbers of a chapter and of those that it builds on."""
     chapter_manifests, numbers = manifests.read_all(), {chapter[:2]}
-    while chapter in chapter_manifests and (chapter := chapter_manifests[chapter].after or ""):
+    while chapter in chapter_manifests and (previous := chapter_manifests[chapter].after):
+        chapter = previous
         numbers.add(chapter[:2])
     return numbers
 

@@ -49,6 +49,6 @@ def mounts_below(folder: Path) -> list[Path]:
 def mount_points() -> Iterator[Path]:
     """Every mount point that this process sees (proc_pid_mountinfo(5))."""
     for line in Path("/proc/self/mountinfo").read_text(errors="surrogateescape").splitlines():
-        # Blanks and the like are octal numbers there: \040.
+        # The fifth field is the mount point. It has octal escapes, such as \040 for a blank.
         name = line.split()[4].encode(errors="surrogateescape").decode("unicode_escape")
         yield Path(os.fsdecode(name.encode("latin-1")))

@@ -39,36 +39,45 @@ class Unanswered:
             return lines
         is_file = head.startswith("%%node ") and " --file" in head
         if is_file and is_blank_cell(body) and questions.is_interactive():
-            return [f"{head[1:]}\n"]  # the student begins with the node's file
-        todo = f"replace the line {MISSING} with your answer"
-        if not has_stub:
+            # With one percent sign, the magic fetches the file, so the student can begin with it.
+            return [f"{head[1:]}\n"]
+        if has_stub:
+            todo = f"replace the line {MISSING} with your answer"
+        elif fetched := FETCHED.search(head):
+            todo = f"edit the file's text, or remove{fetched[0]} if you wrote it yourself"
+        else:
             todo = "write your answer into this cell"
-        if not has_stub and (mark := FETCHED.search(head)):
-            todo = f"edit the file's text, or remove{mark[0]} if you wrote it yourself"
-        name = f'the exercise "{exercise.name}"' if exercise else "this exercise"
-        if exercise and exercise.kind == "practice":
-            text = f"To try {name}, {todo}. You may skip it."
-            return [f"print({text!r})\n"]
-        if exercise and exercise.optional and not questions.is_interactive():
-            return [f"print({f'{name} has no answer; it is optional'!r})\n"]
-        fix = f"{todo}, then run this cell again"
-        if exercise and exercise.optional and not exercise.checks:
-            fix += "; skip it only if your previous answer has these commands already"
-        elif exercise and exercise.optional:
-            fix += "; or skip this optional exercise, and go on with the next cell"
-        elif exercise and (others := _unchecked(exercise.chapter)):
-            fix += f"; not checked yet in this chapter: {', '.join(others)}"
-        text = f"StudentError({f'{name} {NO_ANSWER}'!r}, fix={fix!r})"
-        return ["from halab.core.errors import StudentError\n", f"raise {text}\n"]
+        return _make_reminder_code(exercise, todo)
+
+
+def _make_reminder_code(exercise: Exercise | None, todo: str) -> list[str]:
+    """Return the lines of Python that replace a blank cell: they print or raise a reminder."""
+    name = f'the exercise "{exercise.name}"' if exercise else "this exercise"
+    if exercise and exercise.kind == "practice":
+        message = f"To try {name}, {todo}. You may skip it."
+        return [f"print({message!r})\n"]
+    if exercise and exercise.optional and not questions.is_interactive():
+        message = f"{name} has no answer; it is optional"
+        return [f"print({message!r})\n"]
+    fix = f"{todo}, then run this cell again"
+    if exercise and exercise.optional and not exercise.checks:
+        fix += "; skip it only if your previous answer has these commands already"
+    elif exercise and exercise.optional:
+        fix += "; or skip this optional exercise, and go on with the next cell"
+    elif exercise and (others := _unchecked(exercise.chapter)):
+        fix += f"; not checked yet in this chapter: {', '.join(others)}"
+    message = f"{name} {NO_ANSWER}"
+    return [
+        "from halab.core.errors import StudentError\n",
+        f"raise StudentError({message!r}, fix={fix!r})\n",
+    ]
 
 
 def running_exercise(name: str = "") -> Exercise | None:
     """The exercise whose cell runs, if it has this name. Chapters may share names and ids."""
     cell = questions.get_running_cell_id()
-    for one in [
-        *exercises.list_in_chapter(exercises.this_kernel.chapter),
-        *exercises.read_all().values(),
-    ]:
+    kernel_exercises = exercises.list_in_chapter(exercises.this_kernel.chapter)
+    for one in [*kernel_exercises, *exercises.read_all().values()]:
         if one.cell == cell and name in ("", one.name):
             return one
     return None

@@ -80,8 +80,8 @@ def _judge(result: Result, fails: bool, cell: str, gave_up: bool) -> None:
     if fails:
         print(f"[exit status {result.status}]")
     elif not result.ok:
-        message = f"{result.where}: the commands of the cell failed with exit status"
-        message += f" {result.status}"
+        status = result.status
+        message = f"{result.where}: the commands of the cell failed with exit status {status}"
         if TYPOGRAPHIC.search(cell):
             message += "; the cell has typographic quotes, so replace them by ' or \""
         fix = _file_cells.advice(result, cell)

@@ -21,6 +21,7 @@ OUTDATED = (
 def show(lab: Lab, *paragraphs: str) -> None:
     """Show the paragraphs that are not empty."""
     if text := rename_nodes("\n\n".join(filter(None, paragraphs)), lab.settings.node_name):
+        # For front ends without Markdown: each link becomes its title.
         plain = re.sub(r"\[([^]]*)\]\(\S+?\)", r"\1", text).replace("**", "")
         display({"text/markdown": text, "text/plain": plain}, raw=True)
 
@@ -56,7 +57,7 @@ def what_is_down(lab: Lab, mark: Bookmark) -> str:
         )
     if all(node.state == "running" and node.placed for node in lab):
         down = prerequisites.explain_how_to_start(lab, chapters.all_manifests()[mark.chapter])
-        return down and f"Your cluster is down. First {down}."
+        return f"Your cluster is down. First {down}." if down else ""
     return ""
 
 
@@ -64,10 +65,13 @@ def moved_on(lab: Lab, mark: Bookmark) -> str:
     """For the first cells of an earlier chapter."""
     step = mark.find_next_step(lab.settings.paths)
     url = step.url if step else f"{quote(mark.chapter)}.ipynb"
-    where = f"Your cluster has moved on to [chapter {mark.chapter}]({url})"
+    if mark.chapter:
+        where = f"Your cluster has moved on to [chapter {mark.chapter}]({url})"
+    else:
+        where = f"This lab has {mark.whose}"
     return (
-        f"{where if mark.chapter else f'This lab has {mark.whose}'}. You can reread this "
-        "chapter and run its cells: halab asks before one of them changes the cluster."
+        f"{where}. You can reread this chapter and run its cells: halab asks before one of them "
+        "changes the cluster."
     )
 
 

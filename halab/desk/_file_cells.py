@@ -11,7 +11,9 @@ from halab.core.errors import CommandFailed, StudentError, UsageError
 from halab.core.settings import Settings
 from halab.core.shell import Shell
 
-VARIABLE = re.compile(r"(\\?)(\$(?:\{(\w+)\}|(\w+)))")
+#: A shell variable, as `$NAME` or `${NAME}`, and the backslash that may precede it.
+VARIABLE = re.compile(r"(?P<escape>\\?)(?P<variable>\$(?:\{(?P<braced>\w+)\}|(?P<bare>\w+)))")
+#: The line of corosync.conf that names the cluster: up to its colon, and the name.
 CLUSTER_NAME = re.compile(r"(?m)^([ \t]*cluster_name[ \t]*:)(.*)")
 #: Options that a student's cluster may have, and that a reload cannot simply add or remove
 #: (remove_ro_entries in corosync's cfg.c, votequorum_readconfig in votequorum.c).
@@ -29,10 +31,10 @@ def filled(text: str, names: Mapping[str, object]) -> str:
     """Put in the course's variables, unless a backslash precedes one. All other text stays."""
 
     def value(found: re.Match[str]) -> str:
-        name = found[3] or found[4]
+        name = found["braced"] or found["bare"]
         if name not in names:
             return found[0]
-        return found[2] if found[1] else str(names[name])
+        return found["variable"] if found["escape"] else str(names[name])
 
     return VARIABLE.sub(value, text)
 
@@ -52,7 +54,8 @@ def fetch(node: Shell, path: str, names: Mapping[str, object]) -> str:
         raise UsageError(f"{path} {problem}", fix="edit it in the node's terminal")
 
     def escaped(found: re.Match[str]) -> str:
-        return f"{found[1]}\\{found[2]}" if (found[3] or found[4]) in names else found[0]
+        name = found["braced"] or found["bare"]
+        return f"{found['escape']}\\{found['variable']}" if name in names else found[0]
 
     text = VARIABLE.sub(escaped, text)
     # A hand-in is graded on the usual subnet, where the addresses of another one lead nowhere.
@@ -93,6 +96,7 @@ def for_this_cluster(node: Shell, path: str, text: str, graded: bool) -> str:
 def _with_option(text: str, option: str, running: Mapping[str, str]) -> str:
     """Add an option at the top of its section, wherever the running corosync has it."""
     for key, value in running.items():
+        # A key such as `totem.ip_version`, or `totem.interface.0.mcastport` for one link.
         found = re.fullmatch(rf"(\w+)\.(?:interface\.(\d+)\.)?{option}", key)
         if not found:
             continue

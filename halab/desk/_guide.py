@@ -49,16 +49,17 @@ class Guide:
         #: The text of the cell that is about to run, and then its step.
         self.source = ""
         self.step: Step | None = None
+        #: The student has agreed to run cells of a chapter that the cluster has left.
         self.agreed = False
         #: The chapter's first cell has failed, perhaps after it has made `lab`.
         self.refused = False
-        #: The old bookmark, while the cell runs with which the cluster enters its chapter.
+        #: The bookmark to put back if the running cell, the first change in a new chapter, fails.
         self.before: Bookmark | None = None
-        #: What was due before the running cell.
+        #: The bookmark's `due` before the running cell added its follow-ups.
         self.was_due: list[tuple[str, str]] | None = None
         #: The last cell that changed the cluster was a step back, so a failure may be its fault.
         self.correcting = False
-        #: The running cell only shows something, and the cluster has changed since its turn.
+        #: The running cell only shows something, and later cells have changed the cluster since.
         self.outdated = False
 
     @property
@@ -114,28 +115,39 @@ class Guide:
         if not self.connected and (mark.chapter == step.chapter or mark.has_left(step.chapter)):
             self._reconnect(chapter, step, mark)
         node_name = self.lab.settings.node_name
-        if chapters.MISSING in source or (
+        is_unanswered = chapters.MISSING in source or (
             step.exercise and not is_answer(source, step.exercise, node_name)
-        ):
+        )
+        if is_unanswered:  # such a cell only prints a reminder, and changes nothing
             return True
         ahead = standing.find_later_chapter()
         if ahead not in ("", UNKNOWN) and not mark.last_chapter:
             mark = Bookmark(chapter=ahead, visits=mark.visits)
         if step.changes:
-            follow_ups = list(filter(mark.has_passed, outlines.list_follow_ups(step)))
-            if ahead and not self._may_go_back(step, mark, ahead, follow_ups):
+            if not self._admit_change(step, mark, ahead):
                 return False
-            self.correcting = bool(ahead) or mark.has_passed(step)
-            due = [(one.chapter, one.cell) for one in follow_ups]
-            if step != mark.find_next_step(paths):
-                self.was_due = mark.due
-                mark.due = due + [one for one in mark.due if one not in due]
-            # We write it now, because the kernel may not see this cell's end.
-            bookmarks.write(paths, mark if ahead else self._arrive(step, mark))
         elif not (step.starts_over or step.is_check or self.correcting or ahead == UNKNOWN):
-            later = chapter.steps[step.number :]
-            self.outdated = bool(ahead) or any(s.changes and mark.has_passed(s) for s in later)
+            later_changes = [later for later in chapter.steps[step.number :] if later.changes]
+            self.outdated = bool(ahead) or any(map(mark.has_passed, later_changes))
         self.step = step
+        return True
+
+    def _admit_change(self, step: Step, mark: Bookmark, ahead: str) -> bool:
+        """Decide whether a cell that changes the cluster may run. If so, update the bookmark.
+
+        `ahead` is the chapter to which the cluster has moved on, if any.
+        """
+        paths = self.lab.settings.paths
+        follow_ups = list(filter(mark.has_passed, outlines.list_follow_ups(step)))
+        if ahead and not self._may_go_back(step, mark, ahead, follow_ups):
+            return False
+        self.correcting = bool(ahead) or mark.has_passed(step)
+        due = [(follow_up.chapter, follow_up.cell) for follow_up in follow_ups]
+        if step != mark.find_next_step(paths):
+            self.was_due = mark.due
+            mark.due = due + [place for place in mark.due if place not in due]
+        # We write it now, because the kernel may not see this cell's end.
+        bookmarks.write(paths, mark if ahead else self._arrive(step, mark))
         return True
 
     def _may_go_back(self, step: Step, mark: Bookmark, ahead: str, follow_ups: list[Step]) -> bool:
@@ -239,15 +251,15 @@ class Guide:
         mark = bookmarks.read(paths)
         is_known = mark.chapter == step.chapter or mark.has_left(step.chapter)
         if step.starts_over and (is_known or self._may_enter(step.chapter)):
-            due = [one for one in mark.due if one[0] < step.chapter]
-            visits = [one for one in mark.visits if _outlives(one, step.chapter)]
+            due = [(chapter, cell) for chapter, cell in mark.due if chapter < step.chapter]
+            visits = [visit for visit in mark.visits if _outlives(visit, step.chapter)]
             built = _still_ours(mark.last_solved_chapter, step.chapter)
             mark = Bookmark(
                 chapter=step.chapter, cell=step.cell, due=due, visits=visits, built=built
             )
             self.agreed = self.correcting = False
         if step.changes or (step.chapter, step.cell) in mark.due:
-            mark.due = [one for one in mark.due if one != (step.chapter, step.cell)]
+            mark.due = [place for place in mark.due if place != (step.chapter, step.cell)]
             _directions.show(self.lab, _directions.still_due(mark) if self.correcting else "")
         if mark.chapter == step.chapter:
             if mark.is_moved_by(step, paths):

@@ -26,6 +26,7 @@ from halab.lab.node import Node
 TIMED_OUT = 142
 #: Seconds after which a full screen that does not change counts as waiting for a key.
 KEY_WAIT = 2
+#: The options with which pgrep(1) finds a running installation.
 INSTALLERS = "-x 'apt|apt-get|dpkg'"
 #: Ends the cell's process group when its channel closes, also after a restart of the kernel. The
 #: shells go first, so no further line runs. An installation may finish: a killed dpkg blocks apt.
@@ -95,7 +96,7 @@ def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
             if channel.recv_stderr_ready():  # the login shell's, not the cell's
                 channel.recv_stderr(ssh.CHUNK_BYTES)
         status = channel.recv_exit_status() if finished else TIMED_OUT
-        if status == -1:
+        if status == -1:  # paramiko's value for a channel that has closed without a status
             raise EOFError("connection lost")
     return Result(node.name, text, status, printed.decode(errors="replace"), "")
 
@@ -110,7 +111,9 @@ def _last_lines(printed: dict[str, bytearray]) -> str:
     lines = []
     for name, output in printed.items():
         last = SCREEN.sub("", output[-4000:].decode(errors="replace")).splitlines()[-6:]
-        lines += [f"--- {name}", *last] if last and len(printed) > 1 else last
+        if last and len(printed) > 1:
+            lines.append(f"--- {name}")
+        lines += last
     return "\n".join(lines)
 
 

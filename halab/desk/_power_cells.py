@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from halab.lab.lab import Lab
 
+#: Finds a command that switches a node on or off, outside a comment.
 SWITCHES = re.compile(r"(?m)^[^#\n]*\bvirsh +(start|destroy)\b")
 #: A line with only a command of virsh, and perhaps a comment.
 LINE = re.compile(r"(?m)^(virsh(?: +[\w.-]+)+) *(?:#.*)?$")
@@ -28,6 +29,7 @@ def run(lab: Lab, cell: str, shell: Callable[[str], str]) -> str:
 def _without_libvirt(lab: Lab, cell: str, shell: Callable[[str], str]) -> str:
     print("Your own machines have no libvirt, so virsh cannot switch them.")
     output = ""
+    # The parts alternate: other commands, a line of virsh, other commands, and so on.
     for number, part in enumerate(LINE.split(cell)):
         if number % 2:
             _instead_of(lab, part)

@@ -38,10 +38,15 @@ def keep(names: dict[str, Any], mark: Bookmark) -> None:
     """Note the prediction and the outages in the bookmark."""
     guess, outages = names.get("guess"), names.get("outages")
     if isinstance(guess, Prediction):
-        mark.guess = {k: v if isinstance(v, int | float) else str(v) for k, v in guess.said.items()}
+        mark.guess = {
+            question: answer if isinstance(answer, int | float) else str(answer)
+            for question, answer in guess.said.items()
+        }
         mark.guess_for = made_for.get(guess, "")
     if isinstance(outages, Outages):
-        mark.outages |= {str(k): v for k, v in outages.items() if isinstance(v, int | float)}
+        for label, outage in outages.items():
+            if isinstance(outage, int | float):  # a student's cell may have put anything there
+                mark.outages[str(label)] = outage
 
 
 def restore(names: dict[str, Any], mark: Bookmark) -> None:

@@ -28,6 +28,7 @@ class Summary:
 
     headline: str
     rows: list[Row]
+    #: If the experiment has a goal: whether it was met, and a sentence about it.
     goal: tuple[bool, str] | None
 
     def __repr__(self) -> str:
@@ -36,7 +37,8 @@ class Summary:
             predicted = f" (you predicted {row.predicted} {row.mark})" if row.mark else ""
             lines.append(f"- {row.question} {row.measured}{predicted}. {row.why}".rstrip())
         if self.goal:
-            lines.append(f"{'✔' if self.goal[0] else '✘'} {self.goal[1]}")
+            is_met, sentence = self.goal
+            lines.append(f"{'✔' if is_met else '✘'} {sentence}")
         return "\n".join(lines)
 
     def _repr_html_(self) -> str:
@@ -48,7 +50,8 @@ class Summary:
 def is_skipped(lab: Lab, label: str) -> bool:
     """Whether the cell of this label must not run now. If so, it says why."""
     one = run_experiment.choose_experiment(exercises.this_kernel.chapter, label)
-    if reason := one.skip and one.skip(lab):
+    reason = one.skip(lab) if one.skip else ""
+    if reason:
         print(f"halab leaves this cell out, because {reason}.")
     return bool(reason)
 
@@ -76,7 +79,8 @@ def _guess(names: dict[str, Any], label: str, one: Experiment) -> Prediction | N
     guess = names.get("guess")
     if not isinstance(guess, Prediction) or not one.facts:
         return None
-    return guess if made_for.setdefault(guess, label) == label or one.continues else None
+    is_for_this_experiment = made_for.setdefault(guess, label) == label
+    return guess if is_for_this_experiment or one.continues else None
 
 
 def _failover(history: History) -> tuple[str | None, str | None, float]:

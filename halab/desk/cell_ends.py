@@ -7,7 +7,10 @@ from contextlib import contextmanager
 from halab.core.errors import HalabError
 from halab.course import questions
 
-LINES, COLUMNS = 5, 200
+#: How many lines a quotation has at most, and how many characters each of them.
+LINES = 5
+COLUMNS = 200
+#: Finds such a quotation in an error's message.
 QUOTED = re.compile(r"\n  (the cell|its output) ends with:(\n    .*)+")
 
 

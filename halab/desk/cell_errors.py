@@ -55,7 +55,7 @@ SHELL = re.compile(r"\s*(crm\w*|pcs|corosync[\w-]*|systemctl|ip|nft|ssh|scp|virs
 
 def explain(shell: Any) -> None:
     """Let an IPython shell show one line for these errors, not a traceback."""
-    if _name_pasted in shell.events.callbacks["post_run_cell"]:  # since the kernel's start
+    if _name_pasted in shell.events.callbacks["post_run_cell"]:  # the kernel has installed them
         return
     shell.set_custom_exc(SLIPS, _show)
     shell._showtraceback = partial(_show_a_no_calmly, shell._showtraceback)
@@ -145,9 +145,13 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
         line = (error.text or "").strip()
         return f"Python cannot read line {error.lineno}: {error.msg}\n    {line}"
     frames = traceback.extract_tb(error.__traceback__)
-    own = [frame.f_globals is names for frame, _ in traceback.walk_tb(error.__traceback__)]
-    line = next((frames[k].line or "" for k in reversed(range(len(own))) if own[k]), "")
-    if isinstance(error, NameError) and error.name and own[-1]:
+    line = ""  # the line of the student's own code that ran last
+    is_raised_in_cell = False
+    for summary, (frame, _) in zip(frames, traceback.walk_tb(error.__traceback__), strict=False):
+        is_raised_in_cell = frame.f_globals is names
+        if is_raised_in_cell:
+            line = summary.line or ""
+    if isinstance(error, NameError) and error.name and is_raised_in_cell:
         name = error.name
         if name.lower() in SPELLED:
             return f"Python writes {SPELLED[name.lower()]}, not {name}.\n    {line}"
@@ -163,8 +167,9 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
     # A context manager reports a wrong call from inside the standard library.
     called = re.match(r"(?:\w+\.)*(\w+)\(\) (got|missing|takes) ", str(error))
     if called and f"{called[1]}(" in line:
-        return f"{reword_as_sentence(str(error))} Shift+Tab on its name shows the arguments.\n    {line}"
-    return f"{reword_as_sentence(str(error))}\n    {line}" if own[-1] else ""
+        message = reword_as_sentence(str(error))
+        return f"{message} Shift+Tab on its name shows the arguments.\n    {line}"
+    return f"{reword_as_sentence(str(error))}\n    {line}" if is_raised_in_cell else ""
 
 
 @cache

@@ -11,14 +11,19 @@ from matplotlib.patches import FancyBboxPatch
 
 from halab.access.addresses import Sight
 from halab.desk.colours import ADDRESS, BAD, GOOD, INK, OFF, PALE, RESOURCE, SHEET, TEXT
-from halab.desk.picture import Picture, text_width
+from halab.desk.picture import PIXELS_PER_INCH, Picture, text_width
 lazy from halab.cluster.pacemaker import Status
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
-#: Lengths in pixels: the least width of a node with its margins, a margin, a line of text, a
-#: coloured label, and the room below a row of nodes for the bridge and its name.
-LEAST, MARGIN, LINE, LABEL, BELOW = 112, 4, 18, 24, 46
+# All lengths are in pixels.
+#: The least width of a node, with its margins.
+LEAST = 112
+MARGIN = 4
+LINE = 18
+LABEL = 24
+#: The room below a row of nodes, for the bridge and its name.
+BELOW = 46
 #: Each state of a node -> its colour, and the words for it in a sentence.
 STATES = {
     "online": (GOOD, "online"),
@@ -104,10 +109,11 @@ def _draw(boxes: list[Box], virtual_ip: str, bridge: str, stopped: list[str], wi
     columns = ceil(len(boxes) / rows)
     room = width / columns - 2 * MARGIN
     labels = [_labels(box, boxes, virtual_ip, room) for box in boxes]
-    inside = 3 * LINE + max(sum(_height(text) for text, _ in one) for one in labels) + 2 * MARGIN
+    label_heights = [sum(_height(text) for text, _ in node_labels) for node_labels in labels]
+    inside = 3 * LINE + max(label_heights) + 2 * MARGIN  # three lines: name, address and state
     step = inside + BELOW
     height = rows * step + LABEL * len(stopped) + MARGIN
-    figure = Figure(figsize=(width / 96, height / 96))
+    figure = Figure(figsize=(width / PIXELS_PER_INCH, height / PIXELS_PER_INCH))
     axes = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
     axes.axis("off")
     for k, box in enumerate(boxes):

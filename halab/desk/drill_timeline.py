@@ -105,7 +105,7 @@ def _seconds(lengths: dict[str, float], digits: int) -> str:
 
 def _draw(history: History, width: int) -> Figure:
     """Draw the timeline `width` pixels wide."""
-    names = {one.node for one in history.samples if one.node}
+    names = {sample.node for sample in history.samples if sample.node}
     if history.observations:
         names = set(history.observations[-1].seen)
     nodes = sorted(names, reverse=True)
@@ -118,6 +118,7 @@ def _draw(history: History, width: int) -> Figure:
     rows = stack([(mark.at * inner / end, text_width(mark.text) + 8) for mark in marks], inner)
     height = LANE * (len(lanes) + 0.4) + ROW * max(rows, default=0)
     figure, axes = plot_area(width, height, left, _key(history, terms))
+    # On the y axis, the middle of lane N is at N, and 0.6 more is free on each side.
     top = len(lanes) - 0.4
     axes.set(xlim=(0, end), ylim=(-0.6, height / LANE - 0.6), xlabel="seconds")
     axes.set_yticks(range(len(lanes)), lanes)

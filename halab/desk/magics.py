@@ -203,9 +203,10 @@ class LabMagics(Magics):
         def commands(text: str) -> str:
             return show_all(lab, run_on(lab, chosen, text), args.fails, cell, named=True)
 
-        self._execute(
-            lab, args, cell, lambda undo: lab.each(lambda n: n.run(undo), chosen), commands
-        )
+        def run_undo(undo: str) -> object:
+            return lab.each(lambda node: node.run(undo), chosen)
+
+        self._execute(lab, args, cell, run_undo, commands)
 
     @magic_arguments()
     @argument("node", help="the name of a node")
@@ -306,8 +307,8 @@ class LabMagics(Magics):
         clusters.refuse_tour(lab)
         self.last_exercise = running_exercise(args.exercise) or exercises.find(args.exercise)
         if not self.last_exercise.checks:  # no check will count this try
-            one = self.last_exercise
-            exercises.record_attempt(one.name, lab.settings, one.chapter)
+            tried = self.last_exercise
+            exercises.record_attempt(tried.name, lab.settings, tried.chapter)
         return second_try.fresh(lab, self.last_exercise, run, args.keep)
 
     def _leave_earlier_chapter(self, lab: Lab) -> None:

@@ -34,7 +34,10 @@ class Narrator:
     def begin(self, *_: object) -> None:
         """Start the clock."""
         self._zero = self._last = time.monotonic()
-        self._now, self._ended = "", Event()
+        #: What the work is doing now, as in "… still resetting".
+        self._now = ""
+        self._ended = Event()
+        #: The histories of drills, as JSON.
         self._timelines: list[str] = []
 
     def __call__(self, step: progress_events.Step) -> None:
@@ -46,9 +49,10 @@ class Narrator:
             else:
                 if not self._now and self._has_heartbeat:
                     Thread(target=self._fill_silence, args=(self._ended,), daemon=True).start()
-                if step.kind == "now" or not self._now:
-                    self._now = step.text if step.kind == "now" else "working"
-                if step.kind != "now":
+                if step.kind == "now":  # it names the present activity, and gets no line
+                    self._now = step.text
+                else:
+                    self._now = self._now or "working"
                     self._last = time.monotonic()
                 self._show(f"{time.monotonic() - self._zero:.0f} s", step)
 
@@ -159,7 +163,8 @@ def as_text(history: History, width: int) -> str:
         for k in range(cell(outage.start), cell(outage.end) + 1):
             lanes[gone][k] = "x"
     lines = [f"{name:{left}}{''.join(lane)}" for name, lane in lanes.items()]
-    lines.append(f"{'':{left}}0 s{f'{history.end:.0f} s':>{cells - 3}}")
+    end_label = f"{history.end:.0f} s"
+    lines.append(" " * left + "0 s" + end_label.rjust(cells - len("0 s")))
     for at, text in history.marks:
         before = left + cell(at)
         fits = before + len(text) + 2 < width

@@ -32,7 +32,9 @@ from matplotlib.textpath import text_to_path
 
 from halab.desk.colours import DARK, INK, SHEET
 
-#: The widths of the two drawings, in CSS pixels (1/96 inch).
+#: As in CSS.
+PIXELS_PER_INCH = 96
+#: The widths of the two drawings, in pixels.
 WIDE, NARROW = 600, 340
 #: A column of fewer pixels gets the narrow drawing. In a column of this width the wide one has
 #: labels of 11 pixels.
@@ -45,7 +47,7 @@ RIGHT = 16
 #: What an entry of a key needs beside its text, in pixels: the example, and the spaces around it.
 EXAMPLE = 38
 STYLE: Any = {
-    "figure.dpi": 96,
+    "figure.dpi": PIXELS_PER_INCH,
     "figure.facecolor": SHEET,
     "axes.facecolor": SHEET,
     "axes.edgecolor": INK,
@@ -171,7 +173,7 @@ def plot_area(width: int, height: float, left: float, key: Key) -> tuple[Figure,
         key: the entries of the key, which has as many columns as fit.
     """
     below = 42  # the labels of the x axis and its title
-    figure = Figure(figsize=(width / 96, 1))
+    figure = Figure(figsize=(width / PIXELS_PER_INCH, 1))
     legend = figure.legend(
         handles=list(key.values()),
         labels=list(key),
@@ -181,7 +183,7 @@ def plot_area(width: int, height: float, left: float, key: Key) -> tuple[Figure,
     )
     box = legend.get_window_extent()
     total = height + below + box.height + 6
-    figure.set_size_inches(width / 96, total / 96)
+    figure.set_size_inches(width / PIXELS_PER_INCH, total / PIXELS_PER_INCH)
     axes = figure.add_axes(
         (left / width, (box.height + below) / total, (width - left - RIGHT) / width, height / total)
     )
@@ -198,7 +200,7 @@ def columns(widths: list[float], room: float) -> int:
         rows, longer = divmod(len(widths), count)
         total, begin = 0.0, 0
         for column in range(count):
-            end = begin + rows + (column < longer)
+            end = begin + (rows + 1 if column < longer else rows)
             total += max(widths[begin:end])
             begin = end
         if total <= room:

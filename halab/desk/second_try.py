@@ -25,10 +25,13 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 lazy from halab.experiments.undo import restore_saved_configuration
 
+#: The folder on each node that has the notes about each exercise's last try.
 NOTES = "/var/lib/halab-tries"
+#: In an exercise's `changes`, this word stands for the configuration; all others are files.
 CIB = "cib"
 #: The first chapter with a CIB. Before it, a node may not answer yet, and SSH would wait for it.
 WITH_CIB = "03"
+#: The name of a node attribute that records a failure; the group is the resource.
 FAILURE = re.compile(r"(?:fail-count|last-failure)-(.+)#.*")
 #: Ends the start of a resource. An agent with wrong parameters may try until its timeout is over.
 END_START = """for pid in $(pgrep -f '/ocf/resource[.]d/[^ ]* start$'); do
@@ -87,7 +90,8 @@ def _later_edits(exercise: Exercise) -> str:
     """What a student must know whose cell writes a whole file over the work of later exercises."""
     own = exercises.list_in_chapter(exercise.chapter)
     later = own[own.index(exercise) + 1 :] if exercise.edits_file else []
-    names = [f'"{one.name}"' for one in later if set(one.changes) & set(exercise.changes) - {CIB}]
+    files = set(exercise.changes) - {CIB}
+    names = [f'"{other.name}"' for other in later if files & set(other.changes)]
     if not names:
         return ""
     return (
@@ -103,6 +107,8 @@ def _fresh_files(lab: Lab, name: str, files: list[str], if_changed: str = "") ->
     Only the nodes on which that try changed them count, because the next cell may have copied them
     to the others. Gives whether it has put anything back.
     """
+    # Each script begins in NOTES, with the exercise in $try and the files in "$@". There, $try.tar
+    # has the files from before a try, and $try.before and $try.after list their state around it.
     start = f"mkdir -p -m 700 {NOTES}; cd {NOTES}; try=%s; set --{' %s' * len(files)}\n"
     state = 'find "$@" -printf "%%p %%m %%u %%l\\n" -type f -exec sha256sum {} + 2>&1 | sort'
 
@@ -166,7 +172,8 @@ def _fresh_cib(
     finally:
         with suppress(HalabError):  # the cell may have ended the cluster
             note = etree.Element("try", exercise=exercises.unique_key(exercise))
-            note.extend([last[0] if last and keep else start, cib_edits.read(first)])
+            before_try = last[0] if last and keep else start
+            note.extend([before_try, cib_edits.read(first)])
             write = f"mkdir -p -m 700 {NOTES}; cd {NOTES} && cat > new && mv new %s.xml"
             first.run(write, exercises.unique_key(exercise), input=etree.tostring(note))
 
@@ -203,8 +210,10 @@ def told(exercise: Exercise, found: Element, start: Element, tries: dict[str, Tr
             removed.append(name)
         elif not makers:
             later.append(f"{name} had to go, too. To bring it back, run the cell that made it.")
-    lines = [f"halab has removed what your last try added: {', '.join(removed)}."]
-    lines = lines + restored if removed else restored
+    lines = []
+    if removed:
+        lines.append(f"halab has removed what your last try added: {', '.join(removed)}.")
+    lines += restored
     for maker, names in lost.items():
         if names:
             lines.append(
