@@ -1,4 +1,4 @@
-"""What chapter 08 does behind its cells: it draws three incidents for each edition."""
+"""The code behind the cells of chapter 08, which draws three incidents for each edition."""
 
 import random
 
@@ -20,15 +20,15 @@ POOLS = {
 }
 
 
-def drawn(settings: Settings, exercise: str) -> tuple[str, int]:
-    """The name and the seed of an exercise's incident, for the edition that has these settings."""
+def draw_incident(settings: Settings, exercise: str) -> tuple[str, int]:
+    """Return the name and the seed of an exercise's incident in the edition of these settings."""
     draw = random.Random(f"{exercise} {Variant.from_settings(settings).toml}")  # not for secrets
     return draw.choice(POOLS[exercise]), draw.randrange(10_000)
 
 
 def start(lab: Lab, exercise: str) -> None:
-    """Start the incident of an exercise. An open one ends, so the cell can run again."""
-    name, seed = drawn(lab.settings, exercise)
+    """Start the incident of an exercise. An open incident ends, so the cell can run again."""
+    name, seed = draw_incident(lab.settings, exercise)
     begin(lab, name, seed)
 
 
@@ -51,13 +51,13 @@ def debrief(lab: Lab) -> None:
 
 
 def solutions(settings: Settings) -> dict[str, str]:
-    """Exercise -> the reference repair of its incident."""
-    found = {}
+    """Return exercise -> the reference repair of its incident."""
+    repairs = {}
     for exercise in POOLS:
-        name, seed = drawn(settings, exercise)
+        name, seed = draw_incident(settings, exercise)
         one = find(name)
         nodes = {
             k: v for k, v in one.draw_values(seed, settings).items() if k not in settings.names
         }
-        found[exercise] = fill_in(one.repair, nodes)
-    return found
+        repairs[exercise] = fill_in(one.repair, nodes)
+    return repairs

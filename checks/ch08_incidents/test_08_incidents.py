@@ -17,7 +17,7 @@ READ = "the chapter, The method"
 UNJUDGED = "the last check of this incident could not judge the repair: "
 
 
-def _unsolved(exercise: str, state: str) -> Finding | str:
+def _explain_unsolved(exercise: str, state: str) -> Finding | str:
     if state == "open":
         return Finding(
             f"The {exercise} incident is still open: no repair has passed its check yet.",
@@ -32,24 +32,25 @@ def _unsolved(exercise: str, state: str) -> Finding | str:
 
 
 def _require_solved(lab: Lab, exercise: str) -> None:
-    name, seed = chapter_08.drawn(lab.settings, exercise)
+    """Raise Mismatch unless the last attempt at this exercise's incident is solved."""
+    name, seed = chapter_08.draw_incident(lab.settings, exercise)
 
-    def state() -> str:
-        for one in record.attempts(lab.settings.paths):
-            if (one.name, one.seed) == (name, seed):
-                unjudged = one.no_verdict and one.state in ("open", "abandoned")
-                return UNJUDGED + one.no_verdict if unjudged else one.state
+    def read_state() -> str:
+        for attempt in record.attempts(lab.settings.paths):
+            if (attempt.name, attempt.seed) == (name, seed):
+                is_unjudged = attempt.no_verdict and attempt.state in ("open", "abandoned")
+                return UNJUDGED + attempt.no_verdict if is_unjudged else attempt.state
         return "not started"
 
-    seen = answers.ask(state, str, "incident", name, str(seed))
-    if seen.startswith(UNJUDGED):  # the repair may be right
-        raise LabError(seen, fix="run this incident's cells again when the machine is less busy")
+    state = answers.ask(read_state, str, "incident", name, str(seed))
+    if state.startswith(UNJUDGED):  # the repair may be right
+        raise LabError(state, fix="run this incident's cells again when the machine is less busy")
     require(
-        seen == "solved",
+        state == "solved",
         expected=f"your last attempt at the {exercise} incident has passed its check",
-        observed=seen,
+        observed=state,
         command="halab incident list",
-        says=lambda: _unsolved(exercise, seen),
+        says=lambda: _explain_unsolved(exercise, state),
     )
 
 

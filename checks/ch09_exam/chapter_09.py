@@ -79,11 +79,11 @@ class Specification:
         ]
 
     def __str__(self) -> str:
-        return formatted(self).plain(text_layout.WIDTH)
+        return lay_out_specification(self).plain(text_layout.WIDTH)
 
 
-def specification(settings: Settings) -> Specification:
-    """The specification of the edition that has these settings."""
+def draw_specification(settings: Settings) -> Specification:
+    """Return the specification of the edition that has these settings."""
     draw = random.Random(f"exam {Variant.from_settings(settings).toml}")  # not for secrets
     name = draw.choice(CUSTOMERS)
     taken = [settings.host_address, settings.virtual_ip]
@@ -102,7 +102,7 @@ def specification(settings: Settings) -> Specification:
     )
 
 
-def formatted(spec: Specification) -> text_layout.Text:
+def lay_out_specification(spec: Specification) -> text_layout.Text:
     """Lay out a specification for a notebook: its title, a numbered list, and the closing words."""
     blocks = [("title", spec.title)]
     for number, requirement in enumerate(spec.requirements, 1):
@@ -111,7 +111,7 @@ def formatted(spec: Specification) -> text_layout.Text:
 
 
 def begun(lab: Lab) -> bool:
-    """True if the lab has the nodes of the exam."""
+    """Tell whether the lab has the nodes of the exam."""
     first = lab.nodes[0]
     return first.state == "running" and first.run("test -e %s", KEY).ok
 
@@ -126,11 +126,11 @@ def hand_out(lab: Lab) -> None:
         first.put(secrets.token_bytes(4096), KEY, 0o600)
     if not FenceDevice(lab).running:
         FenceDevice(lab).start(first.get(KEY))
-    display(formatted(specification(lab.settings)))
+    display(lay_out_specification(draw_specification(lab.settings)))
 
 
-def reference(spec: Specification, tool: str) -> str:
-    """A solution with `crm` or `pcs`, for a cell on the first node."""
+def build_solution(spec: Specification, tool: str) -> str:
+    """Return our solution with the tool `crm` or `pcs`, for a cell on the first node."""
     values = {
         "TOOL": {"crm": "crmsh", "pcs": "pcs"}[tool],
         "CLUSTER": spec.cluster,
@@ -147,5 +147,5 @@ def reference(spec: Specification, tool: str) -> str:
 
 
 def solutions(settings: Settings) -> dict[str, str]:
-    """The solution of the one exercise."""
-    return {"exam": reference(specification(settings), "crm")}
+    """Return the name of the only exercise -> its solution."""
+    return {"exam": build_solution(draw_specification(settings), "crm")}

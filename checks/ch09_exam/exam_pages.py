@@ -1,4 +1,4 @@
-"""Which nodes the exam's page names: for a client, and on a node that does not serve yet."""
+"""Find out which nodes the exam's page names, for a client or on a node that does not serve."""
 
 import re
 from contextlib import closing, suppress
@@ -22,14 +22,14 @@ APACHE = re.compile(r"ocf:heartbeat:apache|(systemd|service|lsb):apache2(\.servi
 OWN_UNIT = "ls -d /etc/systemd/system/apache2.service*"
 
 
-def names_in(lab: Lab, page: str) -> list[str]:
-    """The nodes that a text names. Host names have no case (RFC 4343)."""
+def find_node_names(lab: Lab, page: str) -> list[str]:
+    """Return the nodes that a text names. Host names have no case (RFC 4343)."""
     words = re.findall("[a-z0-9]+", page.lower())
     return [node.name for node in lab if node.name in words]
 
 
-def served(lab: Lab, spec: Specification, timeout: float) -> list[str] | None:
-    """The nodes that a client's page names; None if it gets no page within `timeout` seconds."""
+def fetch_named_nodes(lab: Lab, spec: Specification, timeout: float) -> list[str] | None:
+    """Return the nodes that a client's page names; None without a page in `timeout` seconds."""
 
     def get() -> tuple[bool, list[str]]:
         network_guard.require_reachable(spec.address)
@@ -38,15 +38,15 @@ def served(lab: Lab, spec: Specification, timeout: float) -> list[str] | None:
             client.request("GET", "/")
             response = client.getresponse()
             page = response.read(MAX_PAGE_BYTES).decode("latin-1")
-            return response.status == 200, names_in(lab, page)
+            return response.status == 200, find_node_names(lab, page)
         return False, []
 
     # The answer is kept under this question, so that `--regrade` needs no lab.
-    good, names = answers.ask(get, tuple[bool, list[str]], "page at", spec.url)
-    return names if good else None
+    has_page, names = answers.ask(get, tuple[bool, list[str]], "page at", spec.url)
+    return names if has_page else None
 
 
-def on_trial(node: Node, spec: Specification, web: effective.Resource) -> list[str] | None:
+def try_apache(node: Node, spec: Specification, web: effective.Resource) -> list[str] | None:
     """Start Apache on trial, apart from the cluster, and return the nodes that its page names.
 
     Returns None if the trial proves nothing.
@@ -61,5 +61,5 @@ def on_trial(node: Node, spec: Specification, web: effective.Resource) -> list[s
         answer = agents.run_isolated(node, spec.web_resource, web.params, script)
         status, _, page = answer.stdout.partition("\n")
         if status == "200":
-            return names_in(node.lab, page)
+            return find_node_names(node.lab, page)
     return None

@@ -1,6 +1,6 @@
-"""What the exam's cluster would do in the cases that no drill tries, according to the scheduler.
+"""Ask the scheduler what the exam's cluster would do in the cases that no drill tries.
 
-A function that returns a text says what would go wrong; the text is empty if nothing would.
+Each `check_` method returns what would go wrong, and an empty text if nothing would.
 """
 
 import copy
@@ -19,7 +19,7 @@ MUCH_LATER = timedelta(days=3650)
 
 
 class WhatIfs:
-    """Questions about a cluster, as it is now."""
+    """Simulations that begin with the present state of a cluster."""
 
     def __init__(self, lab: Lab, spec: Specification, cib: Element) -> None:
         self.node, self.spec = lab.nodes[0], spec
@@ -31,70 +31,77 @@ class WhatIfs:
         self.further = set(self.places) - {spec.address_resource, spec.web_resource}
         self.further -= set(status.devices)
 
-    def restarted(self) -> Element:
-        """The CIB after a restart of all nodes. Only a further resource sets attributes again."""
+    def simulate_restart(self) -> Element:
+        """Return the CIB after a restart of all nodes.
+
+        The nodes lose their transient attributes, unless a further resource could set them again.
+        """
         return recovery.copy_after_restart(self.cib, bool(self.further))
 
-    def _failure(self, resource: str, monitor: effective.Monitor) -> tuple[str, str]:
-        """Options for crm_simulate: this monitor returns OCF_NOT_RUNNING."""
+    def _inject_failure(self, resource: str, monitor: effective.Monitor) -> tuple[str, str]:
+        """Return the options of crm_simulate with which this monitor returns OCF_NOT_RUNNING."""
         return "--op-inject", f"{resource}_monitor_{monitor.interval}@{self.places[resource]}=7"
 
-    def heeded(self, resource: str) -> list[effective.Monitor]:
-        """The monitors of a resource whose failure makes the cluster act, the most frequent first.
+    def list_effective_monitors(self, resource: str) -> list[effective.Monitor]:
+        """Return the monitors whose failure makes the cluster act, the most frequent first.
 
         A resource that does not run cannot fail, so all its monitors count.
         """
         home = self.places.get(resource)
-        known = effective.resources(self.node, self.cib, home or self.node.name)
+        resources = effective.resources(self.node, self.cib, home or self.node.name)
         if not home:
-            return list(known[resource].monitors)
-        found = []
-        for monitor in known[resource].monitors:
-            done = scheduler.simulate(self.node, self.cib, *self._failure(resource, monitor))
-            if resource in [operation.resource for operation in done.operations]:
-                found.append(monitor)
-        return found
+            return list(resources[resource].monitors)
+        monitors = []
+        for monitor in resources[resource].monitors:
+            transition = scheduler.simulate(
+                self.node, self.cib, *self._inject_failure(resource, monitor)
+            )
+            if resource in [operation.resource for operation in transition.operations]:
+                monitors.append(monitor)
+        return monitors
 
-    def address_fails(self) -> str:
-        """Apache must stop first, also if the address starts again on the same node."""
+    def check_address_failure(self) -> str:
+        """Check that Apache stops first, also if the address restarts on the same node."""
         address, web = self.spec.address_resource, self.spec.web_resource
         if not self.places.get(address):
             return ""
-        for monitor in self.heeded(address):
-            done = scheduler.simulate(self.node, self.cib, *self._failure(address, monitor))
-            address_stops = _has_operation(done, address, "stop")
-            if address_stops and not done.in_order((web, "stop"), (address, "stop")):
+        for monitor in self.list_effective_monitors(address):
+            transition = scheduler.simulate(
+                self.node, self.cib, *self._inject_failure(address, monitor)
+            )
+            address_stops = _has_operation(transition, address, "stop")
+            if address_stops and not transition.in_order((web, "stop"), (address, "stop")):
                 return "when the address fails and restarts, Apache does not stop first"
         return ""
 
-    def failure_expires(self, monitor: effective.Monitor) -> str:
-        """The site must not return by itself to a node on which Apache has died."""
+    def check_failure_expiry(self, monitor: effective.Monitor) -> str:
+        """Check that the site does not return by itself to a node on which Apache has died."""
         web = self.spec.web_resource
         home = self.places.get(web)
         if not home:
             return ""
-        moved = scheduler.carried_out(self.node, self.cib, *self._failure(web, monitor))
+        moved = scheduler.carried_out(self.node, self.cib, *self._inject_failure(web, monitor))
         later = f"--set-datetime={recovery.read_clock() + MUCH_LATER:%Y-%m-%d %H:%M:%SZ}"
         if scheduler.simulate(self.node, moved, later).after({}).get(web) == home:
             return f"the site would move back to {home} without a cleanup, when the failure expires"
         return ""
 
-    def preferred_returns(self) -> str:
-        """The site must move back or stay, whichever node has taken over, and at any time."""
+    def check_failback(self) -> str:
+        """Check that the site moves back or stays as specified, from each node and at any time."""
         address, web = self.spec.address_resource, self.spec.web_resource
         preferred = self.spec.preferred
         times: list[list[str]] = [[]]
         times += [[f"--set-datetime={at}"] for at in recovery.list_times_to_simulate(self.cib)]
         for heir in [name for name in self.names if name != preferred]:
             # The site begins on the heir. It may move on while the preferred node is away.
-            state = self.restarted()
+            state = self.simulate_restart()
             away = scheduler.liked(self.cib, address, preferred, -1_000_000)
             place = None
             for rules in (scheduler.only_on(self.cib, address, heir), away):
-                state = _with_rules_of(rules, state)
+                state = _combine_cibs(rules, state)
                 place = scheduler.simulate(self.node, state).after({web: place})[web]
                 state = scheduler.carried_out(self.node, state)
-            state = _with_rules_of(self.cib, state)
+            state = _combine_cibs(self.cib, state)
             if not place:
                 continue
             for when in times:
@@ -105,8 +112,8 @@ class WhatIfs:
                     return f"after a failover to {place}, it would {does}{hours}"
         return ""
 
-    def takes_over_unfenced(self) -> str:
-        """No node may start the address while another one may still hold it."""
+    def check_fencing_first(self) -> str:
+        """Check that no node starts the address while another one may still hold it."""
         address = self.spec.address_resource
         home = self.places.get(address)
         if not home:
@@ -119,8 +126,10 @@ class WhatIfs:
         # Without fencing, the scheduler shows whether it takes a failed stop for a stop.
         leaving = scheduler.shutting_down(self.cib, home)
         scheduler.set_option(leaving, "stonith-enabled", "false")
-        done = scheduler.simulate(self.node, leaving, "--op-inject", f"{address}_stop_0@{home}=1")
-        if _has_operation(done, address, "start"):
+        transition = scheduler.simulate(
+            self.node, leaving, "--op-inject", f"{address}_stop_0@{home}=1"
+        )
+        if _has_operation(transition, address, "start"):
             return f"if the address fails to stop on {home}, another node starts it all the same"
         return ""
 
@@ -129,8 +138,8 @@ def _has_operation(transition: scheduler.Transition, resource: str, task: str) -
     return any(op.resource == resource and op.task == task for op in transition.operations)
 
 
-def _with_rules_of(rules: Element, state: Element) -> Element:
-    """A CIB with the configuration of one CIB and the status of another."""
+def _combine_cibs(rules: Element, state: Element) -> Element:
+    """Return a CIB with the configuration of `rules` and the status of `state`."""
     changed = copy.deepcopy(rules)
     for status in changed.findall("status"):
         scheduler.remove(status)
@@ -139,7 +148,7 @@ def _with_rules_of(rules: Element, state: Element) -> Element:
 
 
 def starts_unfenced(graph: Element, resource: str) -> bool:
-    """Does a transition graph fence a node, and start a resource without waiting for that?"""
+    """Tell whether a transition fences a node, but starts a resource without waiting for that."""
     successors: dict[str, set[str]] = defaultdict(set)
     for synapse in graph.iterfind("synapse"):
         for trigger in synapse.iterfind("./inputs/trigger/*"):

@@ -30,7 +30,7 @@ from ..common.facts import STARTS_APACHE, search_boot_scripts
 from ..common.fence_delays import compute_fence_delay
 from ..common.outages import LEAST_WORK, Outage
 from . import _findings, exam_pages
-from .chapter_09 import Specification, specification
+from .chapter_09 import Specification, draw_specification
 from .exam_drills import Site
 from .exam_what_ifs import WhatIfs
 
@@ -43,7 +43,7 @@ NOT_MONITORED = "it is not monitored"
 
 
 def item(number: int, points: int, *needs: str) -> pytest.MarkDecorator:
-    """The marker of the check for one item of the specification."""
+    """Return the marker of the check for one item of the specification."""
     return pytest.mark.check(
         points=points,
         needs=needs,
@@ -55,17 +55,17 @@ def item(number: int, points: int, *needs: str) -> pytest.MarkDecorator:
 
 @pytest.fixture(scope="module")
 def spec(lab: Lab) -> Specification:
-    return specification(lab.settings)
+    return draw_specification(lab.settings)
 
 
 @pytest.fixture(scope="module")
 def site(lab: Lab, spec: Specification) -> Iterator[Site]:
-    found = Site(lab, spec)
-    yield found
-    found.lab.close()
+    service = Site(lab, spec)
+    yield service
+    service.lab.close()
 
 
-def _drilled[T](drill: Callable[[], T], kind: type[T]) -> T:
+def _run_drill[T](drill: Callable[[], T], kind: type[T]) -> T:
     """Run a drill. The evidence keeps its result, which depends on the clock and on the load."""
 
     def run() -> T:
@@ -75,22 +75,22 @@ def _drilled[T](drill: Callable[[], T], kind: type[T]) -> T:
     return answers.ask(run, kind, "drill", drill.__name__)
 
 
-def _in_time(gap: float, spec: Specification) -> bool:
-    """A lab that is known to be slow gets more time (HALAB_TIMEOUT_SCALE)."""
+def _is_in_time(gap: float, spec: Specification) -> bool:
+    """Tell whether a gap is allowed. A slow lab gets more time (HALAB_TIMEOUT_SCALE)."""
     return gap <= spec.outage * max(1, seconds(1) / CHECK_WAITS)
 
 
 @cache
-def _next_start(node: Node) -> dict[str, str]:
-    """The map that corosync would have after its next start, which reads the file anew."""
+def _read_next_cmap(node: Node) -> dict[str, str]:
+    """Return the cmap that corosync would have after its next start, when it reads its file."""
     try:
         return corosync.parse_cmap(trial_start.run(node, "corosync.service", "corosync-cmapctl"))
     except StudentError:
         return corosync.cmap(node)  # items 10 and 11 find a corosync that does not start
 
 
-def _identity(cmap: dict[str, str]) -> dict[str, object]:
-    """The cluster's name, and the different numbers of votes that its nodes have."""
+def _summarize_identity(cmap: dict[str, str]) -> dict[str, object]:
+    """Return the cluster's name, and the different numbers of votes that its nodes have."""
     votes = set()
     for key in cmap:
         if entry := re.match(r"nodelist\.node\.\d+\.", key):
@@ -98,8 +98,8 @@ def _identity(cmap: dict[str, str]) -> dict[str, object]:
     return {"name": cmap.get("totem.cluster_name"), "votes of a node": sorted(votes)}
 
 
-def _too_few_expected(cmap: dict[str, str]) -> str:
-    """This number overrides the node list, until more nodes have joined (votequorum(5))."""
+def _find_lone_quorum(cmap: dict[str, str]) -> str:
+    """Say so if `expected_votes` is 1, which gives one node quorum alone (votequorum(5))."""
     return "expected_votes is 1" if cmap.get("quorum.expected_votes") == "1" else ""
 
 
@@ -108,7 +108,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
     """All nodes form the named cluster, and need a majority"""
     count = len(lab.nodes)
 
-    def view(node: Node) -> dict[str, object]:
+    def read_view(node: Node) -> dict[str, object]:
         ready = pacemaker.status(node).ready
         options = effective.options(node, pacemaker.cib(node)) if ready else {}  # no nodes yet
         return {
@@ -126,36 +126,38 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
     }
     require_on_every_node(
         lab,
-        view,
+        read_view,
         want,
         within="election",
         must_answer=True,
         expected=f"the cluster {spec.cluster}, with all nodes ready and one vote each",
         command="corosync-quorumtool -s; crm_mon -1",
-        says=lambda node, seen: _findings.cluster(node.name, seen, want),
+        says=lambda node, view: _findings.describe_cluster(node.name, view, want),
     )
     identity = {"name": spec.cluster, "votes of a node": ["1"]}
     require_on_every_node(
         lab,
-        lambda node: _identity(corosync.cmap(node)),
+        lambda node: _summarize_identity(corosync.cmap(node)),
         identity,
         expected="one vote for each node",
         command="corosync-quorumtool -s",
-        says=lambda node, seen: _findings.identity(f"On {node.name}", seen, spec.cluster),
-    )
-    require_on_every_node(
-        lab,
-        lambda node: _identity(_next_start(node)),
-        identity,
-        expected=f"the cluster {spec.cluster} with one vote each, also after corosync's next start",
-        command="cat /etc/corosync/corosync.conf",
-        says=lambda node, seen: _findings.identity(
-            f"After corosync's next start on {node.name}", seen, spec.cluster
+        says=lambda node, found_identity: _findings.describe_identity(
+            f"On {node.name}", found_identity, spec.cluster
         ),
     )
     require_on_every_node(
         lab,
-        lambda node: _too_few_expected(_next_start(node)),
+        lambda node: _summarize_identity(_read_next_cmap(node)),
+        identity,
+        expected=f"the cluster {spec.cluster} with one vote each, also after corosync's next start",
+        command="cat /etc/corosync/corosync.conf",
+        says=lambda node, next_identity: _findings.describe_identity(
+            f"After corosync's next start on {node.name}", next_identity, spec.cluster
+        ),
+    )
+    require_on_every_node(
+        lab,
+        lambda node: _find_lone_quorum(_read_next_cmap(node)),
         "",
         expected="no node has quorum alone after corosync's next start",
         command="grep expected_votes /etc/corosync/corosync.conf",
@@ -190,7 +192,7 @@ def test_encrypted(lab: Lab) -> None:
     )
     require_on_every_node(
         lab,
-        lambda node: corosync.encrypts(_next_start(node)),
+        lambda node: corosync.encrypts(_read_next_cmap(node)),
         True,
         expected="corosync also encrypts after its next start",
         command="cat /etc/corosync/corosync.conf",
@@ -200,8 +202,11 @@ def test_encrypted(lab: Lab) -> None:
     )
 
 
-def _misfit(node: Node, resource: effective.Resource, fitting: tuple[str, ...]) -> bool:
-    """Does a resource have a packaged agent for something else? The drills judge all others."""
+def _has_wrong_agent(node: Node, resource: effective.Resource, fitting: tuple[str, ...]) -> bool:
+    """Tell whether a resource has a packaged OCF agent that is not among the `fitting` ones.
+
+    We cannot know what any other agent does, so the drills judge those.
+    """
     standard, *names = resource.agent.split(":")
     if standard != "ocf" or names[-1] in fitting:
         return False
@@ -212,37 +217,39 @@ def _misfit(node: Node, resource: effective.Resource, fitting: tuple[str, ...]) 
 def test_resources(lab: Lab, spec: Specification, cib: Element) -> None:
     """The cluster manages and monitors both resources, under their names"""
     first = lab.nodes[0]
-    known = effective.resources(first, cib, first.name)
+    resources = effective.resources(first, cib, first.name)
     unmanaged = pacemaker.status(first).unmanaged
     address, web = spec.address_resource, spec.web_resource
     # The resources that plainly do each job, whatever their names are.
-    doing = {
-        address: [name for name in known if known[name].params.get("ip") == str(spec.address)],
-        web: [name for name in known if exam_pages.APACHE.fullmatch(known[name].agent)],
+    candidates = {
+        address: [
+            name for name in resources if resources[name].params.get("ip") == str(spec.address)
+        ],
+        web: [name for name in resources if exam_pages.APACHE.fullmatch(resources[name].agent)],
     }
     wrong = {}
     for name, job, fitting in ((address, "the address", FOR_ADDRESS), (web, "Apache", FOR_APACHE)):
-        if name not in known:
+        if name not in resources:
             wrong[name] = _findings.NO_SUCH_RESOURCE
-        elif _misfit(first, known[name], fitting):
-            wrong[name] = f"its agent {known[name].agent} does not manage {job}"
-        elif doing[name] and name not in doing[name]:
-            wrong[name] = f"another resource manages {job}: {doing[name][0]}"
+        elif _has_wrong_agent(first, resources[name], fitting):
+            wrong[name] = f"its agent {resources[name].agent} does not manage {job}"
+        elif candidates[name] and name not in candidates[name]:
+            wrong[name] = f"another resource manages {job}: {candidates[name][0]}"
         elif name in unmanaged:
             wrong[name] = "it is not managed"
-        elif not known[name].monitors:
+        elif not resources[name].monitors:
             wrong[name] = NOT_MONITORED
     if set(wrong.values()) <= {NOT_MONITORED}:
         needs_met()
     # For Apache, item 7 says what must follow a failure.
-    if address not in wrong and not WhatIfs(lab, spec, cib).heeded(address):
+    if address not in wrong and not WhatIfs(lab, spec, cib).list_effective_monitors(address):
         wrong[address] = "the cluster does nothing when its monitor fails"
     require(
         not wrong,
         expected="two monitored resources",
         observed=wrong,
         command="crm_mon -1r",
-        says=lambda: _findings.resource(*next(iter(wrong.items()))),
+        says=lambda: _findings.describe_resource(*next(iter(wrong.items()))),
     )
 
 
@@ -252,26 +259,26 @@ def test_page(site: Site, spec: Specification) -> None:
 
     first = site.lab.nodes[0]
 
-    def view() -> dict[str, object]:
-        seen: dict[str, object] = {
+    def read_view() -> dict[str, object]:
+        view: dict[str, object] = {
             "the holder's page comes from": site.server(),
             "the address is on": holder_names(site.lab),
             "the cluster runs Apache on": pacemaker.status(first).resources[spec.web_resource],
         }
-        if names := site.named():
-            seen["the page names"] = names
-        return seen
+        if names := site.list_named_nodes():
+            view["the page names"] = names
+        return view
 
-    def right(seen: dict[str, Any]) -> bool:  # item 5 finds an Apache on further nodes
-        return seen["the holder's page comes from"] in seen["the cluster runs Apache on"]
+    def is_right(view: dict[str, Any]) -> bool:  # item 5 finds an Apache on further nodes
+        return view["the holder's page comes from"] in view["the cluster runs Apache on"]
 
     require_soon(
-        view,
-        right,
+        read_view,
+        is_right,
         within="resource",
         expected="the page of the node that runs both resources",
         command=f"curl {spec.url}",
-        says=lambda seen: _findings.page(seen, spec),
+        says=lambda view: _findings.describe_page(view, spec),
     )
 
 
@@ -280,26 +287,28 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
     """Apache runs only with the address, starts after it, and stops before it"""
     first, address, web = lab.nodes[0], spec.address_resource, spec.web_resource
 
-    def strays(node: Node) -> list[str]:
-        found = [f"{name} starts it at boot" for name in search_boot_scripts(node, STARTS_APACHE)]
+    def list_strays(node: Node) -> list[str]:
+        problems = [
+            f"{name} starts it at boot" for name in search_boot_scripts(node, STARTS_APACHE)
+        ]
         if node.runs("apache2") and lab.where(address) != node.name:
-            found.append("it runs there without the address")
-        return found
+            problems.append("it runs there without the address")
+        return problems
 
     require_on_every_node(
         lab,
-        strays,
+        list_strays,
         [],
         expected="Apache only where the address is, also after a boot",
         command="pgrep -a apache2; systemctl list-dependencies --reverse apache2",
-        says=_findings.stray,
+        says=_findings.describe_stray_apache,
     )
-    now = pacemaker.status(first).places
-    here = now[address] or ""
+    places = pacemaker.status(first).places
+    here = places[address] or ""
     there = next(node.name for node in lab if node.name != here)
     moved = scheduler.only_on(scheduler.unplaced(cib), address, there)
     steps = ((web, "stop"), (address, "stop"), (address, "start"), (web, "start"))
-    apart = scheduler.simulate(first, scheduler.only_on(moved, web, here)).after(now)
+    apart = scheduler.simulate(first, scheduler.only_on(moved, web, here)).after(places)
     move = scheduler.simulate(first, moved)
     wrong = ""
     if move.in_order((web, "start"), (address, "start")):
@@ -311,20 +320,20 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
     elif not move.in_order(*steps):
         wrong = "when the address moves, Apache does not stop first and start last"
     else:
-        wrong = WhatIfs(lab, spec, cib).address_fails()
+        wrong = WhatIfs(lab, spec, cib).check_address_failure()
     require(
         not wrong,
         expected="together, and in order",
         observed=wrong,
         command="crm_simulate",
-        says=lambda: _findings.unmet(5, wrong),
+        says=lambda: _findings.describe_unmet_item(5, wrong),
     )
 
 
 @item(6, 2, "page")
 def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
     """After a start of all nodes, the site runs on the preferred node"""
-    started = WhatIfs(lab, spec, cib).restarted()
+    started = WhatIfs(lab, spec, cib).simulate_restart()
     for device in stonith.read_devices(lab.nodes[0]):
         started = scheduler.stopped(started, device)
     # Among equal scores, the scheduler takes the node with the fewest resources. So we also ask
@@ -332,19 +341,19 @@ def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
     busy = scheduler.only_on(started, "what-if", spec.preferred)
     busy = scheduler.liked(busy, "what-if", spec.preferred, 1)
     scheduler.set_meta(scheduler.add_dummy(busy, "what-if"), {"priority": "INFINITY"})
-    found = set()
+    possible_places = set()
     for case in (started, busy):
         start = scheduler.simulate(lab.nodes[0], case)
         places = start.after({})
         holder = places.get(spec.address_resource)
         # Of several Apaches, the one with the address serves. Item 5 finds the others.
         serves = (spec.web_resource, "start", holder) in start.operations
-        found.add(holder if serves else places.get(spec.web_resource))
-    others = " or ".join(sorted(name or "no node" for name in found - {spec.preferred}))
+        possible_places.add(holder if serves else places.get(spec.web_resource))
+    others = " or ".join(sorted(name or "no node" for name in possible_places - {spec.preferred}))
     require(
-        found == {spec.preferred},
+        possible_places == {spec.preferred},
         expected=f"the scheduler prefers {spec.preferred}",
-        observed=f"it would start the site on {' or '.join(sorted(map(str, found)))}",
+        observed=f"it would start the site on {' or '.join(sorted(map(str, possible_places)))}",
         command="crm_simulate -sL",
         says=lambda: (
             f"When all nodes start together, the site could run on {others} "
@@ -355,16 +364,16 @@ def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
 
 @pytest.fixture(scope="module")
 def killed(site: Site) -> Outage:
-    return _drilled(site.kill_apache, Outage)
+    return _run_drill(site.kill_apache, Outage)
 
 
 @item(7, 4, "page")
 def test_apache_dies(lab: Lab, spec: Specification, killed: Outage, cib: Element) -> None:
     """When Apache dies, the page is back in time, and on the right node"""
     what_ifs = WhatIfs(lab, spec, cib)
-    monitors = what_ifs.heeded(spec.web_resource)
+    monitors = what_ifs.list_effective_monitors(spec.web_resource)
     # At the worst moment, Apache dies right after a monitor, or right after its start.
-    wait = min((max(one.interval, one.delay) / 1000 for one in monitors), default=0)
+    wait = min((max(monitor.interval, monitor.delay) / 1000 for monitor in monitors), default=0)
     work = killed.work(wait if killed.unnoticed is None else killed.unnoticed)
     wrong = ""
     if not monitors:
@@ -373,12 +382,12 @@ def test_apache_dies(lab: Lab, spec: Specification, killed: Outage, cib: Element
         wrong = f"a death can go unnoticed for {wait:g} s, which leaves no time for the start"
     elif not killed.ended or not killed.server:
         wrong = f"after Apache died, there was no page for {killed.gap:.1f} s and more"
-    elif not _in_time(wait + work, spec):
+    elif not _is_in_time(wait + work, spec):
         wrong = f"a death can go unnoticed for {wait:g} s, and the start then takes {work:.1f} s"
     elif (killed.server != killed.victim) != spec.moves_after_crash:
         wrong = f"Apache died on {killed.victim}, and started again on {killed.server}"
     elif spec.moves_after_crash:
-        wrong = what_ifs.failure_expires(monitors[0])
+        wrong = what_ifs.check_failure_expiry(monitors[0])
     place = "another" if spec.moves_after_crash else "the same"
     expected = f"the page within the longest outage, from {place} node"
     require(
@@ -386,13 +395,13 @@ def test_apache_dies(lab: Lab, spec: Specification, killed: Outage, cib: Element
         expected=expected,
         observed=wrong,
         command="pkill -KILL apache2",
-        says=lambda: _findings.unmet(7, wrong),
+        says=lambda: _findings.describe_unmet_item(7, wrong),
     )
 
 
 @pytest.fixture(scope="module")
 def cut(site: Site) -> Outage:
-    return _drilled(site.cut_power, Outage)
+    return _run_drill(site.cut_power, Outage)
 
 
 @item(8, 5, "page")
@@ -418,7 +427,7 @@ def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
     delays = {node.name: compute_fence_delay(first, cib, devices, node.name) for node in lab}
     work = cut.work(now + delays[cut.victim])
     # If the files differ, the first node that misses the token begins a new membership.
-    restarted = min(lab.each(lambda node: detection(_next_start(node))).values())
+    restarted = min(lab.each(lambda node: detection(_read_next_cmap(node))).values())
     slowest = max(delays, key=lambda name: (delays[name], name == cut.victim))
     worst = max(now, restarted) + delays[slowest] + work
     observed = f"{worst:.1f} s"
@@ -427,7 +436,7 @@ def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
     if restarted > now:
         observed += " after corosync's next start"
     require(
-        _in_time(worst, spec),
+        _is_in_time(worst, spec),
         expected=expected,
         observed=observed,
         command=f'lab["{slowest}"].power_off()',
@@ -445,7 +454,7 @@ def test_failback(lab: Lab, spec: Specification, cut: Outage) -> None:
     elif (cut.server == spec.preferred) != spec.failback:
         wrong = f"it runs on {cut.server}"
     else:
-        wrong = WhatIfs(lab, spec, pacemaker.cib(lab.nodes[0])).preferred_returns()
+        wrong = WhatIfs(lab, spec, pacemaker.cib(lab.nodes[0])).check_failback()
     expected = "the site moves back" if spec.failback else "the site stays where it is"
     must = "move back" if spec.failback else "stay where it is"
     require(
@@ -457,15 +466,18 @@ def test_failback(lab: Lab, spec: Specification, cut: Outage) -> None:
     )
 
 
-def _wrong_page(what_ifs: WhatIfs, site: Site, spec: Specification) -> str:
-    """Why a spare could not serve. In item 4, one wrong file would skip all later items."""
+def _find_wrong_page(what_ifs: WhatIfs, site: Site, spec: Specification) -> str:
+    """Return what is wrong with the page of a node that does not serve; empty if nothing is.
+
+    This belongs to item 4, but there one wrong file would make us skip all later items.
+    """
     server = site.server()
     if what_ifs.further or not server:
         return ""  # a further resource may bring the page; the drill then sees that of each node
     for node in site.lab:
         if node.name != server:
             web = effective.resources(node, what_ifs.cib, node.name)[spec.web_resource]
-            names = exam_pages.on_trial(node, spec, web)
+            names = exam_pages.try_apache(node, spec, web)
             if names not in (None, [node.name]):
                 return f"the page of {node.name} names {describe(names)}, against item 4"
     return ""
@@ -475,9 +487,9 @@ def _wrong_page(what_ifs: WhatIfs, site: Site, spec: Specification) -> str:
 def crashes(site: Site, spec: Specification) -> str:
     with suppress(StudentError):  # the drill tells of a node that has not returned
         what_ifs = WhatIfs(site.lab, spec, pacemaker.cib(site.lab.nodes[0]))
-        if wrong := what_ifs.takes_over_unfenced() or _wrong_page(what_ifs, site, spec):
+        if wrong := what_ifs.check_fencing_first() or _find_wrong_page(what_ifs, site, spec):
             return wrong
-    return _drilled(site.crash_each, str)
+    return _run_drill(site.crash_each, str)
 
 
 @item(10, 8, "page")
@@ -489,13 +501,13 @@ def test_fenced(crashes: str) -> None:
         expected=expected,
         observed=crashes,
         command="killall -KILL corosync",
-        says=lambda: _findings.unmet(10, crashes),
+        says=lambda: _findings.describe_unmet_item(10, crashes),
     )
 
 
 @pytest.fixture(scope="module")
 def black_out(site: Site) -> str:
-    return _drilled(site.black_out, str)
+    return _run_drill(site.black_out, str)
 
 
 @item(11, 4, "page")

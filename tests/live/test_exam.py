@@ -20,7 +20,7 @@ STUDENTS = ("s5", "s2", "s1")
 
 
 def specification(student):
-    return exam.specification(Settings(**Variant.for_student(student).model_dump()))
+    return exam.draw_specification(Settings(**Variant.for_student(student).model_dump()))
 
 
 def graded(student, solution, tmp_path):
@@ -50,13 +50,13 @@ def test_the_draws_have_both_sides_of_each_requirement():
 
 @pytest.mark.parametrize(("student", "tool"), [("s5", "crm"), ("s2", "pcs"), ("s1", "crm")])
 def test_a_reference_solution_gets_full_points(student, tool, tmp_path):
-    points = graded(student, exam.reference(specification(student), tool), tmp_path)
+    points = graded(student, exam.build_solution(specification(student), tool), tmp_path)
     assert sum(points.values()) == 40, points
 
 
 def test_a_solution_for_another_draw_does_not(tmp_path):
     mine, other = STUDENTS[:2]
-    copied = exam.reference(specification(other), "crm")
+    copied = exam.build_solution(specification(other), "crm")
     copied = copied.replace(
         Variant.for_student(other).node_name, Variant.for_student(mine).node_name
     )

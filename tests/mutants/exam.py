@@ -18,7 +18,7 @@ AFTER_PAGE = (
 
 
 def spec(lab):
-    return manifests.import_course_module(CHECKS / "ch09_exam/chapter_09.py").specification(
+    return manifests.import_course_module(CHECKS / "ch09_exam/chapter_09.py").draw_specification(
         lab.settings
     )
 

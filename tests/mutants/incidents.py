@@ -28,9 +28,9 @@ def fault_of(lab, name, victim=None):
 @contextmanager
 def started_again(lab, exercise, other_seed=False):
     """Start the incident of an exercise. Afterwards the record has the solved attempt again."""
-    name, seed = manifests.import_course_module(CHECKS / "ch08_incidents/chapter_08.py").drawn(
-        lab.settings, exercise
-    )
+    name, seed = manifests.import_course_module(
+        CHECKS / "ch08_incidents/chapter_08.py"
+    ).draw_incident(lab.settings, exercise)
     before = record.attempts(lab.settings.paths)
     incident.start(name, seed=seed + other_seed)
     yield

@@ -105,4 +105,4 @@ def test_the_exam_releases_all_nodes_only_from_equal_sleeps(monkeypatch, polls, 
     monkeypatch.setattr(drills.boot_delay, "is_queued", lambda node: queued)
     answers = iter(polls)
     lab = SimpleNamespace(each=lambda do, nodes: dict(zip(nodes, next(answers), strict=True)))
-    assert drills.Site._only_sleep(SimpleNamespace(lab=lab), "one", "two") is release
+    assert drills.Site._await_equal_sleeps(SimpleNamespace(lab=lab), "one", "two") is release

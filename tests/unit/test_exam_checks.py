@@ -16,9 +16,9 @@ pages = checks.exam_pages
 
 def test_votes_that_add_up_to_a_majority_are_not_one_vote_each():
     cmap = {f"nodelist.node.{k}.nodeid": str(k + 1) for k in range(3)}
-    assert checks._identity(cmap)["votes of a node"] == ["1"]
+    assert checks._summarize_identity(cmap)["votes of a node"] == ["1"]
     cmap |= {"nodelist.node.0.quorum_votes": "2", "nodelist.node.2.quorum_votes": "0"}
-    assert checks._identity(cmap)["votes of a node"] == ["0", "1", "2"]
+    assert checks._summarize_identity(cmap)["votes of a node"] == ["0", "1", "2"]
 
 
 @pytest.mark.parametrize(
@@ -41,14 +41,14 @@ def test_a_page_names_its_node_and_no_other(status, page, server, settings, monk
     monkeypatch.setattr(pages, "HTTPConnection", lambda *_, **__: client)
     monkeypatch.setattr(pages.network_guard, "before_connecting", lambda _: None)
     monkeypatch.setattr(Lab, "holder", lambda _: "pacemaker02")
-    assert checks.Site(Lab(settings), checks.specification(settings)).server() == server
+    assert checks.Site(Lab(settings), checks.draw_specification(settings)).server() == server
 
 
 @pytest.mark.parametrize(
     ("printed", "names"), [("200\npacemaker01", ["pacemaker01"]), ("404\nno", None), ("", None)]
 )
 def test_a_trial_asks_at_the_port_of_the_specification(printed, names, settings, monkeypatch):
-    spec, scripts = checks.specification(settings), []
+    spec, scripts = checks.draw_specification(settings), []
 
     def trial(node, resource, parameters, script):
         scripts.append(script)
@@ -56,7 +56,7 @@ def test_a_trial_asks_at_the_port_of_the_specification(printed, names, settings,
 
     monkeypatch.setattr(pages.agents, "run_isolated", trial)
     web = effective.Resource("ocf:heartbeat:apache", {}, 0, ())
-    assert pages.on_trial(Lab(settings).nodes[2], spec, web) == names
+    assert pages.try_apache(Lab(settings).nodes[2], spec, web) == names
     assert f"$VIP:{spec.port} " in scripts[0]
 
 

@@ -20,10 +20,10 @@ from halab.our_checks.ch09_exam import _findings
 def test_the_first_thing_that_a_page_lacks(holders, servers, names, end):
     seen = {"the address is on": holders, "the cluster runs Apache on": servers}
     seen["the page names"] = names
-    assert _findings.page(seen, SimpleNamespace(address="IP", url="URL")).endswith(end)
+    assert _findings.describe_page(seen, SimpleNamespace(address="IP", url="URL")).endswith(end)
 
 
 def test_a_view_of_the_cluster_is_reduced_to_its_difference():
     want = {"name": "shop", "nodes ready": 3, "votes for quorum": 2, "stops without quorum": True}
-    said = _findings.cluster("a", want | {"stops without quorum": False}, want)
+    said = _findings.describe_cluster("a", want | {"stops without quorum": False}, want)
     assert said == "a would keep its resources running without quorum."

@@ -89,8 +89,8 @@ def test_a_damaged_debriefing_can_be_read(text):
 
 def test_the_specification_is_a_list_of_eleven():
     exam = manifests.import_course_module(CHECKS / "ch09_exam/chapter_09.py")
-    spec = exam.specification(Settings())
-    text = exam.formatted(spec)
+    spec = exam.draw_specification(Settings())
+    text = exam.lay_out_specification(spec)
     numbers = lxml.html.fromstring(text._repr_html_()).xpath("//ol/@start")
     assert numbers == [str(k) for k in range(1, 12)]
     assert text.plain(60).split() == str(spec).split()

@@ -173,7 +173,7 @@ def test_the_draws_of_an_edition_never_change():
         ("malaga", 3333),
         ("durban", 2879),
     ]
-    spec = chapter("09").specification(settings)
+    spec = chapter("09").draw_specification(settings)
     assert (spec.url, spec.web_resource, spec.preferred, spec.outage) == (
         "http://192.168.238.244:8580/",
         "museum-site",
@@ -183,7 +183,7 @@ def test_the_draws_of_an_edition_never_change():
 
 
 def test_a_class_gets_different_exams():
-    specs = [chapter("09").specification(settings) for settings in CLASS]
+    specs = [chapter("09").draw_specification(settings) for settings in CLASS]
     assert len(set(specs)) == len(CLASS)
     assert len({(one.failback, one.moves_after_crash, one.outage) for one in specs}) == 12
     assert all(one.address in lab.subnet for one, lab in zip(specs, CLASS, strict=True))
